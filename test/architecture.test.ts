@@ -62,7 +62,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
   'every top-level folder is listed in ARCHITECTURE.md': {
     rule: imports.foldersAreListed(layers),
     rejects: [runtime('unlisted/index.ts'), dev('model/index.ts')],
-    accepts: [runtime('model/edge.ts'), runtime('index.ts'), dev('map/index.ts')],
+    accepts: [runtime('calls/model/edge.ts'), runtime('index.ts'), dev('map/index.ts')],
   },
   'the core imports no feature': {
     rule: imports.coreImportsNoFeature,

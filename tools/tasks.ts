@@ -45,9 +45,7 @@ const TASKS: Readonly<Record<string, Task>> = {
   'test:package': withLibraries(BUILD, PACK, 'node test/package/main.ts'),
   'test:extended mutants': withLibraries(`${NODE} test/injected-bugs/run-mutants.ts`),
   'test:extended injected-bugs': withLibraries(`${NODE} test/injected-bugs/main.ts`),
-  'test:extended workflow-programs': withLibraries(
-    `${NODE} test/features/workflows/programs/main.ts`,
-  ),
+  'test:extended workflow-programs': withLibraries(`${NODE} test/core/workflows/programs/main.ts`),
   'test:extended stress': withLibraries(`${NODE} test/stress/run.ts`),
   'test:extended long-runs': withLibraries('tools/test/long-runs.sh'),
   'test:extended cluster': withLibraries('node test/cluster/main.ts'),

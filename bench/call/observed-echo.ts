@@ -1,19 +1,19 @@
 /**
  * The echo operation with traces, metrics and logs. The caller is a service too, so that it has metrics.
  */
-import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
-import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import { contract } from '../../packages/holdfast/src/model/contract.ts'
-import { edge } from '../../packages/holdfast/src/model/edge.ts'
-import { service } from '../../packages/holdfast/src/model/service.ts'
-import { system } from '../../packages/holdfast/src/model/system.ts'
-import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
+import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
+import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
+import { contract } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { edge } from '../../packages/holdfast/src/calls/model/edge.ts'
+import { service } from '../../packages/holdfast/src/services/model/service.ts'
+import { system } from '../../packages/holdfast/src/services/model/system.ts'
+import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { echo } from './echo.ts'
 import { request } from './request.ts'
 import { openTelemetry } from './telemetry.ts'
-import { OperatorOverrides } from '../../packages/holdfast/src/policy/overrides.ts'
+import { OperatorOverrides } from '../../packages/holdfast/src/core/runtime/active-overrides.ts'
 
 const toEcho = edge(echo, {
   only: 'all',

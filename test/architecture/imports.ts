@@ -96,7 +96,7 @@ export const coreImportsNoFeature: Rule = {
     !isInFolder(source, ABOVE_THE_CORE),
   check: eachImport((source, specifier) =>
     ABOVE_THE_CORE.includes(folderOf(resolve(source, specifier) ?? '') ?? '')
-      ? 'add a member to Feature in host/feature.ts instead'
+      ? 'add a member to Feature in services/host/service-extension.ts instead'
       : undefined,
   ),
 }

@@ -1,7 +1,7 @@
 /**
  * The commands for operators while `holdfast dev` has the embedded databases open.
  *
- * On a push, `test/core/operations/audit.pg.test.ts` runs the same commands, and `shards-command.system.test.ts` runs
+ * On a push, `test/core/operate/audit.pg.test.ts` runs the same commands, and `shards-command.system.test.ts` runs
  * one group of them through `holdfast dev`.
  */
 import assert from 'node:assert/strict'
@@ -9,8 +9,8 @@ import { mkdtempDisposable } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { assertAuditedOnce, byCommand, CHANGES } from '../core/operations/changes.ts'
-import { folderOf, Office, TOKENS } from '../core/operations/rig.ts'
+import { assertAuditedOnce, byCommand, CHANGES } from '../core/operate/changes.ts'
+import { folderOf, Office, TOKENS } from '../core/operate/rig.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { linkTemplate } from '../support/pglite-template.ts'
 import { startCommand } from './console-process.ts'

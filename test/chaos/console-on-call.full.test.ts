@@ -6,7 +6,7 @@
  * `error-event-names-no-job.pg.test.ts` and `worker-splits-a-run-into-unrelated-traces.pg.test.ts`.
  *
  * The tests run in order. They use SQL only to wait for the incident, and to check the outcome.
- * On a push, `console-pages.system.test.ts` opens every page, and `test/features/console` tests its data and repairs.
+ * On a push, `console-pages.system.test.ts` opens every page, and `test/console` tests its data and repairs.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'

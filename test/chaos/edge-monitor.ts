@@ -14,18 +14,21 @@
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { serverStages } from '../../packages/holdfast/src/rpc/server/server-pipeline.ts'
-import { clientStages } from '../../packages/holdfast/src/rpc/client/client-pipeline.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import type { System } from '../../packages/holdfast/src/model/system.ts'
-import type { IncomingRequest } from '../../packages/holdfast/src/base/world/network.ts'
-import { nodeClock } from '../../packages/holdfast/src/base/world/node.ts'
-import type { ServerContext, Interceptor } from '../../packages/holdfast/src/rpc/server/types.ts'
+import { serverStages } from '../../packages/holdfast/src/services/server/server-pipeline.ts'
+import { clientStages } from '../../packages/holdfast/src/calls/client/client-pipeline.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import type { System } from '../../packages/holdfast/src/services/model/system.ts'
+import type { IncomingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
+import { nodeClock } from '../../packages/holdfast/src/core/base/world/node.ts'
+import type {
+  ServerContext,
+  Interceptor,
+} from '../../packages/holdfast/src/services/server/types.ts'
 import type {
   EdgeRuntime,
   AsyncStage,
   CallContext,
-} from '../../packages/holdfast/src/rpc/client/types.ts'
+} from '../../packages/holdfast/src/calls/client/types.ts'
 import { Monitors } from '../../packages/dev/src/sim/checks/monitors/monitors.ts'
 import type {
   MonitorViolation,

@@ -8,11 +8,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/bucket.ts'
+import { bucketOf } from '../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
 import { assertBackgroundWorkRanOnce, assertNothingLostOrLeaked } from '../combined/checks.ts'
 import { createTenants, runTenants } from '../combined/tenants.ts'
 import { database } from '../combined/wallets.ts'
-import { holdOpen, waitingFor } from '../core/upgrades/next-version.ts'
+import { holdOpen, waitingFor } from '../core/db/upgrades/next-version.ts'
 import { runCli } from '../support/command-line.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'

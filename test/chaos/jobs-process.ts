@@ -4,12 +4,12 @@
 import { once } from 'node:events'
 import { appendFileSync } from 'node:fs'
 import { job, service, system } from 'holdfast'
-import { loadHost } from '../../packages/holdfast/src/adapters/load-host.ts'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
+import { loadHost } from '../../packages/holdfast/src/serve/load-host.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
 import { z } from 'zod'
-import { database, log, media } from '../features/jobs/rig.ts'
+import { database, log, media } from '../core/jobs/rig.ts'
 
 const [url = '', file = ''] = process.argv.slice(2)
 

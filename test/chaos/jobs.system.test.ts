@@ -8,13 +8,13 @@ import { mkdtempDisposableSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { entries } from '../features/jobs/rig.ts'
+import { entries } from '../core/jobs/rig.ts'
 import { byLevel } from '../support/level.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 import { endless, LIMITS, pay } from './jobs-process.ts'
 import { eventually } from '../support/eventually.ts'
 import { readLog } from '../conformance/work-queue/rig.ts'
-import { startRealTimeWorker } from '../features/jobs/real-time-worker.ts'
+import { startRealTimeWorker } from '../core/jobs/real-time-worker.ts'
 
 const JOBS = byLevel({ push: 1_000, full: 10_000 })
 

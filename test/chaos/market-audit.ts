@@ -1,13 +1,17 @@
 /**
  * Compares the market's four databases with each other and with the provider's charges.
  */
-import { STATUS_SQL } from '../../packages/holdfast/src/features/workflows/client.ts'
+import { STATUS_SQL } from '../../packages/holdfast/src/core/workflows/client.ts'
 import assert from 'node:assert/strict'
-import { connectService } from '../../packages/holdfast/src/adapters/node.ts'
-import { readConfig } from '../../packages/holdfast/src/host/config/config.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import { connectService } from '../../packages/holdfast/src/serve/connections.ts'
+import { readConfig } from '../../packages/holdfast/src/services/config/config.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
 import type { AcknowledgedOrder } from '../../examples/market/load.ts'
 import { market as system } from '../../examples/market/system.ts'
 import { eventually } from '../support/eventually.ts'

@@ -37,32 +37,32 @@ const FIELD = `|| '{"build":"next"}'`
 injectBug({
   patches: [
     patch(
-      'db/migrations/framework-migrations.ts',
+      'core/db/migrations/framework-migrations.ts',
       "const CORE_SCOPE = 'hf'",
       `$&; CORE_MIGRATIONS.push({ number: CORE_MIGRATIONS.length + 1, name: 'build', sql: ${JSON.stringify(MIGRATION)} })`,
     ),
     patch(
-      'execution/outbox/writer.ts',
+      'core/transaction/outbox/writer.ts',
       'payload, headers, due_at)`',
       'payload, headers, due_at, build)`',
     ),
-    patch('execution/outbox/writer.ts', '${COLUMNS} from', "${COLUMNS}, 'next' from"),
-    patch('execution/outbox/writer.ts', '${COLUMNS}\n', "${COLUMNS}, 'next'\n"),
-    patch('execution/outbox/waiting.ts', 'insert into hf.waiting_event (', '$&build, '),
-    patch('execution/outbox/waiting.ts', "$1, '', row_id, id, key", "'next', $&"),
+    patch('core/transaction/outbox/writer.ts', '${COLUMNS} from', "${COLUMNS}, 'next' from"),
+    patch('core/transaction/outbox/writer.ts', '${COLUMNS}\n', "${COLUMNS}, 'next'\n"),
+    patch('core/transaction/outbox/waiting.ts', 'insert into hf.waiting_event (', '$&build, '),
+    patch('core/transaction/outbox/waiting.ts', "$1, '', row_id, id, key", "'next', $&"),
     patch(
-      'features/jobs/enqueue.ts',
+      'core/jobs/enqueue.ts',
       '$1::text, $2::text, $3::int, $4::text::jsonb',
       `$& || jsonb_build_object('build', set_config('test.build', 'next', true))`,
     ),
-    patch('features/workflows/client.ts', 'run_id, ${STARTED_COLUMNS})', 'build, $&'),
+    patch('core/workflows/client.ts', 'run_id, ${STARTED_COLUMNS})', 'build, $&'),
     patch(
-      'features/workflows/client.ts',
+      'core/workflows/client.ts',
       'select $1::text, $2::text, id, run_id, $3::int, context::jsonb, $4::text::jsonb',
       `select $1::text, $2::text, id, 'next', run_id, $3::int, context::jsonb, $4::text::jsonb ${FIELD}`,
     ),
     patch(
-      'events/envelope/envelope.ts',
+      'core/events/envelope/envelope.ts',
       'holdfastedge: message.edge,',
       "$& holdfastbuild: 'next',",
     ),

@@ -8,9 +8,9 @@ import { serve } from 'holdfast/node'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
-import { declareOffice } from '../core/operations/desk/office.ts'
-import { Office, startOffice, TOKENS } from '../core/operations/rig.ts'
-import { depot } from '../core/overrides/system.ts'
+import { declareOffice } from '../core/operate/desk/office.ts'
+import { Office, startOffice, TOKENS } from '../core/operate/rig.ts'
+import { depot } from '../core/operate/overrides/system.ts'
 
 const QUIET = { onTelemetry: () => {}, onLog: () => {} }
 

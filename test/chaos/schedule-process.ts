@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serve } from 'holdfast/node'
 import { contract, schedule, service, system } from 'holdfast'
-import { db, INSERT_RUN } from '../features/schedules/jobs/system.ts'
+import { db, INSERT_RUN } from '../core/jobs/schedules/jobs/system.ts'
 
 const [url = '', name = ''] = process.argv.slice(2)
 

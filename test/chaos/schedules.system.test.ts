@@ -5,12 +5,16 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { readMigrations } from '../../packages/holdfast/src/host/migrations.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import { yearly } from '../features/schedules/jobs/system.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import { readMigrations } from '../../packages/holdfast/src/services/host/migrations.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { yearly } from '../core/jobs/schedules/jobs/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { ALL_FEATURES } from '../support/all-features.ts'
 import { eventually } from '../support/eventually.ts'

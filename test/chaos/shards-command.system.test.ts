@@ -8,8 +8,8 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
-import type { CheckedPlan } from '../../packages/holdfast/src/features/sharding/rebalancing/operations.ts'
-import type { ShardStatus } from '../../packages/holdfast/src/features/sharding/rebalancing/status.ts'
+import type { CheckedPlan } from '../../packages/holdfast/src/extensions/sharding/rebalancing/operations.ts'
+import type { ShardStatus } from '../../packages/holdfast/src/extensions/sharding/rebalancing/status.ts'
 import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
@@ -17,7 +17,7 @@ import { freePorts } from '../support/free-ports.ts'
 import { linkTemplate } from '../support/pglite-template.ts'
 import { startCommand } from './console-process.ts'
 
-const FOLDER = 'test/features/sharding/rebalancing/tenants'
+const FOLDER = 'test/extensions/sharding/rebalancing/tenants'
 const READ_TOKEN = 'r'.repeat(32)
 const PATIENT = ['--max-pause', '60s', '--batch-size', '64']
 

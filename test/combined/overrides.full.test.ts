@@ -1,7 +1,7 @@
 /**
  * Operator overrides on the combined system, with its tenants, shard moves and a rolling deploy.
  *
- * On a push, `simulation.slow.test.ts` runs this system with faults, and `test/core/overrides` tests each override.
+ * On a push, `simulation.slow.test.ts` runs this system with faults, and `test/core/operate/overrides` tests each override.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

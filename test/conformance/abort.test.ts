@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import type {
   OutgoingRequest,
   WireResponse,
-} from '../../packages/holdfast/src/base/world/network.ts'
-import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
+} from '../../packages/holdfast/src/core/base/world/network.ts'
+import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
 import { HOST } from '../support/raw-socket.ts'
 import { outgoingRequest } from '../support/outgoing-request.ts'
 

@@ -7,15 +7,19 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
 import { serve } from 'holdfast/node'
-import type { ReceivedMessage } from '../../packages/holdfast/src/events/broker/queues.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import type { ReceivedMessage } from '../../packages/holdfast/src/extensions/brokers/queues.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
 import {
   type RedisReply,
   RedisConnection,
   replyToString,
-} from '../../packages/holdfast/src/adapters/redis/connection.ts'
-import { RedisQueues } from '../../packages/holdfast/src/adapters/redis/queues.ts'
-import { redis } from '../../packages/holdfast/src/adapters/redis/redis.ts'
+} from '../../packages/holdfast/src/extensions/redis/connection.ts'
+import { RedisQueues } from '../../packages/holdfast/src/extensions/redis/queues.ts'
+import { redis } from '../../packages/holdfast/src/extensions/redis/redis.ts'
 import { accessSystem } from '../support/access-system.ts'
 import { type TestBroker, EDGE, failureOfStart } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'

@@ -10,8 +10,8 @@ import { test } from 'node:test'
 import type {
   OutgoingRequest,
   WireResponse,
-} from '../../packages/holdfast/src/base/world/network.ts'
-import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
+} from '../../packages/holdfast/src/core/base/world/network.ts'
+import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
 import { settle } from '../support/manual-world.ts'
 import { HOST } from '../support/raw-socket.ts'
 

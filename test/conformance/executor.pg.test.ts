@@ -1,7 +1,7 @@
 /**
  * Conformance suite for the SQL libraries whose caller-managed transactions Holdfast accepts.
- * Covers X1 to X3 of `packages/holdfast/src/db/sql-clients/executor.ts` and T1 to
- * T5 of `packages/holdfast/src/execution/external-transaction.ts`.
+ * Covers X1 to X3 of `packages/holdfast/src/core/db/sql-clients/executor.ts` and T1 to
+ * T5 of `packages/holdfast/src/core/transaction/external-transaction.ts`.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
@@ -10,21 +10,29 @@ import {
   cancelKey,
   outboxOf,
   runOnce,
-} from '../../packages/holdfast/src/execution/external-transaction.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import { type BacklogOptions, contract, event } from '../../packages/holdfast/src/model/contract.ts'
-import { service } from '../../packages/holdfast/src/model/service.ts'
-import { sql } from '../../packages/holdfast/src/model/executor.ts'
-import { system } from '../../packages/holdfast/src/model/system.ts'
-import { subscribe } from '../../packages/holdfast/src/model/subscription.ts'
-import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+} from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import {
+  type BacklogOptions,
+  contract,
+  event,
+} from '../../packages/holdfast/src/calls/model/contract.ts'
+import { service } from '../../packages/holdfast/src/services/model/service.ts'
+import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
+import { system } from '../../packages/holdfast/src/services/model/system.ts'
+import { subscribe } from '../../packages/holdfast/src/core/model/subscription.ts'
+import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventSystem, manualWorld, orders } from '../support/event-world.ts'
 import { openSqlLibraries } from '../support/sql-libraries.ts'
-import { toExecutor } from '../../packages/holdfast/src/db/sql-clients/executor.ts'
+import { toExecutor } from '../../packages/holdfast/src/core/db/sql-clients/executor.ts'
 
 const url = await freshPostgresUrl()
 const holdfast = openDatabase(connectPostgres({ url }), {

@@ -7,11 +7,15 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
 import { eventually } from '../support/eventually.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 

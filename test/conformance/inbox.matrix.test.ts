@@ -4,14 +4,22 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { executeCommand } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
-import { inboxId, inboxKind } from '../../packages/holdfast/src/execution/inbox-id.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import { claim, storeResponse, findRecord } from '../../packages/holdfast/src/execution/inbox.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import { executeCommand } from '../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
+import { inboxId, inboxKind } from '../../packages/holdfast/src/core/transaction/inbox-id.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import {
+  claim,
+  storeResponse,
+  findRecord,
+} from '../../packages/holdfast/src/core/transaction/inbox.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
 import { engines } from '../support/databases.ts'
 import {
   eventDatabase,

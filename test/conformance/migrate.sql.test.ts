@@ -4,15 +4,19 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import { assembleHost } from '../../packages/holdfast/src/adapters/assemble-host.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import type { Migration } from '../../packages/holdfast/src/db/migrations/migration.ts'
-import { migrate, migrationStatus } from '../../packages/holdfast/src/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { CORE_MIGRATIONS } from '../../packages/holdfast/src/db/schema.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import type { Migration } from '../../packages/holdfast/src/core/db/migrations/migration.ts'
+import { migrate, migrationStatus } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import { CORE_MIGRATIONS } from '../../packages/holdfast/src/core/db/schema.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
 import { engines, postgres } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'

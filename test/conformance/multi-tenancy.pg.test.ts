@@ -6,20 +6,24 @@ import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { serve } from 'holdfast/node'
 import { createTestIssuer } from 'holdfast-dev/tokens'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import {
   confineToTenant,
   verifyTenancy,
-} from '../../packages/holdfast/src/execution/auth/tenancy.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { redrive } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
-import { newTrace } from '../../packages/holdfast/src/telemetry/trace-context.ts'
-import { runInContext } from '../../packages/holdfast/src/telemetry/context.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+} from '../../packages/holdfast/src/services/auth/tenancy.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import { redrive } from '../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+import { newTrace } from '../../packages/holdfast/src/core/telemetry/trace-context.ts'
+import { runInContext } from '../../packages/holdfast/src/core/telemetry/context.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
-import { notesSystem } from '../core/auth/notes-system.ts'
+import { notesSystem } from '../services/auth/notes-system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LogRecord, serve, type TelemetryEvent } from 'holdfast/node'
-import { ensureDatabase } from '../../packages/holdfast/src/adapters/postgres/ensure-database.ts'
+import { ensureDatabase } from '../../packages/holdfast/src/core/db/postgres/ensure-database.ts'
 import { eventually } from '../support/eventually.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 import { failingSystem } from '../support/failing-system.ts'

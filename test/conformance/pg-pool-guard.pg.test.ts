@@ -7,11 +7,15 @@ import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
 import pg from 'pg'
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import { guardPgPools } from '../../packages/holdfast/src/adapters/sql-clients/guard-pg-pools.ts'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { guardPgPools } from '../../packages/holdfast/src/services/sql-clients/guard-pg-pools.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 
 test('a plain pg pool rejects queries only inside a Holdfast transaction', async () => {

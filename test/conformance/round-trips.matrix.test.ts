@@ -9,11 +9,15 @@ import { type HandlerExecutor, isHoldfastError } from 'holdfast'
 import { drizzle } from 'holdfast/drizzle'
 import { kysely } from 'holdfast/kysely'
 import { sql } from 'kysely'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import { confineToTenant } from '../../packages/holdfast/src/execution/auth/tenancy.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import type { Transaction } from '../../packages/holdfast/src/db/database.ts'
-import { problemReply } from '../../packages/holdfast/src/rpc/protocol/problem-details.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { confineToTenant } from '../../packages/holdfast/src/services/auth/tenancy.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import type { Transaction } from '../../packages/holdfast/src/core/db/database.ts'
+import { problemReply } from '../../packages/holdfast/src/core/http/problem-details.ts'
 import { type DatabaseEngine, engines, postgres } from '../support/databases.ts'
 import { recordRoundTrips } from '../support/round-trips.ts'
 

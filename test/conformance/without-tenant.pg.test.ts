@@ -10,15 +10,19 @@ import { leader } from 'holdfast/leaders'
 import { connect, serve } from 'holdfast/node'
 import { signWebhook, SIMULATED_WEBHOOK_SECRET } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
 
 const role = 'notes_tenant'
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })
-const database = sql({ migrations: new URL('../core/auth/invoices/', import.meta.url) })
+const database = sql({ migrations: new URL('../services/auth/invoices/', import.meta.url) })
 const billing = contract(
   'billing',
   {

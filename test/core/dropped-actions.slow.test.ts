@@ -18,7 +18,7 @@ import {
 import { serverSentEvents, watchJob } from 'holdfast/http'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
-import { byId, database, Id, log } from '../features/workflows/cases/kit.ts'
+import { byId, database, Id, log } from './workflows/cases/kit.ts'
 
 const refusing = { input: Id, refuses: { no: Id } } as const
 const bank = contract('bank', {

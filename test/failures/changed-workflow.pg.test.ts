@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { devHooks } from '../../packages/holdfast/src/base/world/dev-hooks.ts'
-import { workflow } from '../../packages/holdfast/src/model/workflows/workflow.ts'
+import { devHooks } from '../../packages/holdfast/src/core/base/world/dev-hooks.ts'
+import { workflow } from '../../packages/holdfast/src/core/model/workflows/workflow.ts'
 import {
   database,
   decisions,
@@ -13,7 +13,7 @@ import {
   type Steps,
   trips,
   WorkflowRig,
-} from '../features/workflows/rig.ts'
+} from '../core/workflows/rig.ts'
 import { postgres } from '../support/databases.ts'
 
 const release = (run: (w: Steps) => Promise<void>) =>

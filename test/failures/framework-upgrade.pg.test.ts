@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectPostgres } from '../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { findViolations } from '../core/upgrades/migration-policy.ts'
-import { holdOpen, NEXT, upgrade, waitingFor } from '../core/upgrades/next-version.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { findViolations } from '../core/db/upgrades/migration-policy.ts'
+import { holdOpen, NEXT, upgrade, waitingFor } from '../core/db/upgrades/next-version.ts'
 import { eventually } from '../support/eventually.ts'
 import { effectsIn, finishWork, freshUrls, leaveWork, start } from '../support/in-flight/rig.ts'
 import { open } from '../support/migrating.ts'

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { cartsEdge as carts } from '../features/sharding/routing/carts/system.ts'
-import { customerIn, Rig } from '../features/sharding/routing/rig.ts'
+import { cartsEdge as carts } from '../extensions/sharding/routing/carts/system.ts'
+import { customerIn, Rig } from '../extensions/sharding/routing/rig.ts'
 
 const customer = customerIn(0)
 

@@ -6,24 +6,32 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ConnectionPool } from '../../packages/holdfast/src/db/connection.ts'
-import { readMigrations } from '../../packages/holdfast/src/host/migrations.ts'
+import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
+import { readMigrations } from '../../packages/holdfast/src/services/host/migrations.ts'
 import {
   databasesOf,
   serviceContextOf,
   type ServiceHost,
-} from '../../packages/holdfast/src/host/host.ts'
-import { assembleHost } from '../../packages/holdfast/src/adapters/assemble-host.ts'
-import { FEATURES } from '../../packages/holdfast/src/features/index.ts'
-import { readGauges } from '../../packages/holdfast/src/host/metrics/gauges.ts'
-import { applyPlan } from '../../packages/holdfast/src/features/sharding/rebalancing/apply-plan.ts'
-import type { PlanRequest } from '../../packages/holdfast/src/features/sharding/rebalancing/operations.ts'
-import { bucketOf } from '../../packages/holdfast/src/features/sharding/routing/bucket.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import { database, tenants, usageService } from '../features/sharding/rebalancing/tenants/system.ts'
+} from '../../packages/holdfast/src/services/host/host.ts'
+import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
+import { FEATURES } from '../../packages/holdfast/src/serve/extensions.ts'
+import { readGauges } from '../../packages/holdfast/src/core/metrics/gauges.ts'
+import { applyPlan } from '../../packages/holdfast/src/extensions/sharding/rebalancing/apply-plan.ts'
+import type { PlanRequest } from '../../packages/holdfast/src/extensions/sharding/rebalancing/operations.ts'
+import { bucketOf } from '../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import {
+  database,
+  tenants,
+  usageService,
+} from '../extensions/sharding/rebalancing/tenants/system.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
-import { ShardedDatabases } from '../../packages/holdfast/src/features/sharding/sharded-databases.ts'
+import { ShardedDatabases } from '../../packages/holdfast/src/extensions/sharding/sharded-databases.ts'
 
 const HOT_TENANT = 'acme'
 const COMMANDS = 400

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { writeOwnership } from '../../packages/holdfast/src/features/sharding/routing/ownership.ts'
-import { MoveRig, startLoad } from '../features/sharding/moves/rig.ts'
+import { writeOwnership } from '../../packages/holdfast/src/extensions/sharding/routing/ownership.ts'
+import { MoveRig, startLoad } from '../extensions/sharding/moves/rig.ts'
 import { engines } from '../support/databases.ts'
 
 const TIMEOUT = { timeoutMs: 60_000 }

@@ -12,7 +12,7 @@ import {
   type SimulatedJobs,
   simulateJobs,
   sleep,
-} from '../features/jobs/simulated-rig.ts'
+} from '../core/jobs/simulated-rig.ts'
 
 const MAILS = 4
 const HOUR_MS = 3_600_000

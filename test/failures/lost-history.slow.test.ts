@@ -22,7 +22,7 @@ import {
 import { follow, stream, streamHistory } from 'holdfast/event-sourcing'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { readerDatabase, reports } from '../features/event-sourcing/streams/accounts.ts'
+import { readerDatabase, reports } from '../extensions/event-sourcing/streams/accounts.ts'
 import { byLevel } from '../support/level.ts'
 import { assertProtected } from '../support/seeds.ts'
 

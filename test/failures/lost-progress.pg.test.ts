@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
 import { z } from 'zod'
-import { database, defaults, Gate, JobRig, media } from '../features/jobs/rig.ts'
+import { database, defaults, Gate, JobRig, media } from '../core/jobs/rig.ts'
 import { postgres } from '../support/databases.ts'
 
 /** Returns how many parts were encoded, if the first worker stops for good before the last of 60. */

@@ -9,11 +9,11 @@ import { z } from 'zod'
 import { Fleet } from '../../packages/dev/src/console/fleet.ts'
 import { writeIncidentReport } from '../../packages/dev/src/console/incident.ts'
 import { Storage } from '../../packages/dev/src/console/store/storage.ts'
-import { AdminApi } from '../../packages/holdfast/src/host/admin/admin-api.ts'
-import type { Listener } from '../../packages/holdfast/src/base/world/network.ts'
+import { AdminApi } from '../../packages/holdfast/src/core/worker/admin/admin-api.ts'
+import type { Listener } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { noDatabase, startServices } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'
-import { FEATURES } from '../../packages/holdfast/src/features/index.ts'
+import { FEATURES } from '../../packages/holdfast/src/serve/extensions.ts'
 
 const TOKEN = 't'.repeat(32)
 const Empty = z.object({})

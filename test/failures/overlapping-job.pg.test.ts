@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
-import { database, defaults, Gate, log, JobRig, media } from '../features/jobs/rig.ts'
+import { database, defaults, Gate, log, JobRig, media } from '../core/jobs/rig.ts'
 import { postgres } from '../support/databases.ts'
 
 /** The first attempt stalls until a second one has completed the job, and then writes. */

@@ -2,7 +2,7 @@
  * X3: every service may call everything.
  *
  * An attacker who controls one service has its valid identity, and tries to issue refunds and to
- * forge events with it. The invariants are those of `rpc/server/access-control.ts`.
+ * forge events with it. The invariants are those of `services/server/access-control.ts`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

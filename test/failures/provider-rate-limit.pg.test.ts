@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
-import { database, defaults, entries, JobRig, media } from '../features/jobs/rig.ts'
+import { database, defaults, entries, JobRig, media } from '../core/jobs/rig.ts'
 import { postgres } from '../support/databases.ts'
 
 const LIMIT = { max: 10, per: '1s' } as const

@@ -11,10 +11,10 @@ import { test } from 'node:test'
 import {
   type LookupResult,
   ServiceDiscovery,
-} from '../../packages/holdfast/src/rpc/discovery/discovery.ts'
-import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
-import { edge } from '../../packages/holdfast/src/model/edge.ts'
-import type { WireHandler } from '../../packages/holdfast/src/base/world/network.ts'
+} from '../../packages/holdfast/src/calls/discovery/discovery.ts'
+import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
+import { edge } from '../../packages/holdfast/src/calls/model/edge.ts'
+import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { json, notSent, neverRespond } from '../support/scripted-server.ts'

@@ -5,12 +5,12 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/features/sharding/moves/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/extensions/sharding/moves/${file}`, original, replacement }
 }
 
-const PENDING = 'test/features/sharding/moves/pending-work.system.test.ts'
-const COUNTERS = 'test/features/sharding/moves/counters.system.test.ts'
-const STREAMS = 'test/features/sharding/moves/streams.system.test.ts'
+const PENDING = 'test/extensions/sharding/moves/pending-work.system.test.ts'
+const COUNTERS = 'test/extensions/sharding/moves/counters.system.test.ts'
+const STREAMS = 'test/extensions/sharding/moves/streams.system.test.ts'
 
 /** The mutants of the cut-over and clean-up of moves, in the order of `docs/design/mutants.md`. */
 export const cutOverMutants: readonly Mutant[] = [
@@ -68,7 +68,7 @@ export const cutOverMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/features/sharding/regressions/move-stalls-other-buckets.pg.test.ts',
+      file: 'test/extensions/sharding/regressions/move-stalls-other-buckets.pg.test.ts',
       test: 'keys are bound during the pause of a move',
     },
   },
@@ -100,7 +100,7 @@ export const cutOverMutants: readonly Mutant[] = [
     description: "a move deletes the seed rows of the target's own buckets",
     patches: [patch('delete-seed-rows.ts', ' and ${inBuckets(table, move.buckets)}', '')],
     killedBy: {
-      file: 'test/features/sharding/moves/existing-service.system.test.ts',
+      file: 'test/extensions/sharding/moves/existing-service.system.test.ts',
       test: 'a move keeps the seed rows of a bucket that the target owns',
     },
   },
@@ -109,7 +109,7 @@ export const cutOverMutants: readonly Mutant[] = [
     description: 'the clean-up fires the triggers of the rows that it deletes',
     patches: [patch('delete-rows.ts', 'await skipTriggers(tx)', '')],
     killedBy: {
-      file: 'test/features/sharding/moves/held.pg.test.ts',
+      file: 'test/extensions/sharding/moves/held.pg.test.ts',
       test: 'rows arrive byte for byte, and a revert brings them back',
     },
   },
@@ -118,7 +118,7 @@ export const cutOverMutants: readonly Mutant[] = [
     description: 'a repeated clean-up deletes a bucket that has returned',
     patches: [patch('delete-rows.ts', '[...moving, ...present]', 'moving')],
     killedBy: {
-      file: 'test/features/sharding/regressions/clean-up-leaves-rows.pg.test.ts',
+      file: 'test/extensions/sharding/regressions/clean-up-leaves-rows.pg.test.ts',
       test: 'resuming a finished move deletes leftovers, but no bucket that has returned',
     },
   },

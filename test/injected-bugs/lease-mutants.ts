@@ -3,12 +3,12 @@
  */
 import type { Patch } from './bug.ts'
 
-const LEASE = 'packages/holdfast/src/db/leases/lease.ts'
-const FENCE = 'packages/holdfast/src/db/tables/leases.ts'
+const LEASE = 'packages/holdfast/src/core/db/leases/lease.ts'
+const FENCE = 'packages/holdfast/src/core/db/tables/leases.ts'
 const SUITE = 'test/conformance/lease-store.matrix.test.ts'
 
 const TAKEOVER_WAITS = {
-  file: 'test/features/leaders/fence.pg.test.ts',
+  file: 'test/extensions/leaders/fence.pg.test.ts',
   test: 'F1: a takeover waits for an open fenced transaction',
 }
 
@@ -31,7 +31,7 @@ export const leaseMutants = [
     description: '`(name, token)` is not a unique key',
     patches: [
       patch(
-        'packages/holdfast/src/db/tables/leases.ts',
+        'packages/holdfast/src/core/db/tables/leases.ts',
         'lease_fence unique (name, token)',
         'lease_fence check (true)',
       ),
@@ -64,7 +64,7 @@ export const leaseMutants = [
     description: 'the fence does not check the holder',
     patches: [patch(FENCE, ' and holder = lease_holder', '')],
     killedBy: {
-      file: 'test/features/leaders/fence.pg.test.ts',
+      file: 'test/extensions/leaders/fence.pg.test.ts',
       test: 'the fence rejects another holder that has the same token',
     },
   },
@@ -103,7 +103,7 @@ export const leaseMutants = [
     description: 'the lease table is unlogged',
     patches: [
       patch(
-        'packages/holdfast/src/db/tables/leases.ts',
+        'packages/holdfast/src/core/db/tables/leases.ts',
         'create table hf.lease (',
         'create unlogged table hf.lease (',
       ),

@@ -5,19 +5,19 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/features/sharding/moves/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/extensions/sharding/moves/${file}`, original, replacement }
 }
 
 function patchFence(original: string, replacement: string): Patch {
-  return { file: 'packages/holdfast/src/db/tables/buckets.ts', original, replacement }
+  return { file: 'packages/holdfast/src/core/db/tables/buckets.ts', original, replacement }
 }
 
 const FENCE = {
-  file: 'test/features/sharding/routing/fence.pg.test.ts',
+  file: 'test/extensions/sharding/routing/fence.pg.test.ts',
   test: 'a write commits before the seal or is rejected, and a read never sees a cleanup',
 }
 
-const file = 'test/features/sharding/moves/held.pg.test.ts'
+const file = 'test/extensions/sharding/moves/held.pg.test.ts'
 const ORDER = { file, test: 'O1, O3: the target opens after the seal, and the directory follows' }
 
 /** The mutants of moves, in the order of `docs/design/mutants.md`. */
@@ -27,7 +27,7 @@ export const moveMutants: readonly Mutant[] = [
     description: 'a transaction on a bucket has no fence',
     patches: [
       {
-        file: 'packages/holdfast/src/db/transaction.ts',
+        file: 'packages/holdfast/src/core/db/transaction.ts',
         original: '[fenceStatement(bucket)]',
         replacement: '[]',
       },
@@ -39,13 +39,13 @@ export const moveMutants: readonly Mutant[] = [
     description: 'the router does not ask for the fence',
     patches: [
       {
-        file: 'packages/holdfast/src/features/sharding/routing/router.ts',
+        file: 'packages/holdfast/src/extensions/sharding/routing/router.ts',
         original: '{ ...options, timeoutMs, bucket }',
         replacement: '{ ...options, timeoutMs }',
       },
     ],
     killedBy: {
-      file: 'test/features/sharding/routing/routing.pg.test.ts',
+      file: 'test/extensions/sharding/routing/routing.pg.test.ts',
       test: 'an instance with a stale route neither writes nor reads the old copy',
     },
   },

@@ -5,11 +5,11 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/features/reconciliation/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/extensions/reconciliation/${file}`, original, replacement }
 }
 
-const RECONCILE = 'test/features/reconciliation/reconcile.pg.test.ts'
-const RUN = 'test/features/reconciliation/run.sql.test.ts'
+const RECONCILE = 'test/extensions/reconciliation/reconcile.pg.test.ts'
+const RUN = 'test/extensions/reconciliation/run.sql.test.ts'
 
 /** The mutants of reconciliation, in the order of `docs/design/mutants.md`. */
 export const reconciliationMutants: readonly Mutant[] = [

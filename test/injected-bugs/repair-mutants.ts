@@ -4,10 +4,10 @@
 import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
-const REPAIRS = 'test/features/workflows/repairs.pg.test.ts'
+const REPAIRS = 'test/core/workflows/repairs.pg.test.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/features/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/extensions/${file}`, original, replacement }
 }
 
 /** The mutants of repairs, in the order of `docs/design/mutants.md`. */
@@ -17,7 +17,7 @@ export const repairMutants: readonly Mutant[] = [
     description: 'a job does not record that its `onFailed` has committed',
     patches: [patch('jobs/attempt.ts', "['fail', onFailed !== undefined]", "['fail', false]")],
     killedBy: {
-      file: 'test/features/jobs/cases/retried-job-is-refunded-twice-and-paid.pg.test.ts',
+      file: 'test/core/jobs/cases/retried-job-is-refunded-twice-and-paid.pg.test.ts',
       test: 'a job whose onFailed has committed runs again only if that risk is named',
     },
   },
@@ -44,7 +44,7 @@ export const repairMutants: readonly Mutant[] = [
     description: 'a kept step may have used a result that a repair replaces',
     patches: [patch('workflows/repair.ts', 'if (user !== undefined &&', 'if (false &&')],
     killedBy: {
-      file: 'test/features/workflows/cases/bulk-restart-keeps-id-of-released-hold.pg.test.ts',
+      file: 'test/core/workflows/cases/bulk-restart-keeps-id-of-released-hold.pg.test.ts',
       test: 'a run that has used the result of an undone step needs that step to be repeated',
     },
   },

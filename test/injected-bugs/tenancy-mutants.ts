@@ -8,8 +8,8 @@ function patch(file: string, original: string, replacement: string): Patch {
   return { file: `packages/holdfast/src/${file}`, original, replacement }
 }
 
-const TENANTS = 'test/core/auth/tenants.system.test.ts'
-const PROJECTIONS = 'test/features/event-sourcing/projections/postgres.pg.test.ts'
+const TENANTS = 'test/services/auth/tenants.system.test.ts'
+const PROJECTIONS = 'test/extensions/event-sourcing/projections/postgres.pg.test.ts'
 
 /** The mutants of tenancy, in the order of `docs/design/mutants.md`. */
 export const tenancyMutants: readonly Mutant[] = [
@@ -18,13 +18,13 @@ export const tenancyMutants: readonly Mutant[] = [
     description: 'a scatter-gather query is not confined to the tenant',
     patches: [
       patch(
-        'rpc/server/shard-routing.ts',
+        'services/server/shard-routing.ts',
         "openExecutor(serviceContext, tx, principal, 'read-only')",
         "openExecutor({ hooks, service: {} }, tx, principal, 'read-only')",
       ),
     ],
     killedBy: {
-      file: 'test/features/sharding/routing/tenancy.slow.test.ts',
+      file: 'test/extensions/sharding/routing/tenancy.slow.test.ts',
       test: "a scatter-gather query returns only its tenant's rows of each shard",
     },
   },
@@ -33,7 +33,7 @@ export const tenancyMutants: readonly Mutant[] = [
     description: '`read` in a prepare phase is not confined to the tenant',
     patches: [
       patch(
-        'rpc/server/prepare-read.ts',
+        'core/transaction/prepare-read.ts',
         "openExecutor(serviceContext, tx, principal, 'read-only')",
         "openExecutor({ ...serviceContext, service: {} }, tx, principal, 'read-only')",
       ),
@@ -48,7 +48,7 @@ export const tenancyMutants: readonly Mutant[] = [
     description: "a projection applies a whole batch as its first event's tenant",
     patches: [
       patch(
-        'features/event-sourcing/projections/apply.ts',
+        'extensions/event-sourcing/projections/apply.ts',
         '(row) => row.tenant',
         '() => rows[0].tenant',
       ),
@@ -61,7 +61,7 @@ export const tenancyMutants: readonly Mutant[] = [
   {
     number: 'M43',
     description: 'an inline projection identifies a stream without its tenant',
-    patches: [patch('features/event-sourcing/projections/positions.ts', '${tenant}', '')],
+    patches: [patch('extensions/event-sourcing/projections/positions.ts', '${tenant}', '')],
     killedBy: {
       file: PROJECTIONS,
       test: 'with tenancy and a query builder, each event is applied as its own tenant',
@@ -72,13 +72,13 @@ export const tenancyMutants: readonly Mutant[] = [
     description: "a follower is not confined to its event's tenant",
     patches: [
       patch(
-        'features/event-sourcing/followers/apply.ts',
+        'extensions/event-sourcing/followers/apply.ts',
         'openExecutor(serviceContext, ',
         'openExecutor({ ...serviceContext, service: {} }, ',
       ),
     ],
     killedBy: {
-      file: 'test/features/event-sourcing/streams/followers.pg.test.ts',
+      file: 'test/extensions/event-sourcing/streams/followers.pg.test.ts',
       test: "a follower with tenancy applies the history and later events as each event's tenant",
     },
   },
@@ -86,10 +86,10 @@ export const tenancyMutants: readonly Mutant[] = [
     number: 'M45',
     description: "a request for a history receives other tenants' events",
     patches: [
-      patch('features/event-sourcing/streams/feed.ts', "tenant === '' ? null : tenant", 'null'),
+      patch('extensions/event-sourcing/streams/feed.ts', "tenant === '' ? null : tenant", 'null'),
     ],
     killedBy: {
-      file: 'test/features/event-sourcing/streams/streams.sql.test.ts',
+      file: 'test/extensions/event-sourcing/streams/streams.sql.test.ts',
       test: "tenants with the same stream ID do not see or change each other's events",
     },
   },
@@ -98,7 +98,7 @@ export const tenancyMutants: readonly Mutant[] = [
     description: "an event's payload chooses the tenant of the workflow that it signals",
     patches: [
       patch(
-        'features/workflows/runtime.ts',
+        'core/workflows/runtime.ts',
         'principal?.tenant ?? source.tenant?.(payload)',
         'source.tenant?.(payload) ?? principal?.tenant',
       ),
@@ -111,7 +111,7 @@ export const tenancyMutants: readonly Mutant[] = [
   {
     number: 'M48',
     description: "a slash in a tenant's name is not escaped in a stored ID",
-    patches: [patch('execution/auth/tenant-id.ts', '/[%/]/g', '/%/g')],
+    patches: [patch('core/runtime/tenant-id.ts', '/[%/]/g', '/%/g')],
     killedBy: { file: TENANTS, test: 'N1: no two pairs of a tenant and an ID are stored alike' },
   },
   {
@@ -119,7 +119,7 @@ export const tenancyMutants: readonly Mutant[] = [
     description: 'a waiting event from a broker loses its principal',
     patches: [
       patch(
-        'events/broker/broker-reader.ts',
+        'extensions/brokers/broker-reader.ts',
         '...attributes,',
         '...attributes, principal: undefined,',
       ),

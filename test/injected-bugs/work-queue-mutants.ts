@@ -5,11 +5,11 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/execution/work/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/core/queue/${file}`, original, replacement }
 }
 
 function patchClaim(original: string, replacement: string): Patch {
-  return { file: 'packages/holdfast/src/db/queue/claim.sql', original, replacement }
+  return { file: 'packages/holdfast/src/core/db/queue/claim.sql', original, replacement }
 }
 
 const claimTest = (test: string): Mutant['killedBy'] => ({
@@ -159,7 +159,7 @@ export const workQueueMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/features/jobs/planner.pg.test.ts',
+      file: 'test/core/jobs/planner.pg.test.ts',
       test: 'each statement reads few rows with the plan for an empty table',
     },
   },
@@ -168,7 +168,7 @@ export const workQueueMutants: readonly Mutant[] = [
     description: 'a claim completes a job that another attempt has',
     patches: [
       {
-        file: 'packages/holdfast/src/features/jobs/functions.sql',
+        file: 'packages/holdfast/src/core/jobs/functions.sql',
         original: 'and job.owner = given.owner',
         replacement: '',
       },

@@ -6,11 +6,11 @@ import type { Mutant } from './mutants.ts'
 
 /** A change to a file of the workflow engine. */
 export function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/features/workflows/${file}`, original, replacement }
+  return { file: `packages/holdfast/src/core/workflows/${file}`, original, replacement }
 }
 
-const RACES = 'test/features/workflows/races.pg.test.ts'
-const PLANNER = 'test/features/workflows/planner.slow.test.ts'
+const RACES = 'test/core/workflows/races.pg.test.ts'
+const PLANNER = 'test/core/workflows/planner.slow.test.ts'
 
 /** The workflow mutants, in the order of `docs/design/mutants.md`. */
 export const workflowMutants: readonly Mutant[] = [
@@ -79,7 +79,7 @@ export const workflowMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/features/workflows/deploy-changes.test.ts',
+      file: 'test/core/workflows/deploy-changes.test.ts',
       test: 'a release that swaps steps behind a run sends nothing for it',
     },
   },

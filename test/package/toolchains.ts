@@ -58,7 +58,7 @@ export async function checkPgBouncer(): Promise<void> {
     cd '${ROOT}'
     export TEST_ENGINES=postgres TEST_PGBOUNCER='${installTool('pgbouncer-trixie')}'
     "$TEST_PGBOUNCER" --version | grep 'PgBouncer 1.24'
-    npx node --conditions=holdfast-src --test test/core/database/regressions/pgbouncer-refuses-start.system.test.ts
+    npx node --conditions=holdfast-src --test test/core/db/regressions/pgbouncer-refuses-start.system.test.ts
     TEST_DATABASE_ACCESS=pgbouncer npx node --conditions=holdfast-src --test test/conformance/database{,-values,-concurrency}.matrix.test.ts`)
 }
 

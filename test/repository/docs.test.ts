@@ -7,7 +7,7 @@ import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
 import { test } from 'node:test'
 import { SCRIPTS as PROJECT_SCRIPTS } from '../../packages/create-holdfast/src/manifest.ts'
-import { catalog } from '../../packages/holdfast/src/base/errors/catalog.ts'
+import { catalog } from '../../packages/holdfast/src/core/base/errors/catalog.ts'
 import manifest from '../../package.json' with { type: 'json' }
 import { anchorsOf, blocksOf, linksOf, rowsOf, sectionsOf } from './docs/page.ts'
 import { type Source, read } from '../architecture/source.ts'
@@ -23,7 +23,7 @@ test('the error reference has exactly one section per error code', () => {
   assert.deepEqual(
     sections.toSorted(),
     codes.map(([code]) => code).toSorted(),
-    `docs/reference/errors.md and packages/holdfast/src/base/errors/catalog.ts differ. Use this template for a new section:\n${template}`,
+    `docs/reference/errors.md and packages/holdfast/src/core/base/errors/catalog.ts differ. Use this template for a new section:\n${template}`,
   )
 })
 
@@ -97,11 +97,11 @@ test('the configuration reference lists exactly the environment variables that a
     ([cell = '']) => /^`([A-Z][A-Z_]+)(?:<[A-Z]+>)?(?:__<SHARD>)?`$/.exec(cell)?.[1] ?? [],
   )
   const text = read(
-    'packages/holdfast/src/adapters/{metrics,telemetry}/settings.ts',
-    'packages/holdfast/src/host/config/*config.ts',
-    'packages/holdfast/src/adapters/serve.ts',
-    'packages/holdfast/src/adapters/jwt/jwt.ts',
-    'packages/holdfast/src/adapters/http/safe-fetch.ts',
+    'packages/holdfast/src/core/db/{metrics,telemetry}/settings.ts',
+    'packages/holdfast/src/services/config/*config.ts',
+    'packages/holdfast/src/serve/serve.ts',
+    'packages/holdfast/src/services/jwt/jwt.ts',
+    'packages/holdfast/src/calls/http/safe-fetch.ts',
   )
     .map((source) => source.text)
     .join('\n')

@@ -5,27 +5,31 @@
  * Each service has its own database on one real PostgreSQL server. They communicate through an
  * in-process network that drops some responses, which causes redeliveries.
  */
-import { command, contract, event } from '../../packages/holdfast/src/model/contract.ts'
-import { type Schema, voidSchema } from '../../packages/holdfast/src/model/schema.ts'
-import { service, type Service } from '../../packages/holdfast/src/model/service.ts'
-import { sql } from '../../packages/holdfast/src/model/executor.ts'
-import { system, type System } from '../../packages/holdfast/src/model/system.ts'
-import { subscribe } from '../../packages/holdfast/src/model/subscription.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import type { Network, World } from '../../packages/holdfast/src/base/world/world.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import { createRelay, type Relay } from '../../packages/holdfast/src/events/relay/relay.ts'
-import { httpPush } from '../../packages/holdfast/src/events/broker/http-push.ts'
-import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
+import { command, contract, event } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { type Schema, voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
+import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
+import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
+import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
+import { subscribe } from '../../packages/holdfast/src/core/model/subscription.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import type { Network, World } from '../../packages/holdfast/src/core/base/world/world.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import { createRelay, type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
+import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
+import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
 import {
   connectPostgres,
   ensureDatabase,
-} from '../../packages/holdfast/src/adapters/postgres/pool.ts'
+} from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 
 /** The payload of every event. */
 export interface Payload {

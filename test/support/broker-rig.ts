@@ -4,20 +4,24 @@
  * clocks.
  */
 import assert from 'node:assert/strict'
-import type { BrokerFactory } from '../../packages/holdfast/src/events/broker/broker.ts'
-import { listDeadLetters } from '../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
-import { createRelay, type Relay } from '../../packages/holdfast/src/events/relay/relay.ts'
-import type { Message } from '../../packages/holdfast/src/events/envelope/message.ts'
-import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import type { SubscriptionOptions } from '../../packages/holdfast/src/model/subscription.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
-import { kafkaFeature } from '../../packages/holdfast/src/features/kafka/feature.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import type { Network } from '../../packages/holdfast/src/base/world/world.ts'
+import type { BrokerFactory } from '../../packages/holdfast/src/core/events/transport/broker.ts'
+import { listDeadLetters } from '../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+import { createRelay, type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
+import type { Message } from '../../packages/holdfast/src/core/events/envelope/message.ts'
+import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
+import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import type { SubscriptionOptions } from '../../packages/holdfast/src/core/model/subscription.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { kafkaFeature } from '../../packages/holdfast/src/extensions/kafka/feature.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import type { Network } from '../../packages/holdfast/src/core/base/world/world.ts'
 import { postgres } from './databases.ts'
 import {
   type Consume,

@@ -6,9 +6,9 @@ import { pathToFileURL } from 'node:url'
 import { type Call, client, type Edge, type Service, system } from 'holdfast'
 import { apiKey } from 'holdfast/auth'
 import { serve } from 'holdfast/node'
-import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
-import { httpNetwork } from '../../packages/holdfast/src/adapters/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/adapters/node.ts'
+import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
+import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
 import { z } from 'zod'
 
 /** A principal with a tenant. */

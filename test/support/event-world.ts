@@ -8,27 +8,31 @@
  */
 import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { EmitOptions } from '../../packages/holdfast/src/model/handler.ts'
-import { type Schema, voidSchema } from '../../packages/holdfast/src/model/schema.ts'
-import { service, type Service } from '../../packages/holdfast/src/model/service.ts'
-import { system, type System } from '../../packages/holdfast/src/model/system.ts'
-import { command, contract, event } from '../../packages/holdfast/src/model/contract.ts'
-import { sql } from '../../packages/holdfast/src/model/executor.ts'
+import type { EmitOptions } from '../../packages/holdfast/src/core/model/handler.ts'
+import { type Schema, voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
+import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
+import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
+import { command, contract, event } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
 import {
   subscribe,
   type SubscriptionOptions,
-} from '../../packages/holdfast/src/model/subscription.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
-import type { ConnectionPool } from '../../packages/holdfast/src/db/connection.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import type { IncomingRequest } from '../../packages/holdfast/src/base/world/network.ts'
-import type { Network, World } from '../../packages/holdfast/src/base/world/world.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import { createEmitter } from '../../packages/holdfast/src/execution/outbox/emit-buffer.ts'
-import { executeCommand } from '../../packages/holdfast/src/execution/idempotent-transaction.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
+} from '../../packages/holdfast/src/core/model/subscription.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
+import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import type { IncomingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
+import type { Network, World } from '../../packages/holdfast/src/core/base/world/world.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { createEmitter } from '../../packages/holdfast/src/core/transaction/outbox/emit-buffer.ts'
+import { executeCommand } from '../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
 
 /** A world whose clock moves only when the test advances it. */
 export interface ManualWorld extends World {

@@ -2,11 +2,14 @@
  * An external service with scripted responses, on an in-memory network with a manual clock.
  */
 import { command, contract, edge, query } from 'holdfast'
-import { type ClientOptions, createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
+import {
+  type ClientOptions,
+  createClient,
+} from '../../packages/holdfast/src/calls/client/client.ts'
 import { z } from 'zod'
-import type { WireHandler } from '../../packages/holdfast/src/base/world/network.ts'
+import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { ManualWorld, type SentRequest } from './manual-world.ts'
-import { withHeaders } from '../../packages/holdfast/src/adapters/http/with-headers.ts'
+import { withHeaders } from '../../packages/holdfast/src/calls/http/with-headers.ts'
 
 const [input, output] = [z.object({}), z.object({ id: z.string() })]
 const key = (): string => 'order-1'

@@ -11,10 +11,13 @@ import {
   type RuleResult,
   type Target,
 } from '../../packages/dev/src/conform/index.ts'
-import { catalog } from '../../packages/holdfast/src/base/errors/catalog.ts'
-import type { Code } from '../../packages/holdfast/src/base/errors/code.ts'
-import { sleep } from '../../packages/holdfast/src/base/world/wait.ts'
-import type { WireHandler, WireResponse } from '../../packages/holdfast/src/base/world/network.ts'
+import { catalog } from '../../packages/holdfast/src/core/base/errors/catalog.ts'
+import type { Code } from '../../packages/holdfast/src/core/base/errors/code.ts'
+import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
+import type {
+  WireHandler,
+  WireResponse,
+} from '../../packages/holdfast/src/core/base/world/network.ts'
 import { ManualWorld } from './manual-world.ts'
 
 /** The results for a known, a new, an invalid and another new event. Without a mistake, the service sends none. */

@@ -8,21 +8,21 @@
  *   M3. Data that crosses the network is copied.
  */
 import { setImmediate } from 'node:timers/promises'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
+import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import type {
   Address,
   Listener,
   OutgoingRequest,
   WireHandler,
   WireResponse,
-} from '../../packages/holdfast/src/base/world/network.ts'
+} from '../../packages/holdfast/src/core/base/world/network.ts'
 import type {
   Clock,
   Network,
   Random,
   Timers,
   World,
-} from '../../packages/holdfast/src/base/world/world.ts'
+} from '../../packages/holdfast/src/core/base/world/world.ts'
 
 interface Timer {
   readonly atMs: number

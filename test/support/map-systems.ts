@@ -2,15 +2,15 @@
  * Builds systems for the map tests from a short description of each service's calls and
  * subscriptions.
  */
-import { withPrepare } from '../../packages/holdfast/src/model/handler.ts'
-import { contract, event, query } from '../../packages/holdfast/src/model/contract.ts'
-import type { Criticality } from '../../packages/holdfast/src/model/criticality.ts'
-import { edge, type Edge } from '../../packages/holdfast/src/model/edge.ts'
-import { voidSchema } from '../../packages/holdfast/src/model/schema.ts'
-import { service, type Service } from '../../packages/holdfast/src/model/service.ts'
-import { sql } from '../../packages/holdfast/src/model/executor.ts'
-import { system, type System } from '../../packages/holdfast/src/model/system.ts'
-import { subscribe } from '../../packages/holdfast/src/model/subscription.ts'
+import { withPrepare } from '../../packages/holdfast/src/core/model/handler.ts'
+import { contract, event, query } from '../../packages/holdfast/src/calls/model/contract.ts'
+import type { Criticality } from '../../packages/holdfast/src/core/model/criticality.ts'
+import { edge, type Edge } from '../../packages/holdfast/src/calls/model/edge.ts'
+import { voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
+import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
+import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
+import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
+import { subscribe } from '../../packages/holdfast/src/core/model/subscription.ts'
 import { openToAnyone } from './authorize.ts'
 
 /** How a service calls another one. */

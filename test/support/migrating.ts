@@ -1,12 +1,16 @@
 /** Helpers for tests of migrations. */
 import { contract, type DatabaseOptions, service, sql, type System, system } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
-import type { ConnectionPool } from '../../packages/holdfast/src/db/connection.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import type { Migration } from '../../packages/holdfast/src/db/migrations/migration.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { readMigrations } from '../../packages/holdfast/src/host/migrations.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
+import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import type { Migration } from '../../packages/holdfast/src/core/db/migrations/migration.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import { readMigrations } from '../../packages/holdfast/src/services/host/migrations.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
 
 /** Opens a database in real time. Disposing it closes the pool. */
 export function open(connections: ConnectionPool): Database & AsyncDisposable {

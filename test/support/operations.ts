@@ -2,12 +2,12 @@
  * Runs operator actions on a host in this process, as its admin API would.
  */
 import assert from 'node:assert/strict'
-import { FEATURES, type OperationResults } from '../../packages/holdfast/src/features/index.ts'
+import { FEATURES, type OperationResults } from '../../packages/holdfast/src/serve/extensions.ts'
 import {
   registerOperations,
   runOperation,
-} from '../../packages/holdfast/src/host/admin/registry.ts'
-import { databasesOf, type ServiceHost } from '../../packages/holdfast/src/host/host.ts'
+} from '../../packages/holdfast/src/core/operate/registry.ts'
+import { databasesOf, type ServiceHost } from '../../packages/holdfast/src/services/host/host.ts'
 
 /** Runs one operation with a token that may write, or with a read-only one. */
 export async function runOnHost<Name extends keyof OperationResults>(

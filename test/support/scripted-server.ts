@@ -1,11 +1,14 @@
 /**
  * A `payments` server with scripted responses, and a client that calls it, in a manual world.
  */
-import { createClient } from '../../packages/holdfast/src/rpc/client/client.ts'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import type { Call } from '../../packages/holdfast/src/model/handler.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
-import type { WireHandler, WireResponse } from '../../packages/holdfast/src/base/world/network.ts'
+import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
+import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import type { Call } from '../../packages/holdfast/src/core/model/handler.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
+import type {
+  WireHandler,
+  WireResponse,
+} from '../../packages/holdfast/src/core/base/world/network.ts'
 import { ManualWorld } from './manual-world.ts'
 
 /** The origin at which the server listens. */

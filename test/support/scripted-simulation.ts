@@ -16,10 +16,13 @@ import { never, runAs } from '../../packages/dev/src/sim/kernel/current-process.
 import type { Process, ProcessMain } from '../../packages/dev/src/sim/kernel/process.ts'
 import type { RunControls } from '../../packages/dev/src/sim/run/driver.ts'
 import { simulateEach } from '../../packages/dev/src/sim/run/simulate.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { type WorkerDeclarations, workerSystem } from '../../packages/holdfast/src/model/worker.ts'
-import { toEventRecord } from '../../packages/holdfast/src/telemetry/event-log.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import {
+  type WorkerDeclarations,
+  workerSystem,
+} from '../../packages/holdfast/src/services/model/worker-system.ts'
+import { toEventRecord } from '../../packages/holdfast/src/core/telemetry/event-log.ts'
 
 /** What a script can do. Node's timers use virtual time in it. */
 export class ScriptedCluster {

@@ -1,9 +1,9 @@
 /**
  * A minimal simulation of processes and the network between them, without databases.
  */
-import { isHoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import type { WireHandler } from '../../packages/holdfast/src/base/world/network.ts'
-import type { World } from '../../packages/holdfast/src/base/world/world.ts'
+import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
+import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
 import { type FaultKind, Faults } from '../../packages/dev/src/sim/kernel/faults/fault.ts'
 import { SimulatedNetwork } from '../../packages/dev/src/sim/network/network.ts'
 import { installRealIoDetector } from '../../packages/dev/src/sim/node/patch/real-io-detector.ts'

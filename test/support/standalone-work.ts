@@ -1,8 +1,11 @@
 /** Enqueues jobs and starts runs as a web process does, without a worker of its own. */
-import { createHoldfast, type Holdfast } from '../../packages/holdfast/src/adapters/holdfast.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { frameworkExecutor } from '../../packages/holdfast/src/db/framework-schema.ts'
-import { type WorkerDeclarations, workerSystem } from '../../packages/holdfast/src/model/worker.ts'
+import { createHoldfast, type Holdfast } from '../../packages/holdfast/src/core/client/client.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { frameworkExecutor } from '../../packages/holdfast/src/core/db/framework-schema.ts'
+import {
+  type WorkerDeclarations,
+  workerSystem,
+} from '../../packages/holdfast/src/services/model/worker-system.ts'
 
 export function workOn(db: Database, declarations: WorkerDeclarations): Holdfast {
   return createHoldfast({

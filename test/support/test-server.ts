@@ -1,18 +1,25 @@
 /**
  * Runs one service on a real database without a network, for tests of the server pipeline.
  */
-import { createServiceServer } from '../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/execution/context/service-context.ts'
-import { HoldfastError } from '../../packages/holdfast/src/base/errors/error.ts'
-import type { Service } from '../../packages/holdfast/src/model/service.ts'
-import type { System } from '../../packages/holdfast/src/model/system.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/telemetry/events.ts'
-import type { Database } from '../../packages/holdfast/src/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/db/create-database.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../packages/holdfast/src/base/world/node.ts'
-import type { WireHandler, WireResponse } from '../../packages/holdfast/src/base/world/network.ts'
-import type { World } from '../../packages/holdfast/src/base/world/world.ts'
+import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
+import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
+import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import type { Service } from '../../packages/holdfast/src/services/model/service.ts'
+import type { System } from '../../packages/holdfast/src/services/model/system.ts'
+import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
+import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import type {
+  WireHandler,
+  WireResponse,
+} from '../../packages/holdfast/src/core/base/world/network.ts'
+import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
 

@@ -64,10 +64,10 @@ test("files share a process, and a file's hooks run before the next file", async
 test('the guard for pg pools that a file has turned on does not apply to the next file', async () => {
   const sources = new URL('../../packages/holdfast/src/', import.meta.url).href
   const results = await run({
-    guards: `import { guardPgPools } from '${sources}adapters/sql-clients/guard-pg-pools.ts'
+    guards: `import { guardPgPools } from '${sources}services/sql-clients/guard-pg-pools.ts'
       test('a', () => guardPgPools())`,
     connects: `import pg from '${import.meta.resolve('pg')}'
-      import { insideTransaction } from '${sources}db/transaction-context.ts'
+      import { insideTransaction } from '${sources}core/db/transaction-context.ts'
       test('b', async (t) => {
         t.mock.method(process, 'emitWarning', () => {})
         const pool = new pg.Pool()

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { describe, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import { resetPgPoolGuard } from '../../packages/holdfast/src/adapters/sql-clients/guard-pg-pools.ts'
+import { resetPgPoolGuard } from '../../packages/holdfast/src/services/sql-clients/guard-pg-pools.ts'
 // Because it is imported here, its `after` hook, which stops the shared databases, runs after the last file.
 import { cleanUpFile } from '../../test/support/databases.ts'
 import { NODE_FLAGS } from '../../test/support/node-options.ts'

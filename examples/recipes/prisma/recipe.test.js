@@ -7,17 +7,17 @@ import { after, test } from 'node:test'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { isHoldfastError } from 'holdfast'
 import { connect } from 'holdfast/node'
-import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
-import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
+import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
+import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/node.ts'
+} from '../../../packages/holdfast/src/core/base/world/node.ts'
 import {
   connectPostgres,
   ensureDatabase,
-} from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
+} from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { startPostgres } from '../../../test/support/postgres-server.ts'
 import { PrismaClient } from './.holdfast/client/client.ts'
 import { place } from './place.js'

@@ -12,8 +12,8 @@ import { SchemaEngine } from '@prisma/schema-engine-wasm'
 import {
   connectPostgres,
   ensureDatabase,
-} from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
+} from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { createRoles } from '../../../test/support/documented-roles.ts'
 import { numbered, open } from '../../../test/support/migrating.ts'
 import { queryOnce } from '../../../test/support/postgres-cluster.ts'

@@ -10,24 +10,24 @@ export {
   type GatewayHeaderOptions,
   sessionCookie,
   type SessionCookieOptions,
-} from './execution/auth/authenticators.ts'
+} from './services/auth/authenticators.ts'
 export type {
   Authenticator,
   CredentialContext,
   SecurityScheme,
   ToPrincipal,
-} from './model/authenticator.ts'
+} from './services/model/authenticator.ts'
 export {
   foreignService,
   type ForeignService,
   type ForeignServiceOptions,
-} from './model/foreign-service.ts'
-export type { IdempotencyScope, PrincipalContext } from './model/principal.ts'
-export type { Tenancy, WebhookPrincipalContext } from './model/tenancy.ts'
+} from './services/model/foreign-service.ts'
+export type { IdempotencyScope, PrincipalContext } from './core/model/principal.ts'
+export type { Tenancy, WebhookPrincipalContext } from './services/model/tenancy.ts'
 export type {
   VerifiedWebhook,
   Webhook,
   WebhookRequest,
   WebhookScheme,
   WebhookVerifier,
-} from './model/http-route.ts'
+} from './calls/model/http-route.ts'

@@ -1,4 +1,4 @@
 /**
  * `holdfast/citus`: runs a service on a Citus cluster (docs/operate/scaling.md).
  */
-export { distributed } from './features/citus/distributed.ts'
+export { distributed } from './extensions/citus/distributed.ts'

@@ -4,9 +4,15 @@
  *
  * It uses no Node.js API and no other package, so it also runs in a browser.
  */
-export { HoldfastError, isHoldfastError } from './base/errors/error.ts'
-export { compareHlc, formatHlc, type HlcTimestamp, HybridClock, parseHlc } from './base/time/hlc.ts'
-export type { CausalOrder } from './features/version-vectors/version-vector.ts'
+export { HoldfastError, isHoldfastError } from './core/base/errors/error.ts'
+export {
+  compareHlc,
+  formatHlc,
+  type HlcTimestamp,
+  HybridClock,
+  parseHlc,
+} from './core/base/time/hlc.ts'
+export type { CausalOrder } from './extensions/version-vectors/version-vector.ts'
 export {
   type MergedValue,
   type SiblingValues,
@@ -14,5 +20,5 @@ export {
   type VersionedOptions,
   type VersionedType,
   type WriteOptions,
-} from './features/version-vectors/versioned.ts'
-export type { Sibling, Versioned } from './features/version-vectors/siblings.ts'
+} from './extensions/version-vectors/versioned.ts'
+export type { Sibling, Versioned } from './extensions/version-vectors/siblings.ts'

@@ -9,13 +9,13 @@ export {
   stream,
   type Stream,
   type StreamOptions,
-} from './model/event-sourcing/stream.ts'
+} from './extensions/event-sourcing/declarations/stream.ts'
 export {
   follow,
   type Follower,
   type FollowerContext,
   type FollowerOptions,
-} from './model/event-sourcing/follower.ts'
+} from './extensions/event-sourcing/declarations/follower.ts'
 export {
   type HistoryEntry,
   type HistoryPage,
@@ -23,7 +23,7 @@ export {
   type HistoryQuery,
   type HistoryRequest,
   streamHistory,
-} from './model/event-sourcing/stream-history.ts'
+} from './extensions/event-sourcing/declarations/stream-history.ts'
 export type {
   StreamFeed,
   StreamHistory,
@@ -31,11 +31,11 @@ export type {
   StreamState,
   StreamWriter,
   VersionConflict,
-} from './model/event-sourcing/stream-client.ts'
+} from './extensions/event-sourcing/declarations/stream-client.ts'
 export {
   projection,
   type Projection,
   type ProjectionContext,
   type ProjectionOptions,
   type ProjectionReader,
-} from './model/event-sourcing/projection.ts'
+} from './extensions/event-sourcing/declarations/projection.ts'

@@ -1,19 +1,19 @@
 /**
  * `holdfast/http`: paging, files, server-sent events and raw routes on a service's public port (docs/build/http-api.md).
  */
-export type { ExternalResponse } from './base/errors/error.ts'
-export type { CookieOptions, HttpResponse } from './model/http-response.ts'
-export type { CorsOptions, HttpApiOptions } from './model/http-api.ts'
-export type { ExternalConventions, FieldStyle } from './model/external-route.ts'
-export { errorBody, type ErrorBody, type PublicError } from './model/error-body.ts'
+export type { ExternalResponse } from './core/base/errors/error.ts'
+export type { CookieOptions, HttpResponse } from './services/model/http-response.ts'
+export type { CorsOptions, HttpApiOptions } from './services/model/http-api.ts'
+export type { ExternalConventions, FieldStyle } from './calls/model/external-route.ts'
+export { errorBody, type ErrorBody, type PublicError } from './services/model/error-body.ts'
 export {
   type CursorKey,
   decodeCursor,
   type Page,
   type PageOptions,
   readPage,
-} from './model/pagination.ts'
-export type { HttpRoute } from './model/contract.ts'
+} from './services/model/pagination.ts'
+export type { HttpRoute } from './calls/model/contract.ts'
 export {
   type ByteRange,
   type Channel,
@@ -30,8 +30,8 @@ export {
   watchJob,
   watchWorkflow,
   type WorkflowWatch,
-} from './model/streaming/streamed-output.ts'
-export { rawRoute, type RawRoute } from './model/streaming/raw-route.ts'
-export type { PgPool } from './model/dependency.ts'
-export type { UploadContext, UploadedFile, UploadOptions } from './model/streaming/upload.ts'
-export { withUpload } from './model/handler.ts'
+} from './calls/model/streamed-output.ts'
+export { rawRoute, type RawRoute } from './services/model/raw-route.ts'
+export type { PgPool } from './core/model/dependency.ts'
+export type { UploadContext, UploadedFile, UploadOptions } from './calls/model/upload.ts'
+export { withUpload } from './core/model/handler.ts'

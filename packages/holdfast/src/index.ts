@@ -6,10 +6,10 @@
  * plain values, and importing them starts nothing. `holdfast/node` runs them, and
  * `holdfast-dev/sim` tests them with injected faults.
  */
-export { HoldfastError, isHoldfastError } from './base/errors/error.ts'
-export type { Code, Effect } from './base/errors/code.ts'
-export type { AuthorizationRule, AuthorizationRules } from './model/authorization.ts'
-export { type Principal, type PrincipalOf, requirePrincipal } from './model/principal.ts'
+export { HoldfastError, isHoldfastError } from './core/base/errors/error.ts'
+export type { Code, Effect } from './core/base/errors/code.ts'
+export type { AuthorizationRule, AuthorizationRules } from './services/model/authorization.ts'
+export { type Principal, type PrincipalOf, requirePrincipal } from './core/model/principal.ts'
 export {
   type CallerInput,
   type CallerOutput,
@@ -25,9 +25,9 @@ export {
   type NamedOperation,
   query,
   type Query,
-} from './model/contract.ts'
-export { compensation, type Compensation } from './model/compensation.ts'
-export { configuration } from './model/configuration.ts'
+} from './calls/model/contract.ts'
+export { compensation, type Compensation } from './calls/model/compensation.ts'
+export { configuration } from './core/model/configuration.ts'
 export {
   dependency,
   type Dependency,
@@ -35,19 +35,19 @@ export {
   replace,
   type Replacement,
   type Use,
-} from './model/dependency.ts'
-export { edge, type Edge, type EdgeOperation, type EdgeOptions } from './model/edge.ts'
-export { external, type ExternalService, system, type System } from './model/system.ts'
-export { client, type ClientDeclaration } from './model/client.ts'
-export { type Outcome, Refused } from './model/outcome.ts'
-export { StepFailed } from './model/workflows/step-failed.ts'
+} from './core/model/dependency.ts'
+export { edge, type Edge, type EdgeOperation, type EdgeOptions } from './calls/model/edge.ts'
+export { external, type ExternalService, system, type System } from './services/model/system.ts'
+export { client, type ClientDeclaration } from './services/model/client.ts'
+export { type Outcome, Refused } from './calls/model/outcome.ts'
+export { StepFailed } from './core/model/workflows/step-failed.ts'
 export {
   schedule,
   type Schedule,
   type ScheduleContext,
   type SchedulePrepareContext,
-} from './model/schedules/schedule.ts'
-export { service, type Service, type ServiceOptions } from './model/service.ts'
+} from './core/model/schedules/schedule.ts'
+export { service, type Service, type ServiceOptions } from './services/model/service.ts'
 export {
   type DatabaseDeclaration,
   type DatabaseOptions,
@@ -55,7 +55,7 @@ export {
   type Rows,
   sql,
   type SqlExecutor,
-} from './model/executor.ts'
+} from './core/model/executor.ts'
 export {
   type EventContext,
   type EventPrepareContext,
@@ -63,10 +63,10 @@ export {
   subscribe,
   type Subscription,
   type SubscriptionOptions,
-} from './model/subscription.ts'
-export { type BatchContext, subscribeBatch } from './model/batch-subscription.ts'
-export { topic } from './model/topic.ts'
-export { unchecked, type Unchecked } from './model/unchecked.ts'
+} from './core/model/subscription.ts'
+export { type BatchContext, subscribeBatch } from './core/model/batch-subscription.ts'
+export { topic } from './extensions/kafka/declarations/topic.ts'
+export { unchecked, type Unchecked } from './core/model/unchecked.ts'
 export {
   type BasePrepareContext,
   type Call,
@@ -80,12 +80,12 @@ export {
   type TransactionContext,
   withCalls,
   withPrepare,
-} from './model/handler.ts'
-export type { Freshness } from './model/freshness.ts'
-export type { Logger } from './model/logger.ts'
-export type { TransactionOf } from './model/own-client.ts'
-export type { Schema } from './model/schema.ts'
-export type { TopicMessage } from './model/topic-message.ts'
+} from './core/model/handler.ts'
+export type { Freshness } from './calls/model/freshness.ts'
+export type { Logger } from './core/model/logger.ts'
+export type { TransactionOf } from './core/model/own-client.ts'
+export type { Schema } from './core/model/schema.ts'
+export type { TopicMessage } from './core/model/topic-message.ts'
 export type {
   CancelWorkflowResult,
   StartedWorkflow,
@@ -96,10 +96,10 @@ export type {
   WorkflowSnapshot,
   WorkflowStatus,
   WorkflowWriter,
-} from './model/workflows/workflow-client.ts'
-export { on, workflow, type Workflow } from './model/workflows/workflow.ts'
-export type { StepContext, WorkflowSteps } from './model/workflows/workflow-steps.ts'
-export type { Stored } from './model/stored.ts'
+} from './core/model/workflows/workflow-client.ts'
+export { on, workflow, type Workflow } from './core/model/workflows/workflow.ts'
+export type { StepContext, WorkflowSteps } from './core/model/workflows/workflow-steps.ts'
+export type { Stored } from './core/model/stored.ts'
 export type {
   EnqueuedJob,
   EnqueueOptions,
@@ -111,9 +111,9 @@ export type {
   JobStatus,
   JobWriter,
   ScheduleSnapshot,
-} from './model/jobs/job-client.ts'
-export { job, type Job, type JobOptions } from './model/jobs/job.ts'
-export type { JobContext } from './model/jobs/job-context.ts'
-export type { AttemptEnding } from './model/attempt-ending.ts'
-export type { ChangeReport, WorkCount, WorkPage } from './model/jobs/work-filter.ts'
-export type { Duration } from './base/time/duration.ts'
+} from './core/model/jobs/job-client.ts'
+export { job, type Job, type JobOptions } from './core/model/jobs/job.ts'
+export type { JobContext } from './core/model/jobs/job-context.ts'
+export type { AttemptEnding } from './core/model/attempt-ending.ts'
+export type { ChangeReport, WorkCount, WorkPage } from './core/model/jobs/work-filter.ts'
+export type { Duration } from './core/base/time/duration.ts'

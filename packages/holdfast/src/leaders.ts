@@ -1,7 +1,7 @@
 /**
  * `holdfast/leaders`: work that one instance does at a time (docs/build/leaders.md).
  */
-export { acceptToken } from './db/leases/fence.ts'
+export { acceptToken } from './core/db/leases/fence.ts'
 export {
   type FencedCall,
   leader,
@@ -12,4 +12,4 @@ export {
   type LeaderOptions,
   type LeaderPrepareContext,
   type LeaderRound,
-} from './model/leaders/leader.ts'
+} from './extensions/leaders/declarations/leader.ts'

@@ -8,7 +8,7 @@ export {
   type PagedRecordsOptions,
   recordsQuery,
   type RecordsQuery,
-} from './model/reconciliation/record-queries.ts'
+} from './extensions/reconciliation/declarations/record-queries.ts'
 export {
   type Difference,
   reconcile,
@@ -17,5 +17,5 @@ export {
   type RecordSource,
   type Repair,
   repairWith,
-} from './model/reconciliation/reconciliation.ts'
-export { type RecordsContext, selectRecords } from './features/reconciliation/select-records.ts'
+} from './extensions/reconciliation/declarations/reconciliation.ts'
+export { type RecordsContext, selectRecords } from './extensions/reconciliation/select-records.ts'

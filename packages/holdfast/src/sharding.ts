@@ -5,6 +5,14 @@ export {
   type ScatterContext,
   scatterGather,
   type ScatterGatherOptions,
-} from './model/sharding/scatter-gather.ts'
-export { sharded, type ShardedDatabase, type ShardKeys } from './model/sharding/sharding.ts'
-export type { ShardingOptions, ShardKey, ShardKeyType } from './model/sharding/sharding-options.ts'
+} from './extensions/sharding/declarations/scatter-gather.ts'
+export {
+  sharded,
+  type ShardedDatabase,
+  type ShardKeys,
+} from './extensions/sharding/declarations/sharding.ts'
+export type {
+  ShardingOptions,
+  ShardKey,
+  ShardKeyType,
+} from './extensions/sharding/declarations/sharding-options.ts'

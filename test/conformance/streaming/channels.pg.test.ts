@@ -6,7 +6,7 @@ import { Client } from 'pg'
 import { readEvents } from '../../../packages/dev/src/sim/cluster/streamed-responses.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
-import { Behavior, createGallery, HEADERS } from '../../features/streaming/gallery.ts'
+import { Behavior, createGallery, HEADERS } from '../../services/streaming/gallery.ts'
 
 let instances: RunningSystem[]
 let db: Client

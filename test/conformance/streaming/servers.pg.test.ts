@@ -26,7 +26,7 @@ import {
   HEADERS,
   MAX_BYTES,
   textPart,
-} from '../../features/streaming/gallery.ts'
+} from '../../services/streaming/gallery.ts'
 
 const FRAMEWORKS = {
   'the public port': undefined,

@@ -2,7 +2,7 @@
 import { after, suite } from 'node:test'
 import { serve } from 'holdfast/node'
 import { Client } from 'pg'
-import { testOutputRules } from '../../features/streaming/output-rules.ts'
+import { testOutputRules } from '../../services/streaming/output-rules.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 
 suite('on PostgreSQL', () => {

@@ -1,10 +1,10 @@
 /**
- * Tests the invariants of `db/queue/claim.sql`, with workers and by calling the function directly.
+ * Tests the invariants of `core/db/queue/claim.sql`, with workers and by calling the function directly.
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { Client } from 'pg'
-import { jobDriver } from '../../features/jobs/driver.ts'
+import { jobDriver } from '../../core/jobs/driver.ts'
 import { freshPostgresUrl, postgres } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 import type { Item, User } from './driver.ts'

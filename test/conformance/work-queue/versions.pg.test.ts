@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { selectNextWork } from '../../../packages/holdfast/src/execution/work/poll.ts'
-import { jobDriver } from '../../features/jobs/driver.ts'
+import { selectNextWork } from '../../../packages/holdfast/src/core/queue/poll.ts'
+import { jobDriver } from '../../core/jobs/driver.ts'
 import { engines } from '../../support/databases.ts'
 import type { Ending, Item, User, Work } from './driver.ts'
 import { KINDS } from './kinds.ts'

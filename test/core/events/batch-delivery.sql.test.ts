@@ -6,10 +6,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/base/world/network.ts'
-import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
-import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/core/base/world/network.ts'
+import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
+import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
 import { numberedSteps, Relays } from '../../support/event-relays.ts'
 import {

@@ -1,18 +1,18 @@
 /** Batch subscriptions: several events in one handler invocation and one transaction. */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { contract, event } from '../../../packages/holdfast/src/model/contract.ts'
-import { service } from '../../../packages/holdfast/src/model/service.ts'
-import type { SqlExecutor } from '../../../packages/holdfast/src/model/executor.ts'
-import { system } from '../../../packages/holdfast/src/model/system.ts'
-import { subscribe } from '../../../packages/holdfast/src/model/subscription.ts'
-import { subscribeBatch } from '../../../packages/holdfast/src/model/batch-subscription.ts'
+import { contract, event } from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { service } from '../../../packages/holdfast/src/services/model/service.ts'
+import type { SqlExecutor } from '../../../packages/holdfast/src/core/model/executor.ts'
+import { system } from '../../../packages/holdfast/src/services/model/system.ts'
+import { subscribe } from '../../../packages/holdfast/src/core/model/subscription.ts'
+import { subscribeBatch } from '../../../packages/holdfast/src/core/model/batch-subscription.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,
-} from '../../../packages/holdfast/src/events/envelope/envelope.ts'
-import type { Message } from '../../../packages/holdfast/src/events/envelope/message.ts'
-import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
+} from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
+import type { Message } from '../../../packages/holdfast/src/core/events/envelope/message.ts'
+import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,

@@ -7,11 +7,11 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
-import type { Database } from '../../../packages/holdfast/src/db/database.ts'
-import { listDeadLetters } from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
-import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
-import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
+import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
+import { listDeadLetters } from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
+import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
 import { numberedSteps, Relays } from '../../support/event-relays.ts'
 import {

@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { httpPush } from '../../../packages/holdfast/src/events/broker/http-push.ts'
-import { createRelay } from '../../../packages/holdfast/src/events/relay/relay.ts'
-import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
-import { enqueueReceived } from '../../../packages/holdfast/src/execution/outbox/waiting.ts'
+import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
+import { createRelay } from '../../../packages/holdfast/src/core/events/relay/relay.ts'
+import { createServiceServer } from '../../../packages/holdfast/src/services/host/service-server.ts'
+import { enqueueReceived } from '../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
 import { createMessage } from '../../support/broker-rig.ts'
 import { pglite } from '../../support/databases.ts'
 import {

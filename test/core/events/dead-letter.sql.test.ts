@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import {
   getDeadLetterDetails,
   listDeadLetters,
   redrive,
   skip,
-} from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
+} from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
 import { engines } from '../../support/databases.ts'
 import {
   DEAD,

@@ -4,27 +4,27 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event } from '../../../packages/holdfast/src/model/contract.ts'
-import type { Database } from '../../../packages/holdfast/src/db/database.ts'
-import { nodeClock } from '../../../packages/holdfast/src/base/world/node.ts'
-import { connectPostgres } from '../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { BacklogGauge } from '../../../packages/holdfast/src/execution/outbox/backlog.ts'
-import { LowWatermarks } from '../../../packages/holdfast/src/execution/outbox/low-watermark.ts'
+import { contract, event } from '../../../packages/holdfast/src/calls/model/contract.ts'
+import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
+import { nodeClock } from '../../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { BacklogGauge } from '../../../packages/holdfast/src/core/transaction/outbox/backlog.ts'
+import { LowWatermarks } from '../../../packages/holdfast/src/core/transaction/outbox/low-watermark.ts'
 import {
   deleteAndFetch,
   findDueEdges,
-} from '../../../packages/holdfast/src/execution/outbox/reader.ts'
+} from '../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
 import {
   enqueueReceived,
   findWaiting,
   moveToQueue,
   settle,
   takeAlong,
-} from '../../../packages/holdfast/src/execution/outbox/waiting.ts'
+} from '../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
 import {
   NO_WATERMARK,
   type WatermarkLookup,
-} from '../../../packages/holdfast/src/execution/outbox/scan-bounds.ts'
+} from '../../../packages/holdfast/src/core/transaction/outbox/scan-bounds.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, storedEvent } from '../../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../../support/event-world.ts'

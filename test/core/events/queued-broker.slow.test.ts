@@ -4,19 +4,19 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { createQueuedBroker } from '../../../packages/holdfast/src/events/broker/queued-broker.ts'
-import type { PulledQueues } from '../../../packages/holdfast/src/events/broker/queues.ts'
-import { createRelay } from '../../../packages/holdfast/src/events/relay/relay.ts'
+import { createQueuedBroker } from '../../../packages/holdfast/src/extensions/brokers/queued-broker.ts'
+import type { PulledQueues } from '../../../packages/holdfast/src/extensions/brokers/queues.ts'
+import { createRelay } from '../../../packages/holdfast/src/core/events/relay/relay.ts'
 import {
   listDeadLetters,
   skip,
-} from '../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
-import { createServiceServer } from '../../../packages/holdfast/src/host/service-server.ts'
-import type { ServiceContext } from '../../../packages/holdfast/src/execution/context/service-context.ts'
-import { HoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
-import type { WireHandler } from '../../../packages/holdfast/src/base/world/network.ts'
-import type { SubscriptionOptions } from '../../../packages/holdfast/src/model/subscription.ts'
-import type { Database } from '../../../packages/holdfast/src/db/database.ts'
+} from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+import { createServiceServer } from '../../../packages/holdfast/src/services/host/service-server.ts'
+import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
+import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import type { WireHandler } from '../../../packages/holdfast/src/core/base/world/network.ts'
+import type { SubscriptionOptions } from '../../../packages/holdfast/src/core/model/subscription.ts'
+import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
 import { pglite } from '../../support/databases.ts'
 import {
   clear,

@@ -5,14 +5,14 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { Database } from '../../../packages/holdfast/src/db/database.ts'
-import type { Broker } from '../../../packages/holdfast/src/events/broker/broker.ts'
-import { partitionOf } from '../../../packages/holdfast/src/execution/outbox/partition.ts'
+import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
+import type { Broker } from '../../../packages/holdfast/src/core/events/transport/broker.ts'
+import { partitionOf } from '../../../packages/holdfast/src/core/transaction/outbox/partition.ts'
 import {
   deleteAndFetch,
   type OutboxRow,
-} from '../../../packages/holdfast/src/execution/outbox/reader.ts'
-import { moveToQueue } from '../../../packages/holdfast/src/execution/outbox/waiting.ts'
+} from '../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
+import { moveToQueue } from '../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
 import { engines } from '../../support/databases.ts'
 import { DEAD, EDGE, queueOutbox, recordingBroker, Relays } from '../../support/event-relays.ts'
 import {

@@ -4,28 +4,28 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import { z } from 'zod'
 import {
   command,
   contract,
   event,
   type Upcasters,
-} from '../../../packages/holdfast/src/model/contract.ts'
-import { voidSchema } from '../../../packages/holdfast/src/model/schema.ts'
-import { service } from '../../../packages/holdfast/src/model/service.ts'
-import { sql } from '../../../packages/holdfast/src/model/executor.ts'
-import { system } from '../../../packages/holdfast/src/model/system.ts'
-import { subscribe } from '../../../packages/holdfast/src/model/subscription.ts'
-import { formatTimestamp } from '../../../packages/holdfast/src/base/world/timestamp.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/base/world/network.ts'
-import { purgeInboxRange } from '../../../packages/holdfast/src/events/envelope/retention.ts'
+} from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { voidSchema } from '../../../packages/holdfast/src/core/model/schema.ts'
+import { service } from '../../../packages/holdfast/src/services/model/service.ts'
+import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
+import { system } from '../../../packages/holdfast/src/services/model/system.ts'
+import { subscribe } from '../../../packages/holdfast/src/core/model/subscription.ts'
+import { formatTimestamp } from '../../../packages/holdfast/src/core/base/world/timestamp.ts'
+import type { WireResponse } from '../../../packages/holdfast/src/core/base/world/network.ts'
+import { purgeInboxRange } from '../../../packages/holdfast/src/core/events/envelope/retention.ts'
 import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
-} from '../../../packages/holdfast/src/events/envelope/envelope.ts'
-import type { Message } from '../../../packages/holdfast/src/events/envelope/message.ts'
-import { receive } from '../../../packages/holdfast/src/events/consumer/consumer.ts'
+} from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
+import type { Message } from '../../../packages/holdfast/src/core/events/envelope/message.ts'
+import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/db/database.ts'
-import { migrate } from '../../../packages/holdfast/src/db/migrations/migrate.ts'
-import { openDatabase } from '../../../packages/holdfast/src/db/create-database.ts'
-import { measureDatabase } from '../../../packages/holdfast/src/host/metrics/measure-database.ts'
+import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
+import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
+import { measureDatabase } from '../../../packages/holdfast/src/core/metrics/measure-database.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/node.ts'
+} from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { engines, postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'

@@ -10,7 +10,7 @@ import {
   LABELS,
   METRICS,
   prometheusName,
-} from '../../../packages/holdfast/src/host/metrics/definitions.ts'
+} from '../../../packages/holdfast/src/core/metrics/definitions.ts'
 import { read } from '../../architecture/source.ts'
 import { anchorsOf, blocksOf, sectionsOf } from '../../repository/docs/page.ts'
 import { shardedShop } from '../../support/kafka-shop/sharded/system.ts'

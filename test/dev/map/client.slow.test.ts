@@ -15,7 +15,7 @@ import {
   contract,
   type Contract,
   query,
-} from '../../../packages/holdfast/src/model/contract.ts'
+} from '../../../packages/holdfast/src/calls/model/contract.ts'
 import { orders } from '../../../examples/market/orders/contract.ts'
 import { findCompileErrors } from '../../support/compile.ts'
 import { payments } from '../../support/payments.ts'

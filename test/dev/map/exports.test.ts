@@ -13,11 +13,11 @@ import {
   contract,
   type Operations,
   query,
-} from '../../../packages/holdfast/src/model/contract.ts'
-import { compensation } from '../../../packages/holdfast/src/model/compensation.ts'
-import { service } from '../../../packages/holdfast/src/model/service.ts'
-import { sql } from '../../../packages/holdfast/src/model/executor.ts'
-import { system } from '../../../packages/holdfast/src/model/system.ts'
+} from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { compensation } from '../../../packages/holdfast/src/calls/model/compensation.ts'
+import { service } from '../../../packages/holdfast/src/services/model/service.ts'
+import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
+import { system } from '../../../packages/holdfast/src/services/model/system.ts'
 import { market } from '../../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../../support/payments.ts'
 import { charge, paymentsShop } from '../../support/payments-shop.ts'

@@ -4,10 +4,10 @@
 import {
   type AttemptOutcome,
   AttemptScheduler,
-} from '../../../packages/holdfast/src/policy/attempts.ts'
-import { Hedge } from '../../../packages/holdfast/src/policy/hedge.ts'
-import { RetryBudget } from '../../../packages/holdfast/src/policy/retry-budget.ts'
-import { backoffMs } from '../../../packages/holdfast/src/policy/backoff.ts'
+} from '../../../packages/holdfast/src/calls/policy/attempts.ts'
+import { Hedge } from '../../../packages/holdfast/src/calls/policy/hedge.ts'
+import { RetryBudget } from '../../../packages/holdfast/src/calls/policy/retry-budget.ts'
+import { backoffMs } from '../../../packages/holdfast/src/core/base/async/backoff.ts'
 import { percentile, seededRandom } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'
 

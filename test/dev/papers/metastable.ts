@@ -5,21 +5,21 @@
  * after 200 ms and retry. The failure is metastable because the server still processes abandoned
  * requests, while retries keep the queue full.
  */
-import { edge } from '../../../packages/holdfast/src/model/edge.ts'
+import { edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
 import {
   AdmissionController,
   priorityLevel,
-} from '../../../packages/holdfast/src/policy/admission.ts'
-import { AttemptScheduler } from '../../../packages/holdfast/src/policy/attempts.ts'
+} from '../../../packages/holdfast/src/calls/policy/admission.ts'
+import { AttemptScheduler } from '../../../packages/holdfast/src/calls/policy/attempts.ts'
 import {
   type BreakerOptions,
   CircuitBreaker,
-} from '../../../packages/holdfast/src/policy/circuit-breaker.ts'
+} from '../../../packages/holdfast/src/calls/policy/circuit-breaker.ts'
 import {
   OUTCOME_TRAITS,
   type OutcomeClass,
-} from '../../../packages/holdfast/src/policy/outcome-class.ts'
-import { RetryBudget } from '../../../packages/holdfast/src/policy/retry-budget.ts'
+} from '../../../packages/holdfast/src/calls/policy/outcome-class.ts'
+import { RetryBudget } from '../../../packages/holdfast/src/calls/policy/retry-budget.ts'
 import { payments } from '../../support/payments.ts'
 import { QueueSimulator } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { service, sql as sqlDatabase, subscribe, system } from 'holdfast'
-import { isHoldfastError } from '../../../packages/holdfast/src/base/errors/error.ts'
+import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { byLevel, isFull } from '../../support/level.ts'
 import { assertProtected } from '../../support/seeds.ts'

@@ -98,7 +98,7 @@ if (isFull)
     for (const target of ['bank', 'db:bank']) assert.ok(crashed.includes(target), crashed.join())
   })
 
-// On a push, `test/features/sharding/moves/held.pg.test.ts` kills and reverts the mover at each step.
+// On a push, `test/extensions/sharding/moves/held.pg.test.ts` kills and reverts the mover at each step.
 if (isFull)
   test('a move finishes after a crash of the mover at each commit, or a revert at each step', async () => {
     const move = 'shard-move:bank#1'

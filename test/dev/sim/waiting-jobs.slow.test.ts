@@ -10,7 +10,7 @@ import {
   type SimulatedJobs,
   simulateJobs,
   sleep,
-} from '../../features/jobs/simulated-rig.ts'
+} from '../../core/jobs/simulated-rig.ts'
 import { byLevel } from '../../support/level.ts'
 
 test('jobs that always throw share their waits', async () => {

@@ -4,7 +4,7 @@
  * whether they can be overdrawn.
  */
 import { command, contract, service, sql, system, type Service, type System } from 'holdfast'
-import type { TransactionIsolation } from '../../../packages/holdfast/src/model/executor.ts'
+import type { TransactionIsolation } from '../../../packages/holdfast/src/core/model/executor.ts'
 import { z } from 'zod'
 
 /** The migrations folder of the accounts service. */

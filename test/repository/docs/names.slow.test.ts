@@ -54,7 +54,7 @@ test('the paths that pages name exist', () => {
   const all = files.map((file) => `/${file}/`).join('\n')
   const entryPoints = new Set([...surface.values()].join('').match(/^holdfast\S*/gm))
 
-  // A page can leave out the start of a path, as in `features/jobs`.
+  // A page can leave out the start of a path, as in `core/jobs`.
   const missing = pages.flatMap(({ path, text }) =>
     spansOf(text)
       .filter(

@@ -1,4 +1,4 @@
-/** Tests what the option `db` promises about errors, limits and settings. The invariants are in `db/sql-clients`. */
+/** Tests what the option `db` promises about errors, limits and settings. The invariants are in `core/db/sql-clients`. */
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, describe, test, type TestContext } from 'node:test'

@@ -3,9 +3,9 @@ import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../packages/holdfast/src/base/world/node.ts'
-import type { ClientHandle } from '../../../packages/holdfast/src/db/database.ts'
-import { transactThrough } from '../../../packages/holdfast/src/db/sql-clients/client-transaction.ts'
+} from '../../../packages/holdfast/src/core/base/world/node.ts'
+import type { ClientHandle } from '../../../packages/holdfast/src/core/db/database.ts'
+import { transactThrough } from '../../../packages/holdfast/src/core/db/sql-clients/client-transaction.ts'
 
 const HOST = {
   database: undefined,

@@ -16,7 +16,7 @@ import {
   system,
   type System,
 } from 'holdfast'
-import type { Durability } from '../../../packages/holdfast/src/model/executor.ts'
+import type { Durability } from '../../../packages/holdfast/src/core/model/executor.ts'
 import { z } from 'zod'
 
 const Item = z.object({ id: z.string() })

@@ -2,8 +2,8 @@
  * Loads the commands of `holdfast-dev`, which a production installation does not include.
  */
 import type { Command } from 'commander'
-import { importOptional, resolveOptional } from '../adapters/optional-module.ts'
-import { HoldfastError } from '../base/errors/error.ts'
+import { importOptional, resolveOptional } from '../core/base/modules/optional-module.ts'
+import { HoldfastError } from '../core/base/errors/error.ts'
 import { addConsoleCommand } from './console/console-command.ts'
 
 const ENTRY_POINT = 'holdfast-dev/cli'

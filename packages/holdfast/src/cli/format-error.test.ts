@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../base/errors/error.ts'
-import type { TelemetryEvent } from '../telemetry/events.ts'
+import { HoldfastError } from '../core/base/errors/error.ts'
+import type { TelemetryEvent } from '../core/telemetry/events.ts'
 import { toLogRecord, formatError } from './format-error.ts'
 
 function withStack(line: string, error: Error): Error {

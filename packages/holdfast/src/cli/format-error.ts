@@ -6,11 +6,11 @@
  * records the whole chain.
  */
 import { inspect } from 'node:util'
-import { escapeText } from '../base/errors/escape.ts'
-import { isError } from '../base/errors/is-error.ts'
-import { isHoldfastError } from '../base/errors/error.ts'
-import type { TelemetryEvent } from '../telemetry/events.ts'
-import { findUserLocation } from '../telemetry/source-location.ts'
+import { escapeText } from '../core/base/errors/escape.ts'
+import { isError } from '../core/base/errors/is-error.ts'
+import { isHoldfastError } from '../core/base/errors/error.ts'
+import type { TelemetryEvent } from '../core/telemetry/events.ts'
+import { findUserLocation } from '../core/telemetry/source-location.ts'
 
 /** The maximum number of causes to follow, because a chain can be circular. */
 const CAUSES_MAX = 8

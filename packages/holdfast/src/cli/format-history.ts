@@ -1,9 +1,9 @@
 /**
  * Formats the unsuccessful attempts of a job, a step or an event. Stored text is escaped.
  */
-import { escapeText } from '../base/errors/escape.ts'
-import { formatTimestamp } from '../base/world/timestamp.ts'
-import type { AttemptRecord } from '../execution/work/history.ts'
+import { escapeText } from '../core/base/errors/escape.ts'
+import { formatTimestamp } from '../core/base/world/timestamp.ts'
+import type { AttemptRecord } from '../core/queue/history.ts'
 import { plural } from './format.ts'
 import { paint } from './output.ts'
 

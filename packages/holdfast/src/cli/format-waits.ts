@@ -1,9 +1,9 @@
 /**
  * Formats the reasons for which a job or a run waits.
  */
-import { escapeText } from '../base/errors/escape.ts'
-import { formatTimestamp } from '../base/world/timestamp.ts'
-import type { WaitReason } from '../features/jobs/wait-reasons.ts'
+import { escapeText } from '../core/base/errors/escape.ts'
+import { formatTimestamp } from '../core/base/world/timestamp.ts'
+import type { WaitReason } from '../core/jobs/wait-reasons.ts'
 import { paint } from './output.ts'
 
 /** Returns the lines of a section, or none if there is no reason. */

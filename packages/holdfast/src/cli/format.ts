@@ -7,7 +7,7 @@
  *       leading nines.
  */
 
-export { plural } from '../base/errors/plural.ts'
+export { plural } from '../core/base/errors/plural.ts'
 
 /** Formats a duration, such as `800 ms`, `2 s`, `6.15 s` or `1.5 min`. */
 export function formatDuration(ms: number): string {

@@ -2,18 +2,22 @@
  * The `holdfast migrate` command, which applies pending migrations to the database of every
  * service.
  */
-import { HoldfastError } from '../base/errors/error.ts'
-import { assertSeparateFolders, migrationsFor, serviceMigrationStatus } from '../host/migrations.ts'
-import type { Service } from '../model/service.ts'
-import type { System } from '../model/system.ts'
-import { WORKER } from '../model/worker.ts'
-import { auditStatement } from '../db/audit.ts'
-import type { Database } from '../db/database.ts'
-import { migrate } from '../db/migrations/migrate.ts'
-import { REINITIALIZED_MESSAGE } from '../db/emptied-schema.ts'
-import { joinShards } from '../features/sharding/routing/membership.ts'
-import { nodeClock, nodeRandom } from '../base/world/node.ts'
-import { uuid } from '../base/world/random.ts'
+import { HoldfastError } from '../core/base/errors/error.ts'
+import {
+  assertSeparateFolders,
+  migrationsFor,
+  serviceMigrationStatus,
+} from '../services/host/migrations.ts'
+import type { Service } from '../services/model/service.ts'
+import type { System } from '../services/model/system.ts'
+import { WORKER } from '../services/model/worker-system.ts'
+import { auditStatement } from '../core/db/audit.ts'
+import type { Database } from '../core/db/database.ts'
+import { migrate } from '../core/db/migrations/migrate.ts'
+import { REINITIALIZED_MESSAGE } from '../core/db/emptied-schema.ts'
+import { joinShards } from '../extensions/sharding/routing/membership.ts'
+import { nodeClock, nodeRandom } from '../core/base/world/node.ts'
+import { uuid } from '../core/base/world/random.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
 import { projectConfig } from './project/load-system.ts'
 import { isStoredSystem, needsCodeError } from '../console/stored-system.ts'

@@ -6,10 +6,10 @@
  */
 import { writeFile } from 'node:fs/promises'
 import { styleText } from 'node:util'
-import type { Code } from '../base/errors/code.ts'
-import { escapeLines, escapeText } from '../base/errors/escape.ts'
-import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
-import { isError } from '../base/errors/is-error.ts'
+import type { Code } from '../core/base/errors/code.ts'
+import { escapeLines, escapeText } from '../core/base/errors/escape.ts'
+import { HoldfastError, isHoldfastError } from '../core/base/errors/error.ts'
+import { isError } from '../core/base/errors/is-error.ts'
 
 type Stream = NodeJS.WriteStream
 

@@ -2,23 +2,23 @@
  * The `holdfast restored` command, which an operator runs after restoring a database
  * (docs/operate/backup-and-restore.md).
  */
-import { auditStatement } from '../db/audit.ts'
-import type { Database } from '../db/database.ts'
-import { listInstalledFeatures } from '../db/migrations/framework-migrations.ts'
-import { migrate } from '../db/migrations/migrate.ts'
-import { repairRestore, restoreStatus, type RestoreStatus } from '../db/restore.ts'
-import type { Statement } from '../db/connection.ts'
-import { HoldfastError } from '../base/errors/error.ts'
-import { nodeClock, nodeRandom } from '../base/world/node.ts'
-import { uuid } from '../base/world/random.ts'
-import { FEATURES } from '../features/index.ts'
+import { auditStatement } from '../core/db/audit.ts'
+import type { Database } from '../core/db/database.ts'
+import { listInstalledFeatures } from '../core/db/migrations/framework-migrations.ts'
+import { migrate } from '../core/db/migrations/migrate.ts'
+import { repairRestore, restoreStatus, type RestoreStatus } from '../core/db/restore.ts'
+import type { Statement } from '../core/db/connection.ts'
+import { HoldfastError } from '../core/base/errors/error.ts'
+import { nodeClock, nodeRandom } from '../core/base/world/node.ts'
+import { uuid } from '../core/base/world/random.ts'
+import { FEATURES } from '../serve/extensions.ts'
 import {
   closeOutdatedCopies,
   compareOwners,
   ownerError,
-} from '../features/sharding/moves/restored-owners.ts'
-import type { Service } from '../model/service.ts'
-import type { System } from '../model/system.ts'
+} from '../extensions/sharding/moves/restored-owners.ts'
+import type { Service } from '../services/model/service.ts'
+import type { System } from '../services/model/system.ts'
 import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'

@@ -1,10 +1,10 @@
 /**
  * What a route works with: the user, the services, and a way to run their operator actions.
  */
-import type { Clock } from '../base/world/world.ts'
-import type { OperationResults } from '../features/index.ts'
-import type { ServiceSnapshot } from '../host/metrics/snapshot.ts'
-import type { System } from '../model/system.ts'
+import type { Clock } from '../core/base/world/world.ts'
+import type { OperationResults } from '../serve/extensions.ts'
+import type { ServiceSnapshot } from '../core/metrics/snapshot.ts'
+import type { System } from '../services/model/system.ts'
 import type { AuditRow } from './api/audit.ts'
 import type { Gathered } from './api/conventions.ts'
 import { RequestError } from './request-error.ts'

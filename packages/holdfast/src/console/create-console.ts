@@ -2,12 +2,12 @@
  * The console that an application mounts behind its own login (ADR 0128).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { DatabaseOptions } from '../adapters/connect.ts'
-import { fetchHandler, nodeListener, NodeRequest } from '../adapters/http/mount.ts'
-import { withinLimit } from '../adapters/frameworks/forward.ts'
-import { HoldfastError } from '../base/errors/error.ts'
-import type { WireResponse } from '../base/world/network.ts'
-import { assertKnownOptions } from '../model/options.ts'
+import type { DatabaseOptions } from '../core/client/connect.ts'
+import { fetchHandler, nodeListener, NodeRequest } from '../core/http/node/mount.ts'
+import { withinLimit } from '../serve/frameworks/forward.ts'
+import { HoldfastError } from '../core/base/errors/error.ts'
+import type { WireResponse } from '../core/base/world/network.ts'
+import { assertKnownOptions } from '../core/model/options.ts'
 import type { ConsoleUser } from './context.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { type ConsoleRequest, handleRequest, json } from './handler.ts'

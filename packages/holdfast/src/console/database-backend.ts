@@ -4,28 +4,28 @@
  * Invariants:
  *   D1. The console borrows no connection from the application. It opens its own at the first request.
  *   D2. At most `SLOTS` reads and as many changes run at once, so polling pages never delay a repair. At most
- *       `WAITERS_MAX` of each kind wait, and each statement has a timeout (B1 of `db/database.ts`).
+ *       `WAITERS_MAX` of each kind wait, and each statement has a timeout (B1 of `core/db/database.ts`).
  *   D3. Each request reads the list of services again, so any process can serve any request.
  *   D4. The console creates and migrates no tables.
  */
-import { connectIdle, type DatabaseOptions } from '../adapters/connect.ts'
-import { httpNetwork } from '../adapters/http/network.ts'
-import { nodeWorld } from '../adapters/node.ts'
-import { Semaphore } from '../adapters/postgres/semaphore.ts'
-import { assert } from '../base/errors/assert.ts'
-import { isHoldfastError } from '../base/errors/error.ts'
-import { createNodeTimerWheel } from '../base/world/node.ts'
-import type { World } from '../base/world/world.ts'
-import type { Database } from '../db/database.ts'
-import { DatabaseView } from '../db/database-view.ts'
-import { openDatabase } from '../db/create-database.ts'
-import { outsideTransaction } from '../db/transaction-context.ts'
-import { verifyFrameworkVersion } from '../db/migrations/framework-migrations.ts'
-import { FEATURES, type OperationResults } from '../features/index.ts'
-import { registerOperations, runOperation } from '../host/admin/registry.ts'
-import { featureTablesFor } from '../host/feature.ts'
-import type { Service } from '../model/service.ts'
-import type { System } from '../model/system.ts'
+import { connectIdle, type DatabaseOptions } from '../core/client/connect.ts'
+import { httpNetwork } from '../calls/http/network.ts'
+import { nodeWorld } from '../serve/connections.ts'
+import { Semaphore } from '../core/db/postgres/semaphore.ts'
+import { assert } from '../core/base/errors/assert.ts'
+import { isHoldfastError } from '../core/base/errors/error.ts'
+import { createNodeTimerWheel } from '../core/base/world/node.ts'
+import type { World } from '../core/base/world/world.ts'
+import type { Database } from '../core/db/database.ts'
+import { DatabaseView } from '../core/db/database-view.ts'
+import { openDatabase } from '../core/db/create-database.ts'
+import { outsideTransaction } from '../core/db/transaction-context.ts'
+import { verifyFrameworkVersion } from '../core/db/migrations/framework-migrations.ts'
+import { FEATURES, type OperationResults } from '../serve/extensions.ts'
+import { registerOperations, runOperation } from '../core/operate/registry.ts'
+import { featureTablesFor } from '../services/host/service-extension.ts'
+import type { Service } from '../services/model/service.ts'
+import type { System } from '../services/model/system.ts'
 import type { RouteContext, RunAction, Viewer } from './context.ts'
 import type { ConsoleBackend } from './handler.ts'
 import { describeFailure, RequestError } from './request-error.ts'

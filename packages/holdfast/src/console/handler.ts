@@ -10,10 +10,10 @@
  *   H3. A user who may not read payloads receives only what the route's mask shows, and cannot select by a payload.
  *   H4. No response can be framed or cached, or can run an inline script.
  */
-import { loadConsoleFiles } from '../adapters/console-files.ts'
-import { isHoldfastError } from '../base/errors/error.ts'
-import type { IncomingRequest, WireResponse } from '../base/world/network.ts'
-import { Parameters } from '../host/parameters.ts'
+import { loadConsoleFiles } from './console-files.ts'
+import { isHoldfastError } from '../core/base/errors/error.ts'
+import type { IncomingRequest, WireResponse } from '../core/base/world/network.ts'
+import { Parameters } from '../core/operate/parameters.ts'
 import type { ConsoleUser, Viewer } from './context.ts'
 import { redact } from './redaction.ts'
 import { describeFailure, RequestError } from './request-error.ts'

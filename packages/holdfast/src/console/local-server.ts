@@ -7,9 +7,9 @@
  *       this machine.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
-import { isHoldfastError } from '../base/errors/error.ts'
-import type { Network } from '../base/world/world.ts'
-import type { WireHandler } from '../base/world/network.ts'
+import { isHoldfastError } from '../core/base/errors/error.ts'
+import type { Network } from '../core/base/world/world.ts'
+import type { WireHandler } from '../core/base/world/network.ts'
 import type { ConsoleUser } from './context.ts'
 import { type ConsoleBackend, handleRequest, json } from './handler.ts'
 

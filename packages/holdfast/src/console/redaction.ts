@@ -4,7 +4,7 @@
  * Each route describes its response with a `Mask`. The compiler requires a decision for every field that is not a
  * number or a boolean, and a field without a decision is hidden at run time. A new field is therefore never open.
  */
-import { catalog } from '../base/errors/catalog.ts'
+import { catalog } from '../core/base/errors/catalog.ts'
 
 /**
  * What a user without the permission sees of a value. The mask of a list is that of its items.

@@ -1,7 +1,7 @@
 /**
  * The failure of a request to the console, with its HTTP status.
  */
-import { isHoldfastError } from '../base/errors/error.ts'
+import { isHoldfastError } from '../core/base/errors/error.ts'
 
 /** Its message is shown to the user. */
 export class RequestError extends Error {

@@ -1,8 +1,8 @@
 /**
  * The type of a route's handler, and what several routes share.
  */
-import type { OperationResults } from '../features/index.ts'
-import type { Parameters } from '../host/parameters.ts'
+import type { OperationResults } from '../serve/extensions.ts'
+import type { Parameters } from '../core/operate/parameters.ts'
 import type { Gathered } from './api/conventions.ts'
 import type { RouteContext } from './context.ts'
 import type { FieldMasks, Mask } from './redaction.ts'

@@ -7,21 +7,21 @@
  * Invariant: an operation runs on such a system only if it is listed here. One that compares rows with the
  * declarations would conclude that nothing is declared, and could then discard live work.
  */
-import { assert } from '../base/errors/assert.ts'
-import { HoldfastError } from '../base/errors/error.ts'
-import type { Database, Transaction } from '../db/database.ts'
+import { assert } from '../core/base/errors/assert.ts'
+import { HoldfastError } from '../core/base/errors/error.ts'
+import type { Database, Transaction } from '../core/db/database.ts'
 import {
   DEFAULT_SCHEMA,
   OWNED_SCHEMAS_SQL,
   readOwners,
   URL_SCHEMA_ENTRY,
-} from '../db/framework-schema.ts'
-import { type Job, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
-import { schedule } from '../model/schedules/schedule.ts'
-import { scheduleJobName } from '../model/schedules/schedule-job.ts'
-import type { Service } from '../model/service.ts'
-import type { System } from '../model/system.ts'
-import { workerSystem } from '../model/worker.ts'
+} from '../core/db/framework-schema.ts'
+import { type Job, WORKFLOW_JOB_PREFIX } from '../core/model/jobs/job.ts'
+import { schedule } from '../core/model/schedules/schedule.ts'
+import { scheduleJobName } from '../core/model/schedules/schedule-job.ts'
+import type { Service } from '../services/model/service.ts'
+import type { System } from '../services/model/system.ts'
+import { workerSystem } from '../services/model/worker-system.ts'
 
 const NEEDS_NO_CODE = [
   /^(?:jobs|overrides|audit)\./,

@@ -1,8 +1,8 @@
 /**
  * Reads one list from several services. Its cursor holds a position for each of them.
  */
-import type { SearchResult } from '../features/jobs/search-operations.ts'
-import type { Parameters } from '../host/parameters.ts'
+import type { SearchResult } from '../core/jobs/search-operations.ts'
+import type { Parameters } from '../core/operate/parameters.ts'
 import type { Gathered, InService, Page } from './api/conventions.ts'
 import { gather, type RouteContext } from './context.ts'
 import { RequestError } from './request-error.ts'

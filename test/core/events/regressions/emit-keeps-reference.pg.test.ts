@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { command, contract, edge, event, service, system, subscribe } from 'holdfast'
 import { connect } from 'holdfast/node'
 import { z } from 'zod'
-import { createEmitter } from '../../../../packages/holdfast/src/execution/outbox/emit-buffer.ts'
-import { upcastPayload } from '../../../../packages/holdfast/src/events/envelope/upcast.ts'
+import { createEmitter } from '../../../../packages/holdfast/src/core/transaction/outbox/emit-buffer.ts'
+import { upcastPayload } from '../../../../packages/holdfast/src/core/events/envelope/upcast.ts'
 import { database, received, startServices } from '../../../support/value-system.ts'
 
 const Count = z.object({ n: z.int(), seen: z.array(z.int()) })

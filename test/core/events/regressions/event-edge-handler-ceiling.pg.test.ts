@@ -4,29 +4,29 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/base/errors/error.ts'
-import type { Network } from '../../../../packages/holdfast/src/base/world/world.ts'
+import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { HoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
+import type { Network } from '../../../../packages/holdfast/src/core/base/world/world.ts'
 import {
   nodeClock,
   nodeRandom,
   nodeTimers,
-} from '../../../../packages/holdfast/src/base/world/node.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/db/create-database.ts'
-import { httpPush } from '../../../../packages/holdfast/src/events/broker/http-push.ts'
-import { createQueuedBroker } from '../../../../packages/holdfast/src/events/broker/queued-broker.ts'
-import { createRelay } from '../../../../packages/holdfast/src/events/relay/relay.ts'
-import { createServiceServer } from '../../../../packages/holdfast/src/host/service-server.ts'
-import { contract } from '../../../../packages/holdfast/src/model/contract.ts'
-import { service } from '../../../../packages/holdfast/src/model/service.ts'
-import type { SqlExecutor } from '../../../../packages/holdfast/src/model/executor.ts'
+} from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
+import { httpPush } from '../../../../packages/holdfast/src/services/host/http-push.ts'
+import { createQueuedBroker } from '../../../../packages/holdfast/src/extensions/brokers/queued-broker.ts'
+import { createRelay } from '../../../../packages/holdfast/src/core/events/relay/relay.ts'
+import { createServiceServer } from '../../../../packages/holdfast/src/services/host/service-server.ts'
+import { contract } from '../../../../packages/holdfast/src/calls/model/contract.ts'
+import { service } from '../../../../packages/holdfast/src/services/model/service.ts'
+import type { SqlExecutor } from '../../../../packages/holdfast/src/core/model/executor.ts'
 import {
   subscribe,
   type Subscription,
-} from '../../../../packages/holdfast/src/model/subscription.ts'
-import { subscribeBatch } from '../../../../packages/holdfast/src/model/batch-subscription.ts'
-import { system } from '../../../../packages/holdfast/src/model/system.ts'
-import { withPrepare } from '../../../../packages/holdfast/src/model/handler.ts'
+} from '../../../../packages/holdfast/src/core/model/subscription.ts'
+import { subscribeBatch } from '../../../../packages/holdfast/src/core/model/batch-subscription.ts'
+import { system } from '../../../../packages/holdfast/src/services/model/system.ts'
+import { withPrepare } from '../../../../packages/holdfast/src/core/model/handler.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import {
   clear,

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, event, job, subscribe } from 'holdfast'
 import { z } from 'zod'
-import { totalDelayMs } from '../../../../packages/holdfast/src/model/retry-policy.ts'
+import { totalDelayMs } from '../../../../packages/holdfast/src/core/model/retry-policy.ts'
 import { openRigs } from '../../../conformance/attempts/rig.ts'
 
 const startRig = await openRigs()

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import {
   enqueueReceived,
   settle,
-} from '../../../../packages/holdfast/src/execution/outbox/waiting.ts'
+} from '../../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
 import { engines } from '../../../support/databases.ts'
 import { claimEvent, EDGE, storedEvent } from '../../../support/event-relays.ts'
 import { eventDatabase } from '../../../support/event-world.ts'

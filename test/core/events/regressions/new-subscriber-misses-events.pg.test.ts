@@ -7,15 +7,15 @@ import {
   activateSubscriptions,
   declaredRoutes,
   retireSubscriptions,
-} from '../../../../packages/holdfast/src/execution/outbox/subscriptions.ts'
-import { listDeadLetters } from '../../../../packages/holdfast/src/events/dead-letters/dead-letters.ts'
-import { eventOrphans } from '../../../../packages/holdfast/src/events/relay/orphans.ts'
-import { purgeOrphanedEvents } from '../../../../packages/holdfast/src/events/dead-letters/orphaned.ts'
-import { nodeClock, nodeTimers } from '../../../../packages/holdfast/src/base/world/node.ts'
-import { writeEvents } from '../../../../packages/holdfast/src/execution/outbox/writer.ts'
+} from '../../../../packages/holdfast/src/core/transaction/outbox/subscriptions.ts'
+import { listDeadLetters } from '../../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+import { eventOrphans } from '../../../../packages/holdfast/src/core/events/relay/orphans.ts'
+import { purgeOrphanedEvents } from '../../../../packages/holdfast/src/core/events/dead-letters/orphaned.ts'
+import { nodeClock, nodeTimers } from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { writeEvents } from '../../../../packages/holdfast/src/core/transaction/outbox/writer.ts'
 import { pglite } from '../../../support/databases.ts'
 import { eventDatabase, manualWorld, createTestContext } from '../../../support/event-world.ts'
-import { findOrphanedWork } from '../../../../packages/holdfast/src/execution/work/orphans.ts'
+import { findOrphanedWork } from '../../../../packages/holdfast/src/core/queue/orphans.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { Deployment, release } from '../../../support/releases.ts'
 

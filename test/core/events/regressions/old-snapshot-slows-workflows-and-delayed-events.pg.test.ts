@@ -4,21 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/adapters/postgres/pool.ts'
-import { BacklogGauge } from '../../../../packages/holdfast/src/execution/outbox/backlog.ts'
+import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { BacklogGauge } from '../../../../packages/holdfast/src/core/transaction/outbox/backlog.ts'
 import {
   deleteAndFetch,
   deleteDelivered,
   findDueEdges,
-} from '../../../../packages/holdfast/src/execution/outbox/reader.ts'
+} from '../../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
 import {
   LowWatermarks,
   watermarksOf,
-} from '../../../../packages/holdfast/src/execution/outbox/low-watermark.ts'
-import { partitionsOf } from '../../../../packages/holdfast/src/execution/outbox/partition.ts'
-import { moveToQueue } from '../../../../packages/holdfast/src/execution/outbox/waiting.ts'
-import { selectNextDue } from '../../../../packages/holdfast/src/execution/outbox/next-due.ts'
-import { measureDatabase } from '../../../../packages/holdfast/src/host/metrics/measure-database.ts'
+} from '../../../../packages/holdfast/src/core/transaction/outbox/low-watermark.ts'
+import { partitionsOf } from '../../../../packages/holdfast/src/core/transaction/outbox/partition.ts'
+import { moveToQueue } from '../../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
+import { selectNextDue } from '../../../../packages/holdfast/src/core/transaction/outbox/next-due.ts'
+import { measureDatabase } from '../../../../packages/holdfast/src/core/metrics/measure-database.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { DEAD, EDGE, queueOutbox, recordingBroker, Relays } from '../../../support/event-relays.ts'
 import {

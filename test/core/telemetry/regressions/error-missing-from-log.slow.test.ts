@@ -9,7 +9,7 @@ const SOURCE = new URL('../../../../packages/holdfast/src/', import.meta.url)
 
 /** Reports an error and a lifecycle event in a new process, and returns the logged messages. */
 function listLogged(options: string): readonly string[] {
-  const script = `import { Instruments } from '${SOURCE.href}adapters/telemetry/instruments.ts'
+  const script = `import { Instruments } from '${SOURCE.href}core/telemetry/process/instruments.ts'
     const instruments = new Instruments({ environment: { NODE_ENV: '' }, ${options} })
     instruments.onTelemetry({ type: 'lifecycle', service: 'a', phase: 'ready' })
     instruments.onTelemetry({ type: 'error', service: 'a', code: 'HF_DB_UNREACHABLE', error: new Error('down'), traceId: 'abc' })

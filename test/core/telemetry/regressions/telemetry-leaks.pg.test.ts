@@ -23,7 +23,7 @@ import {
 } from 'holdfast'
 import { type LogRecord, serve, wrap } from 'holdfast/node'
 import { z } from 'zod'
-import { redactFields } from '../../../../packages/holdfast/src/telemetry/redact.ts'
+import { redactFields } from '../../../../packages/holdfast/src/core/telemetry/redact.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 
@@ -174,7 +174,7 @@ function measureRetention(setup: string, work: string): number {
 
 test('lines that cannot be written are dropped', () => {
   const bytes = measureRetention(
-    `import { StdoutLog } from '${SOURCE.href}adapters/telemetry/stdout-log.ts'
+    `import { StdoutLog } from '${SOURCE.href}core/telemetry/process/stdout-log.ts'
     const subject = new StdoutLog()
     await subject.open()`,
     `for (let n = 0; n < 2_000; n += 1)
@@ -186,8 +186,8 @@ test('lines that cannot be written are dropped', () => {
 
 test('the admin port does not keep the whole of a text that was shortened', () => {
   const bytes = measureRetention(
-    `import { Recorder } from '${SOURCE.href}host/admin/recorder.ts'
-    import { redactFields } from '${SOURCE.href}telemetry/redact.ts'
+    `import { Recorder } from '${SOURCE.href}core/worker/admin/recorder.ts'
+    import { redactFields } from '${SOURCE.href}core/telemetry/redact.ts'
     const subject = new Recorder(undefined, []).tap({})`,
     `for (let n = 0; n < 100; n += 1)
       subject.onLog({ fields: redactFields({ text: Buffer.alloc(500_000, 'a ').toString() }) })`,

@@ -11,8 +11,8 @@ import {
   ledger,
   release,
   totals,
-} from '../../../features/event-sourcing/projections/ledger/system.ts'
-import { db, INSERT_RUN } from '../../../features/schedules/jobs/system.ts'
+} from '../../../extensions/event-sourcing/projections/ledger/system.ts'
+import { db, INSERT_RUN } from '../../../core/jobs/schedules/jobs/system.ts'
 
 /** Crashes its process until the work has been parked. */
 class CrashLoop {

@@ -11,13 +11,13 @@ import {
   event,
   type Operations,
   query,
-} from '../../../../holdfast/src/model/contract.ts'
-import { compensation } from '../../../../holdfast/src/model/compensation.ts'
-import { edge } from '../../../../holdfast/src/model/edge.ts'
-import { service } from '../../../../holdfast/src/model/service.ts'
-import { sql } from '../../../../holdfast/src/model/executor.ts'
-import { system, type System } from '../../../../holdfast/src/model/system.ts'
-import { subscribe } from '../../../../holdfast/src/model/subscription.ts'
+} from '../../../../holdfast/src/calls/model/contract.ts'
+import { compensation } from '../../../../holdfast/src/calls/model/compensation.ts'
+import { edge } from '../../../../holdfast/src/calls/model/edge.ts'
+import { service } from '../../../../holdfast/src/services/model/service.ts'
+import { sql } from '../../../../holdfast/src/core/model/executor.ts'
+import { system, type System } from '../../../../holdfast/src/services/model/system.ts'
+import { subscribe } from '../../../../holdfast/src/core/model/subscription.ts'
 import { findBreakingChanges } from './compatibility.ts'
 import type { JsonObject } from '../json-schema.ts'
 import { findSchemaMismatches } from './schema-compatibility.ts'

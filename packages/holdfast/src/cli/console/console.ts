@@ -1,10 +1,10 @@
 /**
  * Implements `holdfast console` for the database of `DATABASE_URL`.
  */
-import { httpNetwork } from '../../adapters/http/network.ts'
-import { HoldfastError } from '../../base/errors/error.ts'
-import { nodeRandom } from '../../base/world/node.ts'
-import { randomHex } from '../../base/world/random.ts'
+import { httpNetwork } from '../../calls/http/network.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
+import { nodeRandom } from '../../core/base/world/node.ts'
+import { randomHex } from '../../core/base/world/random.ts'
 import { DatabaseBackend } from '../../console/database-backend.ts'
 import { serveLocalConsole } from '../../console/local-server.ts'
 import { userName } from '../operations/author.ts'

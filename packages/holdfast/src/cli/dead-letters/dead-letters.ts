@@ -6,16 +6,19 @@
  *   D2. Every change is recorded with its author and reason, and `dead-letters history` shows it.
  */
 import { formatHistory } from '../format-history.ts'
-import { type ActiveSubscription, declaredRoutes } from '../../execution/outbox/subscriptions.ts'
-import type { DeadLetterFilter, FailureCause } from '../../events/dead-letters/dead-letters.ts'
-import type { OrphanedEvents } from '../../events/dead-letters/orphaned.ts'
-import { catalog } from '../../base/errors/catalog.ts'
-import { escapeText } from '../../base/errors/escape.ts'
-import { HoldfastError } from '../../base/errors/error.ts'
+import {
+  type ActiveSubscription,
+  declaredRoutes,
+} from '../../core/transaction/outbox/subscriptions.ts'
+import type { DeadLetterFilter, FailureCause } from '../../core/events/dead-letters/dead-letters.ts'
+import type { OrphanedEvents } from '../../core/events/dead-letters/orphaned.ts'
+import { catalog } from '../../core/base/errors/catalog.ts'
+import { escapeText } from '../../core/base/errors/escape.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
 import { formatDuration, plural } from '../format.ts'
-import type { Service } from '../../model/service.ts'
-import type { System } from '../../model/system.ts'
-import { isOverrideText } from '../../policy/overrides.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { System } from '../../services/model/system.ts'
+import { isOverrideText } from '../../core/runtime/active-overrides.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, withOperations } from '../operations/connect.ts'
 import { readSelection } from '../operations/selection.ts'

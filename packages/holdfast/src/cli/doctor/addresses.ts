@@ -2,9 +2,9 @@
  * Checks that a service has an address for everything that it calls. Without one, the service still
  * starts and is ready, and only its calls fail.
  */
-import { type Config, toEnvName } from '../../host/config/config.ts'
-import { listDirectTargets, type System } from '../../model/system.ts'
-import type { Service } from '../../model/service.ts'
+import { type Config, toEnvName } from '../../services/config/config.ts'
+import { listDirectTargets, type System } from '../../services/model/system.ts'
+import type { Service } from '../../services/model/service.ts'
 import { fail, pass, type Verdict } from './check.ts'
 
 /** Reads only the configuration, and sends no request. */

@@ -5,9 +5,9 @@
  *   K1. A check passes only on evidence. One that cannot finish is unknown.
  *   K2. Only the text of a `HoldfastError` is reported, because other errors may quote a secret.
  */
-import { isError } from '../../base/errors/is-error.ts'
-import { isHoldfastError } from '../../base/errors/error.ts'
-import { nodeTimers } from '../../base/world/node.ts'
+import { isError } from '../../core/base/errors/is-error.ts'
+import { isHoldfastError } from '../../core/base/errors/error.ts'
+import { nodeTimers } from '../../core/base/world/node.ts'
 
 /** What a check found. For an unknown result, `fix` says how to find out. */
 export type Verdict =

@@ -2,8 +2,8 @@
  * Compares the connections that all instances can open with the limits of the server, the database
  * and the role.
  */
-import { CONNECTION_LIMITS_SQL } from '../../adapters/postgres/pool-size.ts'
-import type { Database } from '../../db/database.ts'
+import { CONNECTION_LIMITS_SQL } from '../../core/db/postgres/pool-size.ts'
+import type { Database } from '../../core/db/database.ts'
 import { fail, pass, type Verdict } from './check.ts'
 import { readRow } from './read-rows.ts'
 

@@ -1,27 +1,27 @@
 /**
  * Runs the checks of `holdfast doctor` on the database of each service.
  */
-import { connectionsPerInstance } from '../../adapters/postgres/pool-size.ts'
-import { connectPostgres } from '../../adapters/postgres/pool.ts'
-import { detectPoolerMode } from '../../adapters/postgres/pooler-mode.ts'
-import { findListenProblem } from '../../adapters/postgres/listen-url.ts'
+import { connectionsPerInstance } from '../../core/db/postgres/pool-size.ts'
+import { connectPostgres } from '../../core/db/postgres/pool.ts'
+import { detectPoolerMode } from '../../core/db/postgres/pooler-mode.ts'
+import { findListenProblem } from '../../core/db/postgres/listen-url.ts'
 import {
   fitPoolSizeOf,
   listenUrlOf,
   postgresOptionsOf,
   replicaOptionsOf,
-} from '../../adapters/node.ts'
-import type { Database } from '../../db/database.ts'
-import { type Distribution, distributionOf } from '../../db/distribution.ts'
-import { findNonAtomicWrites } from '../../db/atomic-commit.ts'
-import { openDatabase } from '../../db/create-database.ts'
-import { verifySearchPath } from '../../db/schema-owner.ts'
-import type { Config } from '../../host/config/config.ts'
-import type { Service } from '../../model/service.ts'
-import type { System } from '../../model/system.ts'
-import { WORKER } from '../../model/worker.ts'
-import type { Clock } from '../../base/world/world.ts'
-import { nodeRandom, nodeTimers } from '../../base/world/node.ts'
+} from '../../serve/connections.ts'
+import type { Database } from '../../core/db/database.ts'
+import { type Distribution, distributionOf } from '../../core/db/distribution.ts'
+import { findNonAtomicWrites } from '../../core/db/atomic-commit.ts'
+import { openDatabase } from '../../core/db/create-database.ts'
+import { verifySearchPath } from '../../core/db/schema-owner.ts'
+import type { Config } from '../../services/config/config.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { System } from '../../services/model/system.ts'
+import { WORKER } from '../../services/model/worker-system.ts'
+import type { Clock } from '../../core/base/world/world.ts'
+import { nodeRandom, nodeTimers } from '../../core/base/world/node.ts'
 import { featureTablesOf } from '../project/features.ts'
 import { isStoredSystem } from '../../console/stored-system.ts'
 import {
@@ -48,9 +48,9 @@ import {
   checkTransactions,
   checkVersion,
 } from './server-checks.ts'
-import { checkReplicas } from './replicas.ts'
+import { checkReplicas } from '../../extensions/replicas/commands/doctor.ts'
 import { checkWorkflows } from './workflows.ts'
-import { checkStandbys } from './standbys.ts'
+import { checkStandbys } from '../../extensions/quorum/commands/doctor.ts'
 import { checkTenancy } from './tenancy.ts'
 
 /** What the checks need to know about the deployment. */

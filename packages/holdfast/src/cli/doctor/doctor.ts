@@ -2,12 +2,12 @@
  * The `holdfast doctor` command, which checks a deployment against its declarations. It changes
  * nothing, and each check has a time limit (docs/operate/doctor.md).
  */
-import { inspectCertificate } from '../../adapters/inspect.ts'
-import { escapeText } from '../../base/errors/escape.ts'
-import { HoldfastError } from '../../base/errors/error.ts'
-import { assertPortsAreProtected } from '../../host/config/security-config.ts'
-import { listDirectTargets, type System } from '../../model/system.ts'
-import { nodeClock } from '../../base/world/node.ts'
+import { inspectCertificate } from '../../serve/inspect.ts'
+import { escapeText } from '../../core/base/errors/escape.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
+import { assertPortsAreProtected } from '../../services/config/security-config.ts'
+import { listDirectTargets, type System } from '../../services/model/system.ts'
+import { nodeClock } from '../../core/base/world/node.ts'
 import { paint, print, printJson } from '../output.ts'
 import { projectConfig } from '../project/load-system.ts'
 import { loadOrReadSystem } from '../project/read-system.ts'
@@ -22,9 +22,9 @@ import {
   type Verdict,
 } from './check.ts'
 import { checkDatabases, type Deployment } from './databases.ts'
-import { checkEtcd } from './etcd.ts'
-import { checkKafka } from './kafka.ts'
-import { checkSharding } from './shards.ts'
+import { checkEtcd } from '../../extensions/leaders/commands/doctor.ts'
+import { checkKafka } from '../../extensions/kafka/commands/doctor.ts'
+import { checkSharding } from '../../extensions/sharding/commands/doctor.ts'
 
 const NODE_VERSION_MIN = 22
 

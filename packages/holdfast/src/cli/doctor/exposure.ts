@@ -1,8 +1,8 @@
 /**
  * The check of `holdfast doctor` for tables that other roles can reach.
  */
-import type { Database } from '../../db/database.ts'
-import type { Service } from '../../model/service.ts'
+import type { Database } from '../../core/db/database.ts'
+import type { Service } from '../../services/model/service.ts'
 import { fail, pass, type Verdict } from './check.ts'
 import { readRows } from './read-rows.ts'
 

@@ -1,13 +1,13 @@
 /**
  * The check of `holdfast doctor` for due work that no live worker declares.
  */
-import type { Database } from '../../db/database.ts'
-import { eventOrphans } from '../../events/relay/orphans.ts'
-import { findOrphanedWork } from '../../execution/work/orphans.ts'
-import { hasWorkerTable } from '../../features/jobs/live-workers.ts'
-import { JOB_ORPHANS } from '../../features/jobs/orphans.ts'
-import type { Service } from '../../model/service.ts'
-import type { System } from '../../model/system.ts'
+import type { Database } from '../../core/db/database.ts'
+import { eventOrphans } from '../../core/events/relay/orphans.ts'
+import { findOrphanedWork } from '../../core/queue/orphans.ts'
+import { hasWorkerTable } from '../../core/jobs/live-workers.ts'
+import { JOB_ORPHANS } from '../../core/jobs/orphans.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { System } from '../../services/model/system.ts'
 import { fail, pass, unknown, type Verdict } from './check.ts'
 import { readRow } from './read-rows.ts'
 

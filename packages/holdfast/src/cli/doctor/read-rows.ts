@@ -1,8 +1,8 @@
 /**
  * Runs the statements of `holdfast doctor` in read-only transactions.
  */
-import type { Database } from '../../db/database.ts'
-import { assert } from '../../base/errors/assert.ts'
+import type { Database } from '../../core/db/database.ts'
+import { assert } from '../../core/base/errors/assert.ts'
 import { REQUEST_MS_MAX } from './check.ts'
 
 /** Returns the rows of a statement. */

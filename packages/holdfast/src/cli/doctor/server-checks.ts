@@ -1,14 +1,14 @@
 /**
  * The checks of `holdfast doctor` that each read one property of a PostgreSQL database.
  */
-import type { Database } from '../../db/database.ts'
-import type { FeatureTables } from '../../db/migrations/framework-migrations.ts'
-import { findUnusableTables, inspectPrivileges } from '../../db/migrations/privileges.ts'
-import { restoreStatus } from '../../db/restore.ts'
-import { isHoldfastError } from '../../base/errors/error.ts'
-import { serviceMigrationStatus } from '../../host/migrations.ts'
-import type { Service } from '../../model/service.ts'
-import type { Clock } from '../../base/world/world.ts'
+import type { Database } from '../../core/db/database.ts'
+import type { FeatureTables } from '../../core/db/migrations/framework-migrations.ts'
+import { findUnusableTables, inspectPrivileges } from '../../core/db/migrations/privileges.ts'
+import { restoreStatus } from '../../core/db/restore.ts'
+import { isHoldfastError } from '../../core/base/errors/error.ts'
+import { serviceMigrationStatus } from '../../services/host/migrations.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { Clock } from '../../core/base/world/world.ts'
 import { formatDuration } from '../format.ts'
 import { fail, fromError, pass, REQUEST_MS_MAX, unknown, type Verdict } from './check.ts'
 import { readRow, readRows } from './read-rows.ts'

@@ -1,9 +1,9 @@
 /**
  * The check of `holdfast doctor` for a service that declares `tenancy`.
  */
-import type { Database } from '../../db/database.ts'
-import { inspectTenancy, TENANT_ROLE_FIX } from '../../execution/auth/tenancy.ts'
-import { TENANT_LEAK_FIX } from '../../execution/auth/tenant-leaks.ts'
+import type { Database } from '../../core/db/database.ts'
+import { inspectTenancy, TENANT_ROLE_FIX } from '../../services/auth/tenancy.ts'
+import { TENANT_LEAK_FIX } from '../../services/auth/tenant-leaks.ts'
 import { fail, pass, type Verdict } from './check.ts'
 
 /** Fails if the tenant role is unusable, or can reach the rows of other tenants. */

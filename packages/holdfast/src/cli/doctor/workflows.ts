@@ -1,10 +1,10 @@
 /**
  * The check of `holdfast doctor` for a database that has workflows.
  */
-import { isHoldfastError } from '../../base/errors/error.ts'
-import type { Database } from '../../db/database.ts'
-import { checkRelease } from '../../features/workflows/releases.ts'
-import type { Service } from '../../model/service.ts'
+import { isHoldfastError } from '../../core/base/errors/error.ts'
+import type { Database } from '../../core/db/database.ts'
+import { checkRelease } from '../../core/workflows/releases.ts'
+import type { Service } from '../../services/model/service.ts'
 import { plural } from '../format.ts'
 import { type CheckResult, fail, fromError, pass, runCheck } from './check.ts'
 

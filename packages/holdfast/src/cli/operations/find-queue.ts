@@ -1,10 +1,10 @@
 /**
  * Finds the service of the job or the workflow that a command names.
  */
-import { escapeText } from '../../base/errors/escape.ts'
-import { HoldfastError } from '../../base/errors/error.ts'
-import type { Service } from '../../model/service.ts'
-import type { System } from '../../model/system.ts'
+import { escapeText } from '../../core/base/errors/escape.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { System } from '../../services/model/system.ts'
 import { formatList } from '../format.ts'
 import { runOnEachService } from './connect.ts'
 

@@ -1,10 +1,10 @@
 /**
  * Runs operator actions through the admin API of a running instance.
  */
-import { HoldfastError, isCode } from '../../base/errors/error.ts'
-import type { OperationResults } from '../../features/index.ts'
-import { nodeTimers } from '../../base/world/node.ts'
-import { withDeadline } from '../../base/world/wait.ts'
+import { HoldfastError, isCode } from '../../core/base/errors/error.ts'
+import type { OperationResults } from '../../serve/extensions.ts'
+import { nodeTimers } from '../../core/base/world/node.ts'
+import { withDeadline } from '../../core/base/world/wait.ts'
 import type { AdminAddress } from './dev-admin-file.ts'
 
 const TIMEOUT_MS = 120_000

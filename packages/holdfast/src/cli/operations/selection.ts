@@ -2,7 +2,7 @@
  * The arguments of a command that changes either one item, or all that match a filter.
  */
 import { type Command, Option } from 'commander'
-import { HoldfastError } from '../../base/errors/error.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
 import type { AuthorOptions } from './author.ts'
 
 /** The options that narrow a list or a change. */

@@ -1,19 +1,23 @@
 /**
  * The `holdfast overrides` commands.
  */
-import { escapeText } from '../../base/errors/escape.ts'
-import { formatTimestamp } from '../../base/world/timestamp.ts'
+import { escapeText } from '../../core/base/errors/escape.ts'
+import { formatTimestamp } from '../../core/base/world/timestamp.ts'
 import {
   listOverrideTargets,
   type OverrideTarget,
   serviceOfTarget,
-} from '../../host/overrides/targets.ts'
-import { NO_EXPIRY_MS } from '../../host/overrides/store.ts'
-import { FEATURES } from '../../features/index.ts'
-import { jobOperation } from '../../model/jobs/job.ts'
-import type { Service } from '../../model/service.ts'
-import type { System } from '../../model/system.ts'
-import { describeLimits, describeSelector, type OperatorOverride } from '../../policy/overrides.ts'
+} from '../../core/operate/overrides/targets.ts'
+import { NO_EXPIRY_MS } from '../../core/operate/overrides/store.ts'
+import { FEATURES } from '../../serve/extensions.ts'
+import { jobOperation } from '../../core/model/jobs/job.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { System } from '../../services/model/system.ts'
+import {
+  describeLimits,
+  describeSelector,
+  type OperatorOverride,
+} from '../../core/runtime/active-overrides.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'

@@ -1,11 +1,11 @@
 /**
  * Says which of Holdfast's tables a service needs, as its host would decide.
  */
-import type { FeatureTables } from '../../db/migrations/framework-migrations.ts'
-import { FEATURES } from '../../features/index.ts'
-import type { Config } from '../../host/config/config.ts'
-import { featureTablesFor } from '../../host/feature.ts'
-import type { Service } from '../../model/service.ts'
+import type { FeatureTables } from '../../core/db/migrations/framework-migrations.ts'
+import { FEATURES } from '../../serve/extensions.ts'
+import type { Config } from '../../services/config/config.ts'
+import { featureTablesFor } from '../../services/host/service-extension.ts'
+import type { Service } from '../../services/model/service.ts'
 
 /** Returns the value of the option `features` of `migrate`. */
 export function featureTablesOf(service: Service, config: Config): readonly FeatureTables[] {

@@ -8,10 +8,10 @@ import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { importOptional } from '../../adapters/optional-module.ts'
-import { HoldfastError } from '../../base/errors/error.ts'
-import { isError } from '../../base/errors/is-error.ts'
-import { findUserLocation } from '../../telemetry/source-location.ts'
+import { importOptional } from '../../core/base/modules/optional-module.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
+import { isError } from '../../core/base/errors/is-error.ts'
+import { findUserLocation } from '../../core/telemetry/source-location.ts'
 
 type Exports = Readonly<Record<string, unknown>>
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { after, test } from 'node:test'
-import { system } from '../../model/system.ts'
+import { system } from '../../services/model/system.ts'
 import { findCompileErrors } from '../../../../../test/support/compile.ts'
 import {
   programScenarioTemplate,

@@ -1,12 +1,12 @@
 /**
  * Reads the system from the database for a command that has only `DATABASE_URL` (ADR 0124).
  */
-import { connectService } from '../../adapters/node.ts'
-import { assert } from '../../base/errors/assert.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
+import { connectService } from '../../serve/connections.ts'
+import { assert } from '../../core/base/errors/assert.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../core/base/world/node.ts'
 import { createTemplate, readStoredSystem } from '../../console/stored-system.ts'
-import { openDatabase } from '../../db/create-database.ts'
-import type { System } from '../../model/system.ts'
+import { openDatabase } from '../../core/db/create-database.ts'
+import type { System } from '../../services/model/system.ts'
 import { lacksSystemFile, loadSystem, projectConfig } from './load-system.ts'
 
 /**

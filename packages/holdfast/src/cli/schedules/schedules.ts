@@ -1,13 +1,13 @@
 /**
  * The `holdfast schedules` commands, for declared schedules and those that were created at run time.
  */
-import { escapeText } from '../../base/errors/escape.ts'
-import { HoldfastError } from '../../base/errors/error.ts'
-import { jobOperation, scheduleOperation } from '../../model/jobs/job.ts'
-import type { Service } from '../../model/service.ts'
-import type { System } from '../../model/system.ts'
-import type { OperationResults } from '../../features/index.ts'
-import type { ScheduleStatus } from '../../features/jobs/schedule-operations.ts'
+import { escapeText } from '../../core/base/errors/escape.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
+import { jobOperation, scheduleOperation } from '../../core/model/jobs/job.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { System } from '../../services/model/system.ts'
+import type { OperationResults } from '../../serve/extensions.ts'
+import type { ScheduleStatus } from '../../core/jobs/schedule-operations.ts'
 import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService, withOperations } from '../operations/connect.ts'

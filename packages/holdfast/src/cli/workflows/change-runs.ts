@@ -4,14 +4,14 @@
  * A filter only finds candidates. Each run is then changed in its own transaction, which checks the filter again and
  * decides whether the change is safe. Every candidate is reported as changed or as skipped.
  */
-import { escapeText } from '../../base/errors/escape.ts'
-import { isHoldfastError } from '../../base/errors/error.ts'
-import { nodeTimers } from '../../base/world/node.ts'
-import { qualifyId } from '../../execution/auth/tenant-id.ts'
-import type { OperationResults } from '../../features/index.ts'
-import { describeRepair } from '../../features/workflows/repair-report.ts'
-import { IN_FLIGHT } from '../../features/workflows/repair-store.ts'
-import { isRefusal } from '../../features/workflows/admin.ts'
+import { escapeText } from '../../core/base/errors/escape.ts'
+import { isHoldfastError } from '../../core/base/errors/error.ts'
+import { nodeTimers } from '../../core/base/world/node.ts'
+import { qualifyId } from '../../core/runtime/tenant-id.ts'
+import type { OperationResults } from '../../serve/extensions.ts'
+import { describeRepair } from '../../core/workflows/repair-report.ts'
+import { IN_FLIGHT } from '../../core/workflows/repair-store.ts'
+import { isRefusal } from '../../core/workflows/admin.ts'
 import { plural } from '../format.ts'
 import { authorOf } from '../operations/author.ts'
 import { assertLocal, withOperations } from '../operations/connect.ts'

@@ -1,11 +1,11 @@
 /**
  * The `holdfast workflows` commands that inspect runs.
  */
-import { usageError } from '../../base/errors/error.ts'
-import { qualifyId } from '../../execution/auth/tenant-id.ts'
-import { describeUncheckedSteps } from '../../features/workflows/releases.ts'
-import type { Service } from '../../model/service.ts'
-import type { System } from '../../model/system.ts'
+import { usageError } from '../../core/base/errors/error.ts'
+import { qualifyId } from '../../core/runtime/tenant-id.ts'
+import { describeUncheckedSteps } from '../../core/workflows/releases.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { System } from '../../services/model/system.ts'
 import { plural } from '../format.ts'
 import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { findQueue } from '../operations/find-queue.ts'

@@ -1,8 +1,8 @@
 /**
  * The types of the console's routes for workflows.
  */
-import type { OperationResults as Results } from '../../features/index.ts'
-import type { TimelineStep } from '../../features/workflows/timeline.ts'
+import type { OperationResults as Results } from '../../serve/extensions.ts'
+import type { TimelineStep } from '../../core/workflows/timeline.ts'
 import type { Change, ChangeResult, InService, Paging, Revised, Route } from './conventions.ts'
 import type { WorkList } from './jobs.ts'
 

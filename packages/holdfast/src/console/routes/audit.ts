@@ -1,8 +1,8 @@
 /**
  * The console's routes for the audit log.
  */
-import { plural } from '../../base/errors/plural.ts'
-import type { AuditEntry } from '../../db/audit.ts'
+import { plural } from '../../core/base/errors/plural.ts'
+import type { AuditEntry } from '../../core/db/audit.ts'
 import type { AuditRoutes, AuditRow } from '../api/audit.ts'
 import { gather } from '../context.ts'
 import { GATHERED, type Handlers } from '../route.ts'

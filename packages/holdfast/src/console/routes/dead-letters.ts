@@ -1,8 +1,8 @@
 /**
  * The console's routes for dead letters.
  */
-import { plural } from '../../base/errors/plural.ts'
-import type { OperationResults } from '../../features/index.ts'
+import { plural } from '../../core/base/errors/plural.ts'
+import type { OperationResults } from '../../serve/extensions.ts'
 import { isStoredSystem } from '../stored-system.ts'
 import type {
   DeadLetterRoutes,

@@ -1,7 +1,7 @@
 /**
  * The console's routes for jobs.
  */
-import { plural } from '../../base/errors/plural.ts'
+import { plural } from '../../core/base/errors/plural.ts'
 import type { FailedAttempt, JobRoutes, JobSummary, WaitReason } from '../api/jobs.ts'
 import { type FieldMasks, keepCode } from '../redaction.ts'
 import { assertRevision, change, GATHERED, type Handlers, PAGING } from '../route.ts'

@@ -1,17 +1,17 @@
 /**
  * The console's routes for overrides.
  */
-import { FEATURES } from '../../features/index.ts'
-import { describeExposure, listOverrideTargets } from '../../host/overrides/targets.ts'
-import { NO_EXPIRY_MS } from '../../host/overrides/store.ts'
-import type { ServiceSnapshot } from '../../host/metrics/snapshot.ts'
-import type { System } from '../../model/system.ts'
+import { FEATURES } from '../../serve/extensions.ts'
+import { describeExposure, listOverrideTargets } from '../../core/operate/overrides/targets.ts'
+import { NO_EXPIRY_MS } from '../../core/operate/overrides/store.ts'
+import type { ServiceSnapshot } from '../../core/metrics/snapshot.ts'
+import type { System } from '../../services/model/system.ts'
 import {
   describeLimits,
   describeSelector,
   type OperatorOverride,
   partOf,
-} from '../../policy/overrides.ts'
+} from '../../core/runtime/active-overrides.ts'
 import { isStoredSystem } from '../stored-system.ts'
 import type { OverrideRoutes, Override, OverrideTarget } from '../api/overrides.ts'
 import type { Gathered } from '../api/conventions.ts'

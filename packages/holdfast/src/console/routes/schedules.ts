@@ -1,8 +1,8 @@
 /**
  * The console's routes for schedules.
  */
-import { parseDateMs } from '../../base/world/timestamp.ts'
-import type { Parameters } from '../../host/parameters.ts'
+import { parseDateMs } from '../../core/base/world/timestamp.ts'
+import type { Parameters } from '../../core/operate/parameters.ts'
 import type { ScheduleRoutes } from '../api/schedules.ts'
 import { gather, type RouteContext } from '../context.ts'
 import { keepCode } from '../redaction.ts'

@@ -1,9 +1,9 @@
 /**
  * The console's search, which runs each method of `text-search.ts` on the jobs and the runs of each service.
  */
-import { createdAtMsOf } from '../../features/jobs/search.ts'
-import { SEARCH_METHODS } from '../../features/jobs/text-search.ts'
-import type { Parameters } from '../../host/parameters.ts'
+import { createdAtMsOf } from '../../core/jobs/search.ts'
+import { SEARCH_METHODS } from '../../core/jobs/text-search.ts'
+import type { Parameters } from '../../core/operate/parameters.ts'
 import type { SearchPage, SearchRoutes } from '../api/search.ts'
 import { gather, type RouteContext } from '../context.ts'
 import { GATHERED, type Handlers } from '../route.ts'

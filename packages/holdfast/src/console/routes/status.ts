@@ -1,7 +1,7 @@
 /**
  * The console's routes for its own state.
  */
-import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../core/model/jobs/job.ts'
 import { listOverrides } from './overrides.ts'
 import type { StatusRoutes, ConsoleStatus } from '../api/status.ts'
 import { gather, type RouteContext } from '../context.ts'

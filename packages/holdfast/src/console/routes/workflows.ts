@@ -1,10 +1,10 @@
 /**
  * The console's routes for workflows.
  */
-import type { OperationResults } from '../../features/index.ts'
-import { describeRepair } from '../../features/workflows/repair-report.ts'
-import { timelineOf } from '../../features/workflows/timeline.ts'
-import type { Parameters } from '../../host/parameters.ts'
+import type { OperationResults } from '../../serve/extensions.ts'
+import { describeRepair } from '../../core/workflows/repair-report.ts'
+import { timelineOf } from '../../core/workflows/timeline.ts'
+import type { Parameters } from '../../core/operate/parameters.ts'
 import type {
   WorkflowDetails,
   WorkflowRoutes,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Dispatcher, fetch as undiciFetch } from 'undici'
-import { classifyHttpError } from '../../../../../holdfast/src/rpc/client/classify-http-error.ts'
+import { classifyHttpError } from '../../../../../holdfast/src/calls/client/classify-http-error.ts'
 import { smallWorld } from '../../../../../../test/support/small-world.ts'
 import type { ProcessMain } from '../../kernel/process.ts'
 import { createDispatcher } from './fetch.ts'

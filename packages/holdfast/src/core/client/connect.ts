@@ -1,0 +1,259 @@
+/**
+ * The client of a process that runs no worker (ADR 0121).
+ *
+ * Invariants:
+ *   K1. Nothing connects before the first call that needs a connection.
+ *   K2. The client keeps the process alive only while one of its calls is in progress.
+ */
+import { Socket } from 'node:net'
+import { HoldfastError } from '../base/errors/error.ts'
+import {
+  createNodeTimerWheel,
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+  sleepInRealTime,
+} from '../base/world/node.ts'
+import type { ConnectionPool, Executor } from '../db/connection.ts'
+import type { Database } from '../db/database.ts'
+import { openDatabase } from '../db/create-database.ts'
+import { outsideTransaction } from '../db/transaction-context.ts'
+import { registerClient } from '../db/framework-schema.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import type { System } from '../../services/model/system.ts'
+import { WORKER, type WorkerDeclarations } from '../../services/model/worker-system.ts'
+import { guardListener } from '../telemetry/guard-listener.ts'
+import type { TelemetryListener } from '../telemetry/events.ts'
+import { type PoolSettings, readPool } from './application-pool.ts'
+import { DatabaseCalls } from './database-calls.ts'
+import type { Subject, Transact } from './client-backend.ts'
+import { createHoldfast, type Holdfast } from './client.ts'
+import { APPLICATION_POOL } from '../../serve/internal-options.ts'
+import { type CredentialsProvider, passwordFromFile } from '../db/postgres/credentials.ts'
+import { connectPostgres } from '../db/postgres/pool.ts'
+import { ProducerTables } from './producer-tables.ts'
+import { findSimulatedProcess } from './simulated-process.ts'
+
+/** Options for `connect`. */
+export interface ConnectOptions {
+  /**
+   * The application's `pg.Pool`. The client opens up to four connections with the same settings.
+   *
+   * @defaultValue the database of `DATABASE_URL`
+   */
+  readonly pool?: PoolSettings | undefined
+  /** The system of the services whose events `emit` emits. The events of workers need none. @defaultValue none */
+  readonly system?: System | undefined
+  /**
+   * The subscriptions of workers that may not have started yet. `emit` stores their events, and runs no handler.
+   *
+   * @defaultValue only the subscriptions that a worker has registered in the database
+   */
+  readonly subscriptions?: WorkerDeclarations['subscriptions']
+  /** Has `DATABASE_URL` and `DATABASE_PASSWORD_FILE`, which are read at the first call. @defaultValue `process.env` */
+  readonly environment?: Readonly<Record<string, string | undefined>> | undefined
+  /** Called before each new connection, as for `startWorker`. @defaultValue `DATABASE_PASSWORD_FILE`, or else the URL */
+  readonly databaseCredentials?: CredentialsProvider | undefined
+  /** Receives the jobs and runs that the client has committed, but not those of `in(tx)`. @defaultValue none */
+  readonly onTelemetry?: TelemetryListener | undefined
+}
+
+/** The options that say how to reach the database. */
+export type DatabaseOptions = Pick<ConnectOptions, 'pool' | 'environment' | 'databaseCredentials'>
+
+/** The result of `connect`. */
+export interface ConnectedHoldfast extends Holdfast {
+  /** Waits for the calls in progress, and closes the connections. Later calls that need one throw HF_DRAINING. */
+  close(): Promise<void>
+}
+
+/** The names in `ConnectOptions`. */
+export const CONNECT_OPTIONS: readonly string[] = [
+  'pool',
+  'system',
+  'subscriptions',
+  'environment',
+  'databaseCredentials',
+  'onTelemetry',
+]
+
+const POOL_SIZE = 4
+
+/** Any timer keeps the process alive. Every call ends long before this one. */
+const KEEP_ALIVE_MS = 86_400_000
+
+let findTestDatabase: () => Transact | undefined = () => undefined
+
+/** Lets the test kit replace the database of every client, including those that exist already (ADR 0124). */
+export function interceptConnect(find: typeof findTestDatabase): void {
+  findTestDatabase = find
+}
+
+/**
+ * Returns a client that starts and manages the work of workers in other processes. It connects at the first call that
+ * needs a connection, and creates Holdfast's tables if no worker has yet. An idle client does not keep a script alive.
+ *
+ * Its calls throw HF_CONFIG_INVALID if there is no database or a worker would refuse it, and HF_MIGRATION_FAILED if the
+ * tables must be migrated and the role may not do that (effect none).
+ *
+ * @example
+ * const welcome = job({ name: 'welcome', input: z.email() })
+ * const holdfast = connect()
+ * await holdfast.jobs.enqueue(welcome, 'ada@example.com')
+ */
+export function connect(options: ConnectOptions = {}): ConnectedHoldfast {
+  assertKnownOptions('connect', options, CONNECT_OPTIONS)
+  const own = new OwnDatabase(options)
+  const tables = new ProducerTables((work) =>
+    outsideTransaction(() => own.use(({ database }) => work(database))),
+  )
+  /** The tables may be in the schema of a service, so they are looked up as for the application's transactions. */
+  const unplaced = (executor: Executor): Executor => {
+    const result: Executor = { query: (text, params) => executor.query(text, params) }
+    registerClient(result, own)
+    return result
+  }
+  const use = <T>(
+    subject: Subject,
+    work: (calls: DatabaseCalls, database: Database) => Promise<T>,
+  ): Promise<T> => {
+    own.assertOpen()
+    return own.use(async ({ calls, database }) => {
+      await tables.prepareOwn(subject, calls.autocommit)
+      return work(calls, database)
+    })
+  }
+  const onTelemetry = options.onTelemetry && guardListener(options.onTelemetry, WORKER)
+  // A client that has used the test kit never returns to the real database.
+  let lastTestDatabase: Transact | undefined
+  const inTest = (): Transact | undefined =>
+    (lastTestDatabase = findTestDatabase() ?? lastTestDatabase)
+  const holdfast = createHoldfast({
+    system: options.system,
+    subscriptions: options.subscriptions,
+    transact: (subject, work) =>
+      inTest()?.(subject, work) ??
+      use(subject, (calls) => calls.transact((executor) => work(unplaced(executor)))),
+    autocommit: (subject, work) =>
+      inTest()?.(subject, work) ?? use(subject, (calls) => work(unplaced(calls.autocommit))),
+    withDatabase: (work) =>
+      inTest() === undefined
+        ? use({ service: undefined }, (_, database) => work(database))
+        : work(undefined),
+    prepare(subject, executor) {
+      if (inTest() !== undefined || tables.isCurrent(subject)) return undefined
+      return own.isAvailable
+        ? tables.prepare(subject, executor)
+        : tables.verify(executor, 'application')
+    },
+    onTelemetry(_subject, event) {
+      findSimulatedProcess()?.onCommitted(event)
+      onTelemetry?.(event)
+    },
+  })
+  return { ...holdfast, close: () => own.close() }
+}
+
+interface Opened {
+  readonly database: Database
+  readonly calls: DatabaseCalls
+}
+
+/** The client's own connections. */
+class OwnDatabase {
+  readonly #options: ConnectOptions
+  readonly #inProgress = new Set<Promise<unknown>>()
+  #opened: Promise<Opened> | undefined
+  #isOpen = true
+  #closed: Promise<void> | undefined
+  #allowExit: (() => void) | undefined
+
+  constructor(options: ConnectOptions) {
+    this.#options = options
+  }
+
+  get isAvailable(): boolean {
+    const { pool, environment = process.env } = this.#options
+    return this.#isOpen && (pool !== undefined || Boolean(environment['DATABASE_URL']))
+  }
+
+  /** @throws HF_DRAINING (effect none) after `close`. */
+  assertOpen(): void {
+    if (this.#isOpen) return
+    throw new HoldfastError('HF_DRAINING', {
+      detail: 'the client has been closed',
+      fix: 'Call `close` after the last use of the client.',
+    })
+  }
+
+  async use<T>(work: (opened: Opened) => Promise<T>): Promise<T> {
+    this.#opened ??= this.#open().catch((error: unknown) => {
+      this.#opened = undefined
+      throw error
+    })
+    const call = this.#opened.then(work)
+    if (this.#inProgress.size === 0) this.#allowExit = nodeTimers.after(KEEP_ALIVE_MS, () => {})
+    this.#inProgress.add(call)
+    try {
+      return await call
+    } finally {
+      this.#inProgress.delete(call)
+      if (this.#inProgress.size === 0) this.#allowExit?.()
+    }
+  }
+
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close())
+  }
+
+  async #close(): Promise<void> {
+    // A call that has just been made may still be checking its arguments.
+    await sleepInRealTime(0)
+    this.#isOpen = false
+    while (this.#inProgress.size > 0) await Promise.allSettled(this.#inProgress)
+    const opened = await this.#opened?.catch(() => undefined)
+    await opened?.database.close()
+  }
+
+  async #open(): Promise<Opened> {
+    const connections = await connectIdle('`connect`', this.#options, { poolSize: POOL_SIZE })
+    const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
+    const database = openDatabase(connections, world)
+    return { database, calls: new DatabaseCalls(database, POOL_SIZE - 1) }
+  }
+}
+
+/** Creates a pool whose connections do not keep the process alive. @throws HF_CONFIG_INVALID (effect none) */
+export async function connectIdle(
+  owner: string,
+  options: DatabaseOptions,
+  shape: { readonly poolSize: number; readonly schemaName?: string | undefined },
+): Promise<ConnectionPool> {
+  const { pool, environment = process.env, databaseCredentials } = options
+  const settings = pool && (await readPool(pool))
+  const url = (settings?.environment ?? environment)['DATABASE_URL']
+  if (!url)
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: `${owner} has no database`,
+      fix: "Pass the application's `pg.Pool` as `pool`, or set DATABASE_URL.",
+    })
+  const passwordFile = environment['DATABASE_PASSWORD_FILE']
+  const driver: { stream?: () => Partial<Socket> } = settings?.[APPLICATION_POOL]?.driver ?? {}
+  const simulated = findSimulatedProcess()
+  if (simulated !== undefined) return simulated.connect(driver)
+  return connectPostgres({
+    url,
+    ...shape,
+    credentials: async () =>
+      (await (databaseCredentials ?? (() => settings?.databaseCredentials?.(WORKER)))()) ??
+      (passwordFile ? passwordFromFile(passwordFile)() : undefined),
+    driver: {
+      ...driver,
+      stream() {
+        const socket = driver.stream?.() ?? new Socket()
+        socket.unref?.()
+        return socket
+      },
+    },
+  })
+}

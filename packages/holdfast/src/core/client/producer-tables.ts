@@ -1,0 +1,212 @@
+/**
+ * Creates or migrates Holdfast's tables for a client that may be deployed before the first worker (ADR 0121).
+ *
+ * The check runs in the caller's own transaction, so a client whose tables are current needs no other connection.
+ *
+ * Invariants:
+ *   R1. A client migrates as a worker does, under the same locks, but records no worker and no release.
+ *   R2. It creates tables only in a database that has none, and never changes those in a service's own schema.
+ *   R3. A transaction of the application waits for a migration for at most `WAIT_MS`, because a concurrent index
+ *       build may be waiting for that transaction.
+ *   R4. Only success is remembered.
+ *   R5. Like a worker, a client refuses a database in which a write could commit apart from Holdfast's (`atomic-commit.ts`).
+ *       Only `in(tx)` accepts Citus, and only where a distributed service has installed two-phase commit.
+ */
+import { HoldfastError } from '../base/errors/error.ts'
+import { nodeClock, nodeTimers } from '../base/world/node.ts'
+import { claimSchema } from '../db/schema-owner.ts'
+import { compareFramework, type FeatureTables } from '../db/migrations/framework-migrations.ts'
+import type { Database } from '../db/database.ts'
+import type { Executor } from '../db/connection.ts'
+import { findNonAtomicWrites, mayHaveNonAtomicWrites } from '../db/atomic-commit.ts'
+import { findSchema, qualify, USABLE_SCHEMAS_SQL } from '../db/framework-schema.ts'
+import { migrate } from '../db/migrations/migrate.ts'
+import { readApplied } from '../db/migrations/migration-table.ts'
+import { jobsFeature } from '../jobs/feature.ts'
+import { workflowsFeature } from '../workflows/feature.ts'
+import { WORKER } from '../../services/model/worker-system.ts'
+import type { Subject } from './client-backend.ts'
+
+const WAIT_MS = 10_000
+
+/** For this long after a migration, each call checks, because its snapshot may be too old to find the tables. */
+const OLD_SNAPSHOTS_MS = 5_000
+
+/** Tells the tables of two databases apart. Unlike a query of the catalog, it does not depend on the snapshot. */
+const IDENTIFY = `select current_database() || '/' || to_regclass('hf.migration')::oid::text as id`
+
+/**
+ * At REPEATABLE READ, a session learns of new tables only when it takes a lock that it does not have yet. No
+ * application is likely to have locked this catalog.
+ */
+const REFRESH_CATALOG = 'select 1 as found from pg_catalog.pg_ts_template limit 0'
+
+const IS_READABLE = `select 1 as found where has_table_privilege('hf.migration', 'select')`
+
+/** The tables that a client has migrated. */
+interface Migrated {
+  readonly schema: string
+  readonly id: string | undefined
+}
+
+/** Whose connections a call uses. */
+type Connections = 'own' | 'application'
+
+/** Runs a function on the client's own database. */
+type WithDatabase = <T>(work: (database: Database) => Promise<T>) => Promise<T>
+
+/** The state of the tables, as one client knows it. */
+export class ProducerTables {
+  readonly #withDatabase: WithDatabase
+  /** The kinds of work whose tables are current in the application's transactions. */
+  readonly #current = new Set<string>()
+  readonly #migrating = new Map<string, Promise<Migrated | undefined>>()
+  readonly #ownChecked = new Set<string>()
+  readonly #ownChecks = new Map<string, Promise<unknown>>()
+  readonly #verified = new Set<Connections>()
+  #migratedMs = -Infinity
+
+  constructor(withDatabase: WithDatabase) {
+    this.#withDatabase = withDatabase
+  }
+
+  /** True if `prepare` has nothing to do. A service creates its own tables. */
+  isCurrent({ service, job }: Subject): boolean {
+    return service !== undefined || this.#current.has(kindOf(job))
+  }
+
+  /** Like `prepare`, for the client's own connections. A burst of calls shares one check. */
+  async prepareOwn(subject: Subject, executor: Executor): Promise<void> {
+    const kind = kindOf(subject.job)
+    if (subject.service !== undefined || this.#ownChecked.has(kind)) return
+    const key = subject.job?.name ?? ''
+    const checking =
+      this.#ownChecks.get(key) ??
+      this.verify(executor, 'own')
+        .then(() => this.#check(subject.job, executor, (migrating) => migrating))
+        .finally(() => this.#ownChecks.delete(key))
+    this.#ownChecks.set(key, checking)
+    await checking
+    this.#ownChecked.add(kind)
+  }
+
+  /**
+   * Makes the tables usable through `executor`, and returns the executor for the caller's statements.
+   *
+   * @throws HF_CONFIG_INVALID, HF_MIGRATION_*, HF_DB_* (effect none)
+   */
+  async prepare({ job }: Subject, executor: Executor): Promise<Executor> {
+    if (executor['~schema'] !== undefined) return executor
+    await this.verify(executor, 'application')
+    const migrated = await this.#check(job, executor, withinWait)
+    if (migrated === undefined) {
+      const isRecent = nodeClock.monotonicMs() - this.#migratedMs < OLD_SNAPSHOTS_MS
+      if (!isRecent) this.#current.add(kindOf(job))
+      return executor
+    }
+    await executor.query(REFRESH_CATALOG, [])
+    if ((await identify(inSchema(executor, migrated.schema))) !== migrated.id)
+      throw new HoldfastError('HF_CONFIG_INVALID', {
+        detail: "the transaction is not on the client's database, and lacks Holdfast's tables",
+        fix: 'Give `connect` the `pool` or the DATABASE_URL of the database that the transaction uses.',
+      })
+    // A lookup might not find the tables with this transaction's snapshot.
+    return { '~schema': migrated.schema, query: (text, params) => executor.query(text, params) }
+  }
+
+  /** Implements R5, and returns `executor`. @throws HF_CONFIG_INVALID, HF_DB_* (effect none) */
+  async verify(executor: Executor, connections: Connections): Promise<Executor> {
+    if (this.#verified.has(connections)) return executor
+    if (await mayHaveNonAtomicWrites(executor, connections === 'application')) {
+      const refusal = await this.#withDatabase((database) =>
+        database.transaction({ timeoutMs: WAIT_MS, readOnly: true }, (tx) =>
+          findNonAtomicWrites(tx, 'connect'),
+        ),
+      )
+      if (refusal !== undefined) throw refusal
+    }
+    this.#verified.add(connections)
+    return executor
+  }
+
+  /** Returns `undefined` if there was nothing to migrate. */
+  async #check(
+    job: Subject['job'],
+    executor: Executor,
+    wait: (migrating: Promise<Migrated | undefined>) => Promise<Migrated | undefined>,
+  ): Promise<Migrated | undefined> {
+    // The probe is another executor, because a lookup is remembered for each.
+    const probe: Executor = { query: (text, params) => executor.query(text, params) }
+    const running = this.#migrating.get(kindOf(job))
+    if (running !== undefined) return wait(running)
+    const schema = await findExistingSchema(probe, job)
+    if (schema !== undefined && (await isMigrated(inSchema(probe, schema), job))) return undefined
+    return wait(this.#migrating.get(kindOf(job)) ?? this.#migrate(job, schema))
+  }
+
+  #migrate(job: Subject['job'], found: string | undefined): Promise<Migrated | undefined> {
+    const kind = kindOf(job)
+    const migrating = this.#withDatabase(async (database) => {
+      const schema = await database.transaction({ timeoutMs: 30_000 }, async (tx) => tx.schema)
+      const { rows } = await database.query<{ name: string }>(USABLE_SCHEMAS_SQL)
+      const existing = found === undefined ? rows.map(({ name }) => name) : [found]
+      if (existing.length > 0 && !existing.includes(schema)) return undefined
+      // With the name on record, a service cannot start in another schema and leave the work behind.
+      await claimSchema(database, WORKER, { jobs: job?.name ? [job] : [] })
+      await migrate(database, [], { features: tablesFor(job) })
+      this.#migratedMs = nodeClock.monotonicMs()
+      return { schema, id: await identify(database) }
+    }).finally(() => this.#migrating.delete(kind))
+    this.#migrating.set(kind, migrating)
+    return migrating
+  }
+}
+
+function kindOf(job: Subject['job']): string {
+  return job === undefined ? 'core' : job.workflow === undefined ? 'jobs' : 'workflows'
+}
+
+function tablesFor(job: Subject['job']): readonly FeatureTables[] {
+  return [jobsFeature, workflowsFeature].map(({ name, migrations }) => ({
+    name,
+    migrations,
+    isUsed: job !== undefined && (name === jobsFeature.name || job.workflow !== undefined),
+  }))
+}
+
+/** Returns `undefined` if the database has no schema of Holdfast (R2). */
+async function findExistingSchema(
+  executor: Executor,
+  job: Subject['job'],
+): Promise<string | undefined> {
+  if ((await executor.query(USABLE_SCHEMAS_SQL, [])).rows.length === 0) return undefined
+  return findSchema(executor, job && { service: undefined, job: job.name })
+}
+
+/** A role that may not read the record of migrations could not apply any. */
+async function isMigrated(executor: Executor, job: Subject['job']): Promise<boolean> {
+  if ((await executor.query(IS_READABLE, [])).rows.length === 0) return true
+  return compareFramework(await readApplied(executor), tablesFor(job)).pending.length === 0
+}
+
+function inSchema(executor: Executor, schema: string): Executor {
+  return { query: (text, params) => executor.query(qualify(text, schema), params) }
+}
+
+async function identify(executor: Executor): Promise<string | undefined> {
+  return (await executor.query<{ id: string }>(IDENTIFY, [])).rows[0]?.id
+}
+
+/** R3. The migration continues. */
+async function withinWait<T>(migrating: Promise<T>): Promise<T> {
+  const { promise: expired, reject } = Promise.withResolvers<never>()
+  const cancel = nodeTimers.after(WAIT_MS, () =>
+    reject(
+      new HoldfastError('HF_DB_LOCK_TIMEOUT', {
+        detail: `Holdfast's tables are still being migrated after ${WAIT_MS} ms, which may be waiting for this transaction`,
+        fix: 'Roll back and try again. To avoid the wait, run `holdfast migrate` before a deploy that upgrades Holdfast.',
+      }),
+    ),
+  )
+  return Promise.race([migrating, expired]).finally(cancel)
+}

@@ -1,0 +1,69 @@
+/**
+ * Makes the extensions in PGlite's package available to CREATE EXTENSION, and those of every installed package
+ * `@electric-sql/pglite-*`, such as pgvector.
+ *
+ * PGlite's own `extensions` option compiles every library at startup. Here the files are only
+ * copied, and PostgreSQL loads a library when a statement first needs it, as it does on a server.
+ */
+import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { gunzipSync } from 'node:zlib'
+import { resolveOptional } from '../../base/modules/optional-module.ts'
+import { filesInArchive } from './untar.ts'
+
+/** The part of PGlite that installing needs. */
+interface FileTarget {
+  copyToFS(path: string, content: Uint8Array): void
+}
+
+/** Where PostgreSQL is installed in PGlite's file system. */
+const PREFIX = '/pglite'
+
+/** Copies the files of all bundled extensions into an open PGlite. */
+export function installExtensions(database: FileTarget): void {
+  if (typeof database.copyToFS !== 'function')
+    throw new Error(
+      'this version of PGlite cannot load extensions. Install @electric-sql/pglite 0.5 or later',
+    )
+  for (const [path, content] of readBundles()) database.copyToFS(`${PREFIX}/${path}`, content)
+}
+
+/**
+ * Returns the libraries of the bundled extensions that `sql` may create, and of those that they
+ * require, in the order in which to load them. Returns `undefined` if it creates no extension.
+ */
+export function librariesFor(sql: string): readonly string[] | undefined {
+  if (!/\bcreate\s+extension\b/i.test(sql)) return undefined
+  const files = readBundles()
+  const libraries = new Set<string>()
+  const add = (extension: string): void => {
+    const control = files.get(`share/postgresql/extension/${extension}.control`)?.toString() ?? ''
+    for (const required of /^requires = '(.*)'/m.exec(control)?.[1]?.split(',') ?? [])
+      add(required.trim())
+    const library = /^module_pathname = '(.*)'/m.exec(control)?.[1]
+    if (library !== undefined) libraries.add(library)
+  }
+  // Any word counts, because the name can be in a string or follow a comment.
+  for (const word of [...new Set(sql.toLowerCase().match(/\w+(?:-\w+)*/g))].toSorted()) add(word)
+  return [...libraries]
+}
+
+function readBundles(): ReadonlyMap<string, Buffer> {
+  const own = dirname(resolveOptional('@electric-sql/pglite'))
+  // With pnpm, the application's packages are not beside PGlite.
+  const scopes = [join(own, '../../..'), resolve('node_modules/@electric-sql')]
+  const packages = scopes
+    .flatMap((scope) => list(scope, /^pglite-/))
+    .map((each) => join(each, 'dist'))
+  const archives = [own, ...packages].flatMap((folder) => list(folder, /\.tar\.gz$/))
+  return new Map(
+    [...new Set(archives.map((each) => realpathSync(each)))]
+      .flatMap((path) => filesInArchive(gunzipSync(readFileSync(path))))
+      .filter(([path]) => /^(?:lib|share)\/postgresql\//.test(path)),
+  )
+}
+
+function list(folder: string, pattern: RegExp): readonly string[] {
+  const names = existsSync(folder) ? readdirSync(folder).toSorted() : []
+  return names.filter((name) => pattern.test(name)).map((name) => join(folder, name))
+}

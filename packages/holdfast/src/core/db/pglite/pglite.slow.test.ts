@@ -1,0 +1,168 @@
+/**
+ * Tests the behavior specific to an on-disk embedded database: its worker thread, its lock and its
+ * recovery.
+ */
+import assert from 'node:assert/strict'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { type TestContext, test } from 'node:test'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import type { Database } from '../database.ts'
+import { openDatabase } from '../create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
+import { connectPglite } from './pglite.ts'
+
+const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+const templates = join(tmpdir(), 'holdfast-templates')
+
+function createTempFolder(context: TestContext): string {
+  const folder = mkdtempSync(join(tmpdir(), 'holdfast-pglite-'))
+  context.after(() => rmSync(folder, { recursive: true, force: true }))
+  return folder
+}
+
+async function countRows(database: Database): Promise<number> {
+  const { rows } = await database.query<{ n: number }>('select count(*)::int as n from t')
+  return rows[0]?.n ?? -1
+}
+
+test('L1: a directory can be open only once at a time, and committed data survives reopening', async (context) => {
+  const directory = createTempFolder(context)
+  const database = openDatabase(await connectPglite({ directory, templates }), world)
+  await database.query('create table t as select 1 as a')
+
+  await assert.rejects(connectPglite({ directory, templates }), (error) =>
+    isHoldfastError(error, 'HF_DB_IN_USE'),
+  )
+  await database.close()
+  const reopened = openDatabase(await connectPglite({ directory, templates }), world)
+
+  assert.equal(await countRows(reopened), 1)
+  await reopened.close()
+})
+
+test('L2: a statement that never finishes is terminated without losing committed data', async (context) => {
+  const connections = await connectPglite({ directory: createTempFolder(context), templates })
+  const database = openDatabase(connections, world)
+  await database.query('create table t as select 1 as a')
+  const connection = await connections.acquire(1_000)
+  await connection.script('begin; insert into t values (2)')
+
+  const endless = assert.rejects(connection.query('select pg_sleep(3600)'), { code: '08006' })
+  connection.release({ broken: true })
+
+  await endless
+  // This waits until the database has been reopened.
+  await database.query('select 1', [], { timeoutMs: 60_000 })
+  assert.equal(await countRows(database), 1)
+  await database.close()
+})
+
+test('a slow statement does not block the event loop', async (context) => {
+  const database = openDatabase(
+    await connectPglite({ directory: createTempFolder(context), templates }),
+    world,
+  )
+  let isDone = false
+  const slow = database.query('select pg_sleep(0.2)').then(() => (isDone = true))
+
+  await new Promise<void>((resolve) => nodeTimers.after(1, resolve))
+
+  assert.equal(isDone, false)
+  await slow
+  await database.close()
+})
+
+test('a partially unpacked database is recreated', async (context) => {
+  const directory = createTempFolder(context)
+  mkdirSync(join(directory, 'data.partial', 'base'), { recursive: true })
+  writeFileSync(join(directory, 'data.partial', 'PG_VERSION'), '18')
+
+  const database = openDatabase(await connectPglite({ directory, templates }), world)
+
+  assert.equal((await database.query('select 1')).rowCount, 1)
+  await database.close()
+})
+
+test('L3: a database that was killed while writing its PID file can be reopened', async (context) => {
+  const directory = createTempFolder(context)
+  const database = openDatabase(await connectPglite({ directory, templates }), world)
+  await database.query('create table t as select 1 as a')
+  await database.close()
+  writeFileSync(join(directory, 'data', 'postmaster.pid'), '')
+
+  const reopened = openDatabase(await connectPglite({ directory, templates }), world)
+
+  assert.equal(await countRows(reopened), 1)
+  await reopened.close()
+})
+
+test("a startup failure includes PostgreSQL's error message", async (context) => {
+  const directory = createTempFolder(context)
+  await (await connectPglite({ directory, templates })).close()
+  writeFileSync(join(directory, 'data', 'PG_VERSION'), '12\n')
+
+  await assert.rejects(connectPglite({ directory, templates }), {
+    code: 'HF_DB_UNREACHABLE',
+    message: /cannot be opened: database files are incompatible with server$/,
+  })
+})
+
+test('invalid database files produce an error that names the directory, and the lock is released', async (context) => {
+  const directory = createTempFolder(context)
+  mkdirSync(join(directory, 'data'))
+  writeFileSync(join(directory, 'data', 'PG_VERSION'), 'nonsense')
+
+  for (const _ of [1, 2]) {
+    await assert.rejects(connectPglite({ directory, templates }), (error) => {
+      return isHoldfastError(error, 'HF_DB_UNREACHABLE') && error.message.includes(directory)
+    })
+  }
+})
+
+test('dead rows are vacuumed while the database is idle', async (context) => {
+  const database = openDatabase(
+    await connectPglite({ directory: createTempFolder(context), templates }),
+    world,
+  )
+  await database.query('create table t (a int primary key, b text)')
+  const tableBytes = async (): Promise<number> => {
+    const { rows } = await database.query<{ n: number }>("select pg_relation_size('t')::int as n")
+    return rows[0]?.n ?? -1
+  }
+
+  await database.query("insert into t select a, repeat('x', 400) from generate_series(1, 3000) a")
+  await database.query('delete from t')
+  const before = await tableBytes()
+  while ((await tableBytes()) === before)
+    await new Promise<void>((resolve) => nodeTimers.after(150, resolve))
+
+  assert.ok(before > 1_000_000)
+  assert.equal(await tableBytes(), 0)
+  await database.close()
+})
+
+test(
+  'responses stay in order under `node --watch`, which posts its own messages from the worker',
+  { timeout: 30_000 },
+  async (context) => {
+    process.env['WATCH_REPORT_DEPENDENCIES'] = '1'
+    context.after(() => delete process.env['WATCH_REPORT_DEPENDENCIES'])
+
+    const connections = await connectPglite({ directory: createTempFolder(context), templates })
+    const database = openDatabase(connections, world)
+    await database.query('create table t as select 1 as a')
+
+    assert.equal(await countRows(database), 1)
+    await database.close()
+  },
+)
+
+test('a closed database is unreachable', async () => {
+  const database = openDatabase(await connectPglite({ templates, thread: 'main' }), world)
+
+  await database.close()
+
+  await assert.rejects(database.query('select 1'), { code: 'HF_DB_UNREACHABLE' })
+})

@@ -1,0 +1,99 @@
+/**
+ * Opens the listener's connection with a URL of its own, for a pool whose URL leads to a pooler.
+ *
+ * LISTEN succeeds on any database, and on the wrong one it silently receives nothing. Each new connection is therefore
+ * compared with one of the pool.
+ */
+import { withTimeout } from '../../base/async/with-timeout.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { nodeClock, nodeTimers } from '../../base/world/node.ts'
+import { databaseError } from '../sqlstate.ts'
+import type { PgConnection } from './connection.ts'
+import { CONNECT_MS_MAX, type ConnectionOptions, Connector } from './connector.ts'
+import { parseUrl } from './url.ts'
+
+/** Where a pool listens for notifications. */
+export interface ListenOptions {
+  /** A URL of the same database, without a pooler. If it has no password, the pool's `credentials` apply. */
+  readonly url: string
+  /** Called at most once a minute while the URL cannot be used. The pool keeps trying. */
+  readonly onError: (error: HoldfastError) => void
+}
+
+const REPORT_INTERVAL_MS = 60_000
+
+/** The start time tells a server from its standbys and copies, which have the same system identifier. */
+const SELECT_IDENTITY = `select current_database() || ' ' || extract(epoch from pg_postmaster_start_time()) as id`
+
+/** Opens and checks the connections of one listener. */
+export class ListenConnector {
+  readonly #pooled: Connector
+  readonly #direct: Connector
+  readonly #onError: ListenOptions['onError']
+  #reportedMs = -Infinity
+
+  /** `pooled` and `options` are those of the pool. @throws HF_CONFIG_INVALID (effect none) if the URL is invalid. */
+  constructor(pooled: Connector, options: ConnectionOptions, { url, onError }: ListenOptions) {
+    const credentials = parseUrl(url).password ? undefined : options.credentials
+    this.#pooled = pooled
+    this.#direct = new Connector({ url, credentials, driver: options.driver })
+    this.#onError = onError
+  }
+
+  /** Returns a connection whose session has the pool's schema, which is a part of each channel's name. */
+  async open(): Promise<PgConnection> {
+    // The pool's other connections report a failure of this one.
+    const pooled = await this.#pooled.open(CONNECT_MS_MAX)
+    const expected = await identify(pooled).finally(() => pooled.endInBackground())
+    const { description } = this.#direct
+    let direct: PgConnection | undefined
+    try {
+      direct = await this.#direct.open(CONNECT_MS_MAX)
+      if (direct.session?.isPooled !== false) throw wrongUrlError(`${description} is a pooler`)
+      if ((await identify(direct)) !== expected)
+        throw wrongUrlError(
+          `${description} is not the same database as ${this.#pooled.description}`,
+        )
+      direct.session = { ...direct.session, schema: (pooled.session ?? direct.session).schema }
+      return direct
+    } catch (error) {
+      direct?.destroy()
+      this.#report(databaseError(error))
+      throw error
+    }
+  }
+
+  #report({ code, detail, fix }: HoldfastError): void {
+    const nowMs = nodeClock.monotonicMs()
+    if (nowMs - this.#reportedMs < REPORT_INTERVAL_MS) return
+    this.#reportedMs = nowMs
+    const problem = `DATABASE_LISTEN_URL cannot be used, so new work is found only by polling: ${detail}`
+    this.#onError(new HoldfastError(code, { detail: problem, fix }))
+  }
+}
+
+/** Opens the connection that a pool with these options would listen on. Returns why it cannot, if so. @throws HF_DB_* */
+export async function findListenProblem(
+  options: ConnectionOptions,
+  url: string,
+): Promise<HoldfastError | undefined> {
+  let problem: HoldfastError | undefined
+  const listen = { url, onError: (error: HoldfastError) => void (problem = error) }
+  try {
+    const connection = await new ListenConnector(new Connector(options), options, listen).open()
+    connection.destroy()
+  } catch (error) {
+    if (problem === undefined) throw databaseError(error)
+  }
+  return problem
+}
+
+async function identify(connection: PgConnection): Promise<string | undefined> {
+  const selected = connection.query<{ id: string }>(SELECT_IDENTITY)
+  return (await withTimeout(nodeTimers, CONNECT_MS_MAX, selected)).rows[0]?.id
+}
+
+function wrongUrlError(detail: string): HoldfastError {
+  const fix = "Use the direct URL of the service's database on its primary server."
+  return new HoldfastError('HF_CONFIG_INVALID', { detail, fix })
+}

@@ -1,0 +1,88 @@
+/**
+ * The dedicated connection on which a pool listens to all of its channels. It reconnects when it is lost.
+ *
+ * Invariants:
+ *   E1. The listener never throws and never stops reconnecting. Subscribers must also poll, because
+ *       notifications can be lost.
+ *   E2. `onNotification` is called with an empty payload after each connect, to cover notifications
+ *       that were missed while disconnected.
+ *   E3. Behind a pooler, it does not listen. The pooler would pass the notifications to whichever
+ *       client has the server connection next. `listen-url.ts` connects past the pooler.
+ */
+import { Wakeup } from '../../base/async/wakeup.ts'
+import { qualify } from '../framework-schema.ts'
+import { nodeTimers } from '../../base/world/node.ts'
+import { sleep } from '../../base/world/wait.ts'
+import type { PgConnection } from './connection.ts'
+
+/** The delay between connection attempts, in milliseconds. */
+const RECONNECT_DELAY_MS = 2_000
+
+/** The interval between checks that the connection is still alive, in milliseconds. */
+const LIVENESS_CHECK_MS = 1_000
+
+interface Subscriber {
+  readonly channel: string
+  readonly onNotification: (payload: string) => void
+}
+
+/** It has a connection while it has subscribers. */
+export class Listener {
+  readonly #open: () => Promise<PgConnection>
+  readonly #subscribers = new Set<Subscriber>()
+  readonly #changed = new Wakeup()
+  #stop: AbortController | undefined
+
+  constructor(open: () => Promise<PgConnection>) {
+    this.#open = open
+  }
+
+  /** Listens on a channel until the returned function is called. */
+  add(channel: string, onNotification: (payload: string) => void): () => void {
+    const subscriber = { channel, onNotification }
+    this.#subscribers.add(subscriber)
+    this.#changed.signal()
+    if (this.#stop === undefined) void this.#run((this.#stop = new AbortController()).signal)
+    return () => {
+      if (this.#subscribers.delete(subscriber) && this.#subscribers.size === 0) this.close()
+    }
+  }
+
+  close(): void {
+    this.#subscribers.clear()
+    this.#stop?.abort()
+    this.#stop = undefined
+    this.#changed.signal()
+  }
+
+  async #run(stop: AbortSignal): Promise<void> {
+    while (!stop.aborted) {
+      try {
+        const connection = await this.#open()
+        if (connection.session?.isPooled === true) return connection.endInBackground()
+        await this.#listen(connection, stop).finally(() => connection.destroy())
+      } catch {
+        // E1: ignored, because the pool's other connections or `ListenConnector` report the failure.
+      }
+      await sleep(nodeTimers, RECONNECT_DELAY_MS, stop).catch(() => undefined)
+    }
+  }
+
+  async #listen(connection: PgConnection, stop: AbortSignal): Promise<void> {
+    const nameOf = ({ channel }: Subscriber): string => qualify(channel, connection.session?.schema)
+    connection.onNotification = (name, payload) => {
+      for (const each of this.#subscribers) if (nameOf(each) === name) each.onNotification(payload)
+    }
+    const served = new WeakSet<Subscriber>()
+    while (connection.isAlive && !stop.aborted) {
+      const next = [...this.#subscribers].find((each) => !served.has(each))
+      if (next === undefined) {
+        await this.#changed.wait(nodeTimers, LIVENESS_CHECK_MS)
+        continue
+      }
+      await connection.script(`listen "${nameOf(next)}"`)
+      served.add(next)
+      next.onNotification('')
+    }
+  }
+}

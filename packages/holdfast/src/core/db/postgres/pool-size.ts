@@ -1,0 +1,63 @@
+/**
+ * Chooses the default size of pools from the connections that the server allows.
+ *
+ * A process takes at most half of them, so that its replacement can start during a deploy.
+ */
+import { afterUnref } from '../../base/world/node.ts'
+import { POOL_SIZE_DEFAULT } from '../connection-share.ts'
+import type { Service } from '../../../services/model/service.ts'
+import { type ConnectionOptions, Connector } from './connector.ts'
+
+/** Selects the connections that the server, the database and the role allow. A limit of -1 means none. */
+export const CONNECTION_LIMITS_SQL = `
+  select current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+      - coalesce(current_setting('reserved_connections', true)::int, 0) as "serverMax",
+    case when rolsuper then -1 else datconnlimit end as "databaseMax",
+    case when rolsuper then -1 else rolconnlimit end as "roleMax"
+  from pg_roles, pg_database where rolname = session_user and datname = current_database()`
+
+/** With fewer, background work could take the connection that requests need. */
+const POOL_SIZE_MIN = 2
+
+const LOOKUP_MS_MAX = 3_000
+
+/**
+ * The most connections that one instance opens: its pool, one for notifications, one for the leases of queued
+ * work, one for those of leaders and one for the quorum or for Citus. Instances can have any role, so all count alike.
+ */
+export function connectionsPerInstance(service: Service, poolSize: number): number {
+  const { jobs, subscriptions, leaders, db } = service
+  const others = [
+    true,
+    jobs.length + subscriptions.length > 0,
+    leaders.length > 0,
+    db.durability === 'quorum' || db['~distribution'] !== undefined,
+  ]
+  return poolSize + others.filter(Boolean).length
+}
+
+/**
+ * Returns the size of each pool of the services that share a URL. `taken` connections belong to the application's own
+ * pool. It never rejects: a server that is down gets the largest size, and the pool then waits at its limit (G5).
+ */
+export async function fitPoolSize(
+  options: ConnectionOptions,
+  services: readonly Service[],
+  taken = 0,
+): Promise<number> {
+  const limit = await readLimit(options).catch(() => Infinity)
+  const fixed = services.reduce((sum, each) => sum + connectionsPerInstance(each, 0), taken)
+  const size = Math.floor((Math.floor(limit / 2) - fixed) / services.length)
+  return Math.min(Math.max(size, POOL_SIZE_MIN), POOL_SIZE_DEFAULT)
+}
+
+async function readLimit(options: ConnectionOptions): Promise<number> {
+  const connection = await new Connector(options).open(LOOKUP_MS_MAX)
+  const cancel = afterUnref(LOOKUP_MS_MAX, () => connection.destroy())
+  try {
+    const { rows } = await connection.query<Record<string, number>>(CONNECTION_LIMITS_SQL)
+    return Math.min(...Object.values(rows[0] ?? {}).filter((each) => each >= 0))
+  } finally {
+    await connection.end().finally(cancel)
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Periodic maintenance of Holdfast's own tables. It deletes expired rows in small steps, and resumes
+ * delivery of leftover waiting events.
+ *
+ * Invariants:
+ *   P1. No error stops maintenance. The next round picks up any unfinished work.
+ *   P2. It runs one statement at a time, each on a bounded part of a table, so that it does not
+ *       delay other work.
+ *   P3. A round continues where the previous one ended and never scans a range twice.
+ *   P4. A round limits only the ranges in which little has expired, so cleanup speeds up with the
+ *       rate of writes.
+ */
+import { purgeQuotas } from '../../db/rate-limit-store.ts'
+import { randomInteger } from '../../base/world/random.ts'
+import type { ServiceContext } from '../../../services/context/service-context.ts'
+import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
+import { BackgroundLoop } from '../../runtime/background/background-loop.ts'
+
+/**
+ * Rounds run every 10 to 20 minutes. The jitter keeps processes from cleaning up at the same time.
+ */
+const ROUND_INTERVAL_MS_MIN = 600_000
+
+/**
+ * The number of inbox ranges with few expired rows that a round scans (1 GB), which keeps the search
+ * from dominating the database's load.
+ */
+const RANGES_PER_ROUND_MAX = 1_000
+
+/** A range with fewer expired rows counts toward that limit. It is about 5% of a range of small rows. */
+const PRODUCTIVE_ROWS_MIN = 500
+
+/** The callbacks that receive the findings of maintenance. */
+export interface MaintenanceOptions {
+  readonly onError: (error: unknown) => void
+  /** Called if an incoming edge has waiting events. They come from a broker, which may have been removed. */
+  readonly onIncomingEvents: () => void
+}
+
+/** Runs the maintenance of one service's database. */
+export class Maintenance {
+  readonly #serviceContext: ServiceContext
+  readonly #onError: (error: unknown) => void
+  readonly #onIncomingEvents: () => void
+  readonly #loop: BackgroundLoop
+  /** The inbox range that was scanned last. */
+  #lastRange: number | undefined
+
+  constructor(serviceContext: ServiceContext, { onError, onIncomingEvents }: MaintenanceOptions) {
+    this.#serviceContext = serviceContext
+    this.#onError = onError
+    this.#onIncomingEvents = onIncomingEvents
+    this.#loop = new BackgroundLoop(serviceContext, {
+      name: 'maintenance',
+      step: () => this.#runRound(),
+    })
+  }
+
+  /** Starts maintenance. Call it only once. */
+  start(): void {
+    this.#loop.start(this.#nextDelayMs())
+  }
+
+  /** Stops after the current statement. */
+  stop(): Promise<void> {
+    return this.#loop.stop()
+  }
+
+  async #runRound(): Promise<number> {
+    await this.#checkLeftoverRows().catch(this.#onError)
+    await this.#purgeExpiredRows().catch(this.#onError)
+    return this.#nextDelayMs()
+  }
+
+  #nextDelayMs(): number {
+    return ROUND_INTERVAL_MS_MIN * (1 + this.#serviceContext.world.random.float())
+  }
+
+  async #checkLeftoverRows(): Promise<void> {
+    const { database, service, system } = this.#serviceContext
+    const incoming = system.eventEdges
+      .filter(({ source, target }) => target === service.name && source !== target)
+      .map(({ name }) => name)
+    if (incoming.length === 0) return
+    const text = 'select from hf.waiting_event where name = any($1::text[]) limit 1'
+    if ((await database.query(text, [incoming])).rows.length > 0) this.#onIncomingEvents()
+  }
+
+  async #purgeExpiredRows(): Promise<void> {
+    const { database, service, world } = this.#serviceContext
+    if (service.quota?.scope === 'global') await purgeQuotas(database)
+    const rangeCount = await countInboxRanges(database)
+    let unproductive = 0
+    for (let count = 0; count < rangeCount && unproductive < RANGES_PER_ROUND_MAX; count += 1) {
+      if (this.#loop.isStopping) return
+      // The first range is random. Otherwise, short-lived processes would never reach the end of a
+      // large inbox.
+      this.#lastRange =
+        ((this.#lastRange ?? randomInteger(world.random, rangeCount)) + 1) % rangeCount
+      const deleted = await purgeInboxRange(database, service.contract, this.#lastRange)
+      if (deleted < PRODUCTIVE_ROWS_MIN) unproductive += 1
+    }
+  }
+}

@@ -1,0 +1,75 @@
+/**
+ * The interface between the relay and the transport that delivers messages to a consumer.
+ *
+ * There are two implementations. `http-push.ts` calls the consumer directly, so the acknowledgment
+ * comes from the consumer. `queued-broker.ts` stores messages in a message broker's queues, which
+ * acknowledge them immediately and deliver them later.
+ *
+ * Invariants of every implementation (test/conformance):
+ *   R1. A delivery resolves only after the consumer has committed every effect, now or earlier. A
+ *       queued broker resolves once it has stored the messages.
+ *   R2. A failed delivery rejects within `timeoutMs`, and its effects may or may not have been
+ *       committed. A `PartialDeliveryError` has the consumer's answer for each event.
+ *   R3. Messages with the same key that are delivered together take effect in order.
+ */
+import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
+import type { WireHandler } from '../../base/world/network.ts'
+import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Message } from '../envelope/message.ts'
+import type { RelayProblem } from '../delivery/health.ts'
+
+/** Delivers messages to the service named `target`. */
+export interface Broker {
+  /** The broker's delivery guarantees, which the map displays. */
+  readonly guarantees: BrokerGuarantees
+  /**
+   * Delivers one message.
+   *
+   * @throws HoldfastError with any code. The relay retains the message and retries.
+   */
+  deliver(target: string, message: Message, timeoutMs: number): Promise<void>
+  /**
+   * Delivers messages of one edge together, and asks the consumer to answer within a second. If the
+   * broker lacks this method, messages are sent one at a time.
+   */
+  deliverAll?(target: string, messages: readonly Message[], timeoutMs: number): Promise<void>
+  /** Resolves to true if `target` and its database work. It never rejects. @defaultValue they do */
+  probe?(target: string): Promise<boolean>
+  /** Returns how many instances of `target` can each receive a delivery. @defaultValue 1 */
+  countInstances?(target: string): number
+  /** Receives messages from the broker. It is absent if producers call the service directly. */
+  readonly receiver?: BrokerReceiver
+}
+
+/** The receiving side of a queued broker, which passes this service's messages to its inbox. */
+export interface BrokerReceiver {
+  /**
+   * Connects and starts passing each message to the service's inbox as a request. Call it only
+   * once.
+   *
+   * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_MISCONFIGURED (effect none)
+   */
+  start(inbox: WireHandler): Promise<void>
+  /**
+   * Stops receiving, and resolves when the messages in progress have finished. Sending still works.
+   */
+  stop(): Promise<void>
+  /** Lists what keeps the service from receiving, for its health endpoint. */
+  problems?(): readonly RelayProblem[]
+  /** Disconnects from the broker. */
+  close(): Promise<void>
+}
+
+/** Creates the broker for one service. */
+export interface BrokerFactory {
+  (serviceContext: ServiceContext): Broker
+  /** True for Kafka, which needs tables in the service's database, and supports named topics. */
+  readonly isKafka?: boolean
+  /** The options of `kafka(…)`, with which the CLI connects too. */
+  readonly kafka?: {
+    readonly url: string
+    readonly replicas: number
+    readonly prefix?: string
+    readonly connection?: object
+  }
+}

@@ -1,0 +1,733 @@
+/**
+ * Runs one attempt of a claimed job. The rules that it shares with steps and events are in `core/queue`.
+ *
+ * Invariants:
+ *   A1. An attempt keeps its lease until its function has returned, so that the next one does not overlap it.
+ *       A function that has been abandoned can commit nothing more.
+ *   A2. With `maxAttempts: 1`, the function is not called if the stored state says that a start was interrupted.
+ *       The claim is committed before the call, so no start can escape that record.
+ *   A3. If it is unknown whether a transaction has committed, the attempt ends. The next one reads the
+ *       stored checkpoint.
+ *   A4. Once the function has returned, an unavailable database or a timeout repeats only the commit.
+ */
+import type { Code } from '../base/errors/code.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { durationMs } from '../base/time/duration.ts'
+import { devHooks } from '../base/world/dev-hooks.ts'
+import { toDate } from '../base/world/timestamp.ts'
+import { assertOutsideTransaction } from '../db/transaction-context.ts'
+import { findDatabaseError } from '../db/sqlstate.ts'
+import type { Transaction } from '../db/database.ts'
+import {
+  type BackgroundOperation,
+  startBackgroundOperation,
+} from '../runtime/background/background-operation.ts'
+import { describeError } from '../runtime/background/stored-values.ts'
+import { lazyFunction } from '../runtime/lazy.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { awaitQueries } from '../transaction/own-client.ts'
+import { afterAttempt, park, parkUnknown, type RetryState } from '../queue/retries.ts'
+import { type AttemptRecord, originOf, toAttemptRecord } from '../queue/history.ts'
+import type { ClaimedItem, Outcome, Slot, WorkAttempt } from '../queue/kind.ts'
+import { classifyError, errorCodeOf, isFenced, isInterruption } from '../queue/classify-error.ts'
+import { describeLostLease, leaseMsOf, unconfirmedMsMax } from '../queue/lease-duration.ts'
+import { Endings, notReturnedError } from '../queue/endings.ts'
+import { FunctionRunner, InterruptedError } from '../queue/function-runner.ts'
+import { release, type Release, UNTIL_PROCESS_ENDS } from '../queue/transitions.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import type { AttemptEnding } from '../model/attempt-ending.ts'
+import type { Call } from '../model/handler.ts'
+import type { Contract } from '../../calls/model/contract.ts'
+import { type Job, jobOperation } from '../model/jobs/job.ts'
+import type { JobContext, JobTransactionOptions } from '../model/jobs/job-context.ts'
+import type { Principal } from '../model/principal.ts'
+import type { CallFactory } from '../../calls/client/client.ts'
+import { createPrepareContext } from '../transaction/prepare-context.ts'
+import { HeldCalls } from '../../calls/client/held-calls.ts'
+import { captureContext, currentContext } from '../telemetry/context.ts'
+import { createLogger } from '../telemetry/logger.ts'
+import { errorTypeOf } from '../telemetry/tracer.ts'
+import type { FailedWork, JobChange } from '../telemetry/events.ts'
+import { parseTraceparent } from '../telemetry/trace-context.ts'
+import type { JobParent } from './enqueue.ts'
+import { commitFenced, toWriteError, TRANSACTION_MS } from './fenced-commit.ts'
+import { fence, type FencedChange, type JobLease, toCompletion } from './lease.ts'
+import { withShortLockWaits } from './lock-waits.ts'
+import type { StatisticsRecorder } from './overview/recorder.ts'
+import { recordingCalls } from './receipts.ts'
+import { decodeValue, encodeProgress, encodeValue, fillInput, jobValues } from './values.ts'
+import { correctRetention } from './retention.ts'
+import { RELEASE_KEY_SQL } from './unique-keys.ts'
+import { WriteRetrier } from './write-retrier.ts'
+
+/** The context of a job's function, without the types of its declaration. */
+export type AnyJobContext = JobContext<Contract, unknown, unknown, unknown, unknown>
+
+/** A job that this process has claimed. `tables.ts` describes the columns. */
+export interface ClaimedJob extends ClaimedItem {
+  readonly idempotencyKey: string
+  readonly uniqueKey: string | null
+  readonly input: string | null
+  readonly checkpoint: string | null
+  readonly context: {
+    readonly traceparent?: string
+    readonly principal?: Principal
+    readonly slotMs?: number
+    /** True if the SQL function `hf.enqueue` has stored the input. */
+    readonly isUnparsed?: boolean
+    /** Set if it was started from a declaration without `run` (`retention.ts`). */
+    readonly assumedRetentionMs?: number
+  }
+  readonly parent: JobParent | null
+  readonly commits: number
+  readonly finalError: string | null
+  /** True if a cancellation has come too late for an earlier attempt. */
+  readonly isUnwanted: boolean
+  readonly runId: string | null
+  readonly wakes: number
+  readonly error: string | null
+  /** The latest record of the row's history, if it is a run. */
+  readonly lastRecord: AttemptRecord | null
+  readonly enqueuedAtMs: number
+  /** The database's time at the claim. */
+  readonly nowMs: number
+}
+
+/** What an attempt needs from its worker. */
+export interface AttemptOptions {
+  /** In a sharded service, that of the job's bucket. */
+  readonly serviceContext: ServiceContext
+  readonly calls: CallFactory
+  readonly job: Job
+  readonly claimed: ClaimedJob
+  /** A monotonic time before the claim. */
+  readonly claimedMs: number
+  /** Returns true while a run should give up its slot between steps. */
+  readonly shouldYield: () => boolean
+  readonly statistics: StatisticsRecorder | undefined
+}
+
+type Work<T> = (context: never) => T | PromiseLike<T>
+
+/** One of the job's transactions. `work` returns what its fence saves. */
+interface JobTransaction {
+  readonly name: 'transaction' | 'complete' | 'onFailed'
+  readonly timeoutMs: number
+  readonly work: (context: object) => Promise<FencedChange>
+}
+
+/** The value of `complete`. */
+class Completion implements AttemptEnding {
+  readonly '~ending' = true
+  readonly work: Work<unknown>
+  readonly options: JobTransactionOptions | undefined
+
+  constructor(work: Work<unknown>, options: JobTransactionOptions | undefined) {
+    this.work = work
+    this.options = options
+  }
+}
+
+/** A job holds its slot while it waits to repeat `complete`, so the delays of its `retry` are cut to this. */
+const COMMIT_DELAY_MS_MAX = 30_000
+
+/** Selects the job that waits behind the started one with the unique key `$1`. */
+const SELECT_FOLLOWER =
+  'select from hf.job where unique_key = $1 and started_at is null and expires_at is null'
+
+/**
+ * Locks the started job with the unique key `$1`. It fails while a transaction that replaces the job is open (E5 in
+ * `enqueue.ts`), and is then repeated. Once one of those has committed, the others no longer matter.
+ */
+const LOCK_JOB = `
+  select
+  from hf.job
+  where unique_key = $1
+    and started_at is not null
+    and expires_at is null
+    and not exists (${SELECT_FOLLOWER})
+  for update nowait`
+
+/** One attempt. Call `run` once. */
+export class Attempt implements WorkAttempt {
+  readonly options: AttemptOptions
+  hasNewProgress = false
+  readonly #completeWithClaim: Slot['complete']
+  readonly #operation: BackgroundOperation
+  readonly #runner: FunctionRunner
+  readonly #endings = new Endings()
+  readonly #retrier: WriteRetrier
+  #hasStarted = false
+  #started: PromiseWithResolvers<void> | undefined
+  #progress: string | null = null
+  #commits: number
+  /** The failures that are stored in the job's row. */
+  #failures: number
+  /** The milliseconds from the claim until the start of the work that the next record of the history describes. */
+  #recordedMs = 0
+  #hasAdvanced = false
+  #isUnconfirmed = false
+  /** True if the function has returned something invalid. Running it again would repeat its effects in vain. */
+  #isResultInvalid = false
+  /** The error of a transaction whose outcome is unknown (A3). */
+  #unknownCommit: HoldfastError | undefined
+
+  constructor(options: AttemptOptions, completeWithClaim: Slot['complete']) {
+    const { serviceContext, job, claimed } = options
+    this.options = options
+    this.#completeWithClaim = completeWithClaim
+    this.#commits = claimed.commits
+    this.#failures = claimed.failures
+    this.#runner = new FunctionRunner(serviceContext, `job '${job.name}'`, claimed.id)
+    this.#retrier = new WriteRetrier(serviceContext, claimed.id)
+    this.#operation = startBackgroundOperation(serviceContext, {
+      kind: 'jobs',
+      operation: jobOperation(serviceContext.service.name, job),
+      spanName: `job ${job.name}`,
+      attributes: { 'holdfast.job.id': claimed.id, 'holdfast.attempt': claimed.attempt },
+      link: parseTraceparent(claimed.context.traceparent),
+      work: {
+        ...describeWork(job),
+        id: claimed.id,
+        tenant: claimed.tenant || undefined,
+        attempt: claimed.attempt,
+      },
+      principal: claimed.context.principal,
+      tenant: claimed.tenant || undefined,
+      deadline: undefined,
+    })
+  }
+
+  get lease(): JobLease {
+    const { name, tenant, id, owner, bucket } = this.options.claimed
+    const leaseMs = leaseMsOf(this.options.serviceContext)
+    return {
+      name,
+      tenant,
+      id,
+      owner,
+      bucket,
+      leaseMs,
+      commits: this.#commits,
+      progress: this.#progress,
+    }
+  }
+
+  get started(): Promise<void> {
+    return this.#hasStarted
+      ? Promise.resolve()
+      : (this.#started ??= Promise.withResolvers()).promise
+  }
+
+  interrupt(reason: Parameters<WorkAttempt['interrupt']>[0]): void {
+    const { serviceContext, claimed } = this.options
+    const { state, interruptions } = this.#runner
+    if (reason === 'handover') this.#retrier.giveUpSoon()
+    this.#isUnconfirmed ||= reason === 'unconfirmed'
+    this.#operation.run(() => {
+      if (reason === 'handover' && state === 'running' && !interruptions.has(reason))
+        createLogger(serviceContext).warn(
+          `job ${claimed.id} is being handed over to another worker before it has finished, ` +
+            `and may ${this.#startsOnlyOnce ? 'be parked' : 'run again'}`,
+        )
+      // A run cancels its child job in order to compensate, and does so as soon as that job has ended.
+      this.#runner.interrupt(
+        reason === 'canceled' && claimed.parent !== null ? 'compensating' : reason,
+      )
+    })
+  }
+
+  async run(): Promise<Outcome> {
+    try {
+      return await this.#operation.run(() => this.#run())
+    } finally {
+      this.#retrier.close()
+      this.#markStarted()
+      this.#operation.end()
+    }
+  }
+
+  #markStarted(): void {
+    this.#hasStarted = true
+    this.#started?.resolve()
+  }
+
+  /** A schedule without a prepare phase is one transaction, so an interrupted start of it has had no effect. */
+  get #startsOnlyOnce(): boolean {
+    const { retry, schedule } = this.options.job
+    return (
+      retry.maxAttempts === 1 && (schedule === undefined || schedule.handler.prepare !== undefined)
+    )
+  }
+
+  async #run(): Promise<Outcome> {
+    const { serviceContext, job, claimed } = this.options
+    // Version 0.2 has counted crashes without storing a code.
+    const lastCode = claimed.crashes > 0 ? 'HF_LEASE_EXPIRED' : claimed.errorCode
+    if (
+      this.#startsOnlyOnce &&
+      claimed.finalError === null &&
+      lastCode !== null &&
+      isInterruption(lastCode)
+    ) {
+      const detail = `the only attempt of job '${job.name}' has ended with ${lastCode}`
+      return this.#park(parkUnknown(lastCode), new HoldfastError('HF_OUTCOME_UNKNOWN', { detail }))
+    }
+    let input: unknown
+    let checkpoint: unknown
+    let key: string | undefined
+    try {
+      const correction = correctRetention(this.options, this.#retrier)
+      if (correction !== undefined) await correction
+      input = await this.#readInput()
+      if (claimed.checkpoint !== null)
+        checkpoint = await decodeValue(job, 'checkpoint', claimed.checkpoint)
+      key = this.#findMissingKey(input)
+    } catch (error) {
+      return this.#park(park(this.#retryState(), error), error)
+    }
+    if (key !== undefined) return this.#release({ status: 'ready', key })
+    if (claimed.finalError !== null)
+      return this.#fail(input, { status: 'failed', error: claimed.finalError })
+    if (claimed.isUnwanted) return this.#release({ status: 'canceled' })
+    // If the process has been paused since the claim, another worker may already have the job.
+    const isLate = this.#elapsedMs() >= unconfirmedMsMax(serviceContext)
+    if (isLate || this.#runner.interruptions.size > 0) return this.#release({ status: 'ready' })
+    try {
+      const returned = this.#endings.accept(await this.#call(input, checkpoint))
+      await (returned instanceof Completion
+        ? this.#commitCompletion(returned)
+        : this.#complete(returned))
+    } catch (thrown) {
+      const error =
+        this.#unknownCommit ?? (thrown instanceof Completion ? notReturnedError() : thrown)
+      const next = this.#afterError(error)
+      if (next.code !== 'HF_RETRY_REQUESTED') this.#operation.end(errorTypeOf(error))
+      const { status } = await (next.status === 'failed'
+        ? this.#fail(input, next)
+        : this.#release(next))
+      // `fail` and an invalid result are about this job, and say nothing about the circuit breaker of its key.
+      return { status, isFailure: classifyError(error) === 'failed' && !this.#isResultInvalid }
+    }
+    this.#report('completed', this.#elapsedMs())
+    return { status: 'completed', isFailure: false }
+  }
+
+  /** Parks a job whose function cannot start. Workers try it again periodically, so only a new reason is reported. */
+  #park(next: Release, error: unknown): Promise<Outcome> {
+    if (next.error !== this.options.claimed.error)
+      this.#operation.report(error, { code: next.code, hasOwnEvent: true })
+    this.#operation.end(errorTypeOf(error))
+    return this.#release(next)
+  }
+
+  /** Schedules and SQL enqueue without parsing, so such a job stores the defaults of its input before it runs. */
+  async #readInput(): Promise<unknown> {
+    const { job, claimed } = this.options
+    const { input, version, context } = claimed
+    const isParsed = context.slotMs === undefined && context.isUnparsed !== true
+    const filled = isParsed ? undefined : await fillInput(job, input, version)
+    if (filled === undefined) return decodeValue(job, 'input', input, version)
+    await this.#write(['input', filled, job.version])
+    return decodeValue(job, 'input', filled)
+  }
+
+  /** SQL can enqueue a job without its key. It must then be claimed again, under the limits of that key. */
+  #findMissingKey(input: unknown): string | undefined {
+    const { job, claimed } = this.options
+    if (claimed.context.isUnparsed !== true || claimed.key !== '' || !job.key) return undefined
+    // The function was declared for this job's input.
+    return jobValues.checkKey(job.key(input as never), `the key of '${job.name}'`)
+  }
+
+  #call(input: unknown, checkpoint: unknown): Promise<unknown> {
+    const { job, claimed } = this.options
+    const context = this.#createContext(input, checkpoint)
+    devHooks.onValues?.(currentContext()?.trace, { input })
+    this.#report('started', Math.max(0, claimed.waitedMs))
+    // The function was declared for this job's schemas, contract and database.
+    const returned = this.#runner.run(() => job.run?.(context as never), job.timeoutMs)
+    this.#markStarted()
+    return returned
+  }
+
+  /** Completes the job with the result that its function has returned. */
+  async #complete(result: unknown): Promise<void> {
+    const json = await this.#encodeResult(result)
+    const isApplied = await this.#completeWithClaim(toCompletion(this.lease, json))
+    if (!isApplied) await this.#write(['complete', json])
+  }
+
+  /** Completes the job in the transaction that its function has returned. */
+  async #commitCompletion({ work, options }: Completion): Promise<unknown> {
+    let timeoutMs: number
+    try {
+      timeoutMs = timeoutMsOf(this.options.job, options)
+    } catch (error) {
+      this.#rejectResult(error)
+    }
+    const transaction: JobTransaction = {
+      name: 'complete',
+      timeoutMs,
+      work: async (context) => {
+        // A transaction that is repeated decides again.
+        this.#endings.created = undefined
+        const result = this.#endings.accept(await awaitQueries(work(context as never)))
+        if (result instanceof Completion) throw notReturnedError()
+        return ['complete', await this.#encodeResult(result)]
+      },
+    }
+    for (;;) {
+      try {
+        return await this.#commitLast(transaction)
+      } catch (error) {
+        await this.#countTimeout(error)
+      }
+    }
+  }
+
+  /** Stores a timeout of `complete` as a failure, and waits for its retry (A4). Throws if there is none. */
+  async #countTimeout(error: unknown): Promise<void> {
+    if (!isHoldfastError(error, 'HF_ATTEMPT_TIMEOUT')) throw error
+    const { due } = afterAttempt(this.#retryState(), error, 'failed')
+    if (due?.inMs === undefined) throw error
+    const record = this.#toRecord(error)
+    this.#operation.report(error)
+    await this.#write(['countFailure', record.message, this.#failures + 1, JSON.stringify(record)])
+    this.#failures += 1
+    this.#report('retrying', record.durationMs, record.message)
+    const mayRetry = await this.#retrier.sleep(Math.min(due.inMs, COMMIT_DELAY_MS_MAX))
+    this.#recordedMs = this.#elapsedMs()
+    if (!mayRetry) throw new InterruptedError(`job '${this.options.job.name}'`, 'handover')
+    // A job that has been canceled meanwhile does not run its slow statement again.
+    await this.#write(['lock'])
+  }
+
+  #encodeResult(result: unknown): Promise<string | null> | null {
+    const { job } = this.options
+    if (result === undefined && job.result === undefined) return null
+    return encodeValue(job, 'result', result).catch((error: unknown) => this.#rejectResult(error))
+  }
+
+  #rejectResult(error: unknown): never {
+    this.#isResultInvalid = true
+    throw error
+  }
+
+  /** Reports the error that has ended the attempt, and decides what follows. */
+  #afterError(error: unknown): Release {
+    const record = this.#toRecord(error)
+    const { code, message } = record
+    if (code === 'HF_OUTCOME_UNKNOWN') {
+      this.#operation.report(error, { code: 'HF_JOB_INVALID', isFinal: true })
+      return { status: 'parked', error: message, code, record }
+    }
+    const errorClass = this.#isResultInvalid ? 'permanent' : classifyError(error)
+    const next = afterAttempt(this.#retryState(), error, errorClass)
+    const isAbandoned = this.#runner.state === 'abandoned'
+    if (isAbandoned || (next.isFailure === true && code !== 'HF_FAIL_REQUESTED'))
+      this.#operation.report(error, { code, isFinal: next.status === 'failed' })
+    else if (
+      next.status === 'failed' ||
+      (next.status === 'parked' && !this.#runner.interruptions.has('canceled'))
+    )
+      this.#operation.report(error, { code: next.code, hasOwnEvent: true })
+    if (isAbandoned && errorClass === 'interrupted') return { ...UNTIL_PROCESS_ENDS, code, record }
+    // A shutdown that follows a timeout cuts the grace period short, so an early retry would overlap the function.
+    const isEarly = (next.due?.inMs ?? Infinity) < UNTIL_PROCESS_ENDS.due.inMs
+    const mustWait = isAbandoned && isEarly && this.#runner.interruptions.has('handover')
+    return { ...next, ...(mustWait && UNTIL_PROCESS_ENDS), record }
+  }
+
+  /** Records the final failure. If `onFailed` throws, the job is parked, and only `onFailed` runs again. */
+  async #fail(input: unknown, failure: Release): Promise<Outcome> {
+    const { job, claimed } = this.options
+    const subject = { id: claimed.id, tenant: claimed.tenant || undefined, input }
+    const { onFailed } = job
+    if (onFailed === undefined && claimed.finalError === null) return this.#release(failure)
+    const { error = '', isFailure = false, record } = failure
+    const failures = this.#failures + Number(isFailure)
+    if (record !== undefined) {
+      try {
+        await this.#write(['giveUp', error, failures, JSON.stringify(record)])
+      } catch (cause) {
+        // Without `final_error`, the next claim would call the function, so the attempt counts as interrupted.
+        const next = afterAttempt(this.#retryState(), cause, 'interrupted')
+        return this.#release({
+          ...next,
+          status: next.status === 'failed' ? 'ready' : next.status,
+          record,
+        })
+      }
+    }
+    try {
+      await this.#commitLast({
+        name: 'onFailed',
+        timeoutMs: TRANSACTION_MS.default,
+        async work(context) {
+          await awaitQueries(onFailed?.({ ...context, ...subject, error } as never))
+          return ['fail', onFailed !== undefined]
+        },
+      })
+    } catch (cause) {
+      if (!isFenced(cause))
+        this.#operation.report(cause, {
+          code: errorCodeOf(cause),
+          isFinal: claimed.finalError !== null,
+        })
+      const parked = park(this.#retryState(), cause)
+      return this.#release({ ...parked, error: `onFailed: ${parked.error}` })
+    }
+    this.#report('failed', this.#elapsedMs(), error)
+    return { status: 'failed', isFailure: false }
+  }
+
+  async #release(next: Release): Promise<Outcome> {
+    const { serviceContext, job, claimed } = this.options
+    const { database } = serviceContext
+    const mayBeReplaced =
+      job.onDuplicate === 'replace' && claimed.uniqueKey !== null && next.status === 'scheduled'
+    const releaseUnlessReplaced = async (tx: Transaction): Promise<Outcome['status']> => {
+      const [, follower] = await tx.queryAll([
+        { text: LOCK_JOB, params: [claimed.uniqueKey] },
+        { text: SELECT_FOLLOWER, params: [claimed.uniqueKey] },
+      ])
+      const status = follower?.rowCount === 0 ? next.status : 'canceled'
+      return release(tx, 'job', this.lease, { ...next, status })
+    }
+    const isUnknown = next.status === 'parked' && next.code === 'HF_OUTCOME_UNKNOWN'
+    const assignments = isUnknown ? [RELEASE_KEY_SQL] : []
+    const status = await this.#retrier.persist(() =>
+      mayBeReplaced
+        ? database.transaction({ timeoutMs: TRANSACTION_MS.default }, releaseUnlessReplaced)
+        : release(withShortLockWaits(database), 'job', this.lease, next, ...assignments),
+    )
+    const isFinal = status === 'failed' || status === 'canceled' || status === 'parked'
+    const retry = next.isFailure === true ? 'retrying' : 'postponed'
+    if (status === undefined)
+      this.#report(
+        'lease-lost',
+        this.#elapsedMs(),
+        describeLostLease(serviceContext, this.#isUnconfirmed),
+      )
+    else
+      this.#report(isFinal ? status : retry, this.#elapsedMs(), next.error || undefined, next.code)
+    return { status, isFailure: false }
+  }
+
+  #createContext(input: unknown, checkpoint: unknown): AnyJobContext {
+    const { serviceContext, claimed } = this.options
+    const { id, idempotencyKey, attempt } = claimed
+    const transaction: AnyJobContext['transaction'] = captureContext()((work, options) =>
+      this.#transaction(work, options),
+    )
+    const own = {
+      id,
+      tenant: claimed.tenant || undefined,
+      input,
+      checkpoint,
+      slot: claimed.context.slotMs === undefined ? undefined : toDate(claimed.context.slotMs),
+      // `createPrepareContext` sets it.
+      principal: undefined,
+      idempotencyKey,
+      attempt,
+      transaction,
+      saveCheckpoint: (value) => transaction(({ saveCheckpoint }) => saveCheckpoint(value)),
+      progress: (progress) => {
+        this.#progress = encodeProgress(progress)
+        this.hasNewProgress = true
+      },
+      complete: (work, options) => this.#endings.add(new Completion(work, options)),
+      ...this.#endings.context,
+    } satisfies Partial<AnyJobContext>
+    const scope = { serviceContext, deadline: { remainingMs: () => TRANSACTION_MS.max } }
+    const call = lazyFunction(() => this.#createCall())
+    return createPrepareContext(own, call, this.#runner.abort, scope)
+  }
+
+  #createCall(): Call {
+    const { serviceContext, job, claimed } = this.options
+    const calls = recordingCalls(this.options, (write) => this.#retrier.persist(write))
+    const keys = {
+      scope: `job:${jobOperation(serviceContext.service.name, job)}`,
+      id: claimed.idempotencyKey,
+      isResumable: job.checkpoint !== undefined,
+    }
+    return calls.bind(this.#runner.abort, undefined, keys, new HeldCalls())
+  }
+
+  /** Commits a transaction of the running function. After a timeout or at a shutdown, it can still save its work. */
+  async #transaction<T>(given: Work<T>, options: JobTransactionOptions | undefined): Promise<T> {
+    const { serviceContext, job, claimed } = this.options
+    const runner = this.#runner
+    assertOutsideTransaction("the job's `transaction` or `saveCheckpoint`")
+    if (runner.state !== 'running' || runner.interruptions.has('lost')) throw runner.createError()
+    const { created } = this.#endings
+    let value: T | undefined
+    const work = async (context: object): Promise<FencedChange> => {
+      // A transaction that is repeated after a conflict decides again.
+      this.#endings.created = created
+      let saved: Promise<string | null> | undefined
+      const saveCheckpoint = (checkpoint: unknown): Promise<unknown> => {
+        saved = encodeValue(job, 'checkpoint', checkpoint)
+        // It is awaited below even if the application forgets to.
+        saved.catch(() => undefined)
+        return saved
+      }
+      value = await awaitQueries(given({ ...context, saveCheckpoint } as never))
+      return saved ? ['checkpoint', await saved] : ['commit']
+    }
+    try {
+      const [kind, json] = await this.#retrier.persist(
+        async (previous) => {
+          // While the job's row is locked, the callback would only be rolled back again.
+          if (isHoldfastError(previous, 'HF_DB_LOCK_TIMEOUT'))
+            await withShortLockWaits(serviceContext.database).queryAll([
+              fence(this.lease, ['lock']),
+            ])
+          return this.#commit({ name: 'transaction', timeoutMs: timeoutMsOf(job, options), work })
+        },
+        (error) =>
+          findDatabaseError(error)?.effect === 'none' &&
+          runner.state === 'running' &&
+          runner.interruptions.size === 0,
+      )
+      this.#commits += 1
+      this.#hasAdvanced ||= kind === 'checkpoint' && json !== claimed.checkpoint
+      this.#report(kind === 'checkpoint' ? 'checkpointed' : 'committed')
+      // The transaction that has committed has assigned it.
+      return value as T
+    } catch (error) {
+      if (mayHaveCommitted(error)) this.#unknownCommit = error
+      else if (!isFenced(error)) throw error
+      this.interrupt('lost')
+      throw this.#unknownCommit ?? runner.createError()
+    }
+  }
+
+  /** Commits the transaction that ends the job. A repetition first stores its cause, which also checks the lease. */
+  #commitLast(transaction: JobTransaction): Promise<unknown> {
+    return this.#retrier.persist((previous) =>
+      previous === undefined
+        ? this.#commit(transaction)
+        : this.#write(['extend', 0, describeError(previous)]).then(() => this.#commit(transaction)),
+    )
+  }
+
+  #commit({ name, timeoutMs, work }: JobTransaction): Promise<FencedChange> {
+    const { serviceContext, job } = this.options
+    return commitFenced(serviceContext, {
+      lease: this.lease,
+      timeoutMs,
+      ...describeTransaction(job, name),
+      work: (_, context) => work(context),
+      save: (change, form) => [fence(this.lease, change, form)],
+    })
+  }
+
+  /** Saves a change without a transaction of the application. */
+  async #write(change: FencedChange): Promise<void> {
+    const database = withShortLockWaits(this.options.serviceContext.database)
+    try {
+      await this.#retrier.persist(() => database.queryAll([fence(this.lease, change)]))
+    } catch (error) {
+      throw toWriteError(error)
+    }
+  }
+
+  #retryState(): RetryState {
+    const { job, claimed, serviceContext } = this.options
+    const { retryingMs, retriedMs } = claimed
+    const isFirst =
+      (retryingMs === null || this.#hasAdvanced) && this.#failures === claimed.failures
+    return {
+      retry: job.retry,
+      failures: this.#failures,
+      retryingMs: isFirst ? 0 : (retryingMs ?? 0) + this.#elapsedMs(),
+      retriedMs: isFirst ? 0 : retriedMs + this.#elapsedMs(),
+      jitter: (1 + serviceContext.world.random.float()) / 2,
+      hasUsedOnlyStart: this.#startsOnlyOnce,
+    }
+  }
+
+  #toRecord(error: unknown): AttemptRecord {
+    const { serviceContext, claimed } = this.options
+    return toAttemptRecord(
+      error,
+      {
+        attempt: claimed.attempt,
+        startedAtMs: claimed.nowMs + this.#recordedMs,
+        durationMs: this.#elapsedMs() - this.#recordedMs,
+      },
+      originOf(serviceContext, error, this.#operation.traceId),
+    )
+  }
+
+  #elapsedMs(): number {
+    return this.options.serviceContext.world.clock.monotonicMs() - this.options.claimedMs
+  }
+
+  #count(change: JobChange, ms: number | undefined, error: string | undefined): void {
+    const { statistics, claimed } = this.options
+    if (change === 'started') statistics?.countStart(claimed, claimed.attempt === 1)
+    if (change === 'completed') statistics?.count(claimed.name, 'completed', ms)
+    if (change === 'retrying' || change === 'failed') statistics?.count(claimed.name, 'errors', ms)
+    // A parked job is offered again and again, and counts only the first time.
+    if (change === 'failed' || (change === 'parked' && error !== claimed.error))
+      statistics?.count(claimed.name, 'failed')
+  }
+
+  #report(change: JobChange, ms?: number, detail?: string, code?: Code): void {
+    const { serviceContext, job, claimed } = this.options
+    const { traceId } = this.#operation
+    this.#count(change, ms, detail)
+    serviceContext.onTelemetry({
+      type: 'job',
+      service: serviceContext.service.name,
+      job: job.name,
+      id: claimed.id,
+      change,
+      detail,
+      code,
+      durationMs: ms,
+      traceId,
+    })
+  }
+}
+
+/** Returns the kind and the name under which the application has declared a job. */
+export function describeWork({ name, schedule, workflow }: Job): Pick<FailedWork, 'kind' | 'name'> {
+  if (workflow !== undefined) return { kind: 'workflow', name: workflow }
+  return schedule === undefined ? { kind: 'job', name } : { kind: 'schedule', name: schedule.name }
+}
+
+function timeoutMsOf(job: Job, options: JobTransactionOptions = {}): number {
+  assertKnownOptions('a transaction of a job', options, ['timeout'])
+  const timeoutMs =
+    options.timeout === undefined ? TRANSACTION_MS.default : durationMs(options.timeout)
+  if (timeoutMs > (job.schedule?.timeoutMs ?? TRANSACTION_MS.max))
+    throw jobValues.invalidValue('the timeout of a transaction is at most 60 seconds')
+  return timeoutMs
+}
+
+/** Returns the parts of the message with which a transaction times out. */
+function describeTransaction(
+  job: Job,
+  name: JobTransaction['name'],
+): { subject: string; advice: string } {
+  if (job.schedule !== undefined)
+    return {
+      subject: `schedule '${job.schedule.name}'`,
+      advice: "Raise it in the schedule's options",
+    }
+  const advice =
+    name === 'onFailed'
+      ? 'Enqueue another job there for longer work'
+      : `Raise it to at most 60 seconds, as in \`${name}(work, { timeout: '30s' })\``
+  return { subject: `\`${name}\` of job '${job.name}'`, advice }
+}
+
+function mayHaveCommitted(error: unknown): error is HoldfastError {
+  if (isHoldfastError(error, 'HF_ATTEMPT_TIMEOUT')) return error.effect === 'unknown'
+  return isHoldfastError(error, 'HF_DB_COMMIT_UNKNOWN')
+}

@@ -1,0 +1,398 @@
+/**
+ * Cancels, retries, advances, erases and deletes the jobs of a `Selection`, for code and for operators.
+ *
+ * Invariants:
+ *   A1. A change visits each job once, and leaves out jobs that were enqueued after it began.
+ *       It therefore ends, even if the jobs that it retries fail again at once.
+ *   A2. Each batch checks the selection again under the locks of its rows, and holds their buckets.
+ *   A3. Only its parent run retries a failed child, because that run may have been compensated since.
+ *   A4. A retry ends the cooldown of its jobs' circuit breakers. Only a successful attempt closes them.
+ *   A5. A job that was erased never runs again, and no parent finds it.
+ *   A6. An ID accepts no risk (`risks.ts`). Only `allow` does.
+ */
+import type { Executor } from '../db/connection.ts'
+import { isHeldSql } from '../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
+import {
+  CANCEL_SQL,
+  IS_OUTCOME_UNKNOWN_SQL,
+  RETRY_SQL,
+  setStatusSql,
+} from '../queue/transitions.ts'
+import { cooldownEndSql } from '../queue/measure.ts'
+import { lockStatement, SCOPE_SQL } from '../queue/limits.ts'
+import type { ChangeReport, RepairOptions } from '../model/jobs/work-filter.ts'
+import { eraseKeysSql } from './erase-keys.ts'
+import { RETRIED_CONTEXT_SQL } from './revisions.ts'
+import {
+  describeRisks,
+  findUnnamed,
+  type FoundRisk,
+  hasUnnamedRiskSql,
+  JOB_RISKS_SQL,
+} from './risks.ts'
+import { findAll } from './search.ts'
+import {
+  type Bind,
+  buildStatement,
+  listSql,
+  matchesSql,
+  type Selection,
+  STARTED_AT_SQL,
+} from './selection.ts'
+import { IS_ERASED_SQL } from './snapshots.ts'
+import { ChangeTally, type Store, type StoreTransaction } from './store.ts'
+import { hasHashSql, UNIQUE_KEY_SQL } from './unique-keys.ts'
+
+/** Why a job is left as it is. */
+export const REFUSALS = {
+  changed: 'It has stopped matching the filter.',
+  moving: 'Its bucket is changing shards. Repeat this after the move.',
+  canceled: 'It was canceled.',
+  ended: 'It has completed or failed.',
+  unfinished: 'It has not finished. Cancel it, or wait for it.',
+  active: 'It is running, or already waits for its turn.',
+  parked: 'It is parked. Use `retry`.',
+  erased: 'Its payloads were erased.',
+  child: 'Its run may have acted on the failure. Retry that run, which also runs its failed jobs.',
+  needed: 'The run that has started it still needs it. Erase that run when it has ended.',
+  superseded: 'A later job has its unique key. Retry that job, or enqueue a new one.',
+  unstarted: 'It has never started. Name it by its ID, or use `runNow`.',
+  unknown: 'Its only attempt may have taken effect, so only an operator can cancel it.',
+  known: 'It is not parked with an unknown outcome.',
+} as const
+
+type Refusal = keyof typeof REFUSALS | 'risk'
+
+/** True if a later job has the same unique key. A retry could overlap that job, or undo its work. */
+const IS_SUPERSEDED = `exists (
+  select
+  from hf.job as later
+  where ${hasHashSql('unique_key', UNIQUE_KEY_SQL)}
+    and enqueued_at > job.enqueued_at
+    and status <> 'canceled'
+  ${OPTIMIZATION_FENCE}
+)`
+
+/** Returns the condition for a job that an open circuit breaker holds back. */
+export const isBreakerOpenSql = (thresholds: string): string =>
+  `(status in ('scheduled', 'ready') and ${cooldownEndSql('job', thresholds)} is not null)`
+
+/**
+ * The assignments that erase a finished job or run. The key is derived from the input. A run keeps the part of its
+ * journal on which its status and its count of failures depend. Without `parent`, the row looks to a parent
+ * as if it had expired (A5).
+ */
+export const ERASE_SQL = `(input, result, progress, attempt_history, final_error, parent, key) =
+    (null, null, null, null, null, null, ''),
+  error = case when error is not null then 'erased' end,
+  cancel_reason = case when cancel_reason is not null then 'erased' end,
+  checkpoint = case when run_id is not null then json_strip_nulls(json_build_object(
+    'cycle', checkpoint->'cycle',
+    'failures', checkpoint->'failures',
+    'lastFailedAtMs', checkpoint->'lastFailedAtMs',
+    'hasUndone', checkpoint->'hasUndone',
+    'failure', case when checkpoint->'failure' is not null
+      then json_build_object('reason', checkpoint->'failure'->'reason', 'message', 'erased')
+    end
+  )) end,
+  context = jsonb_strip_nulls(jsonb_build_object(
+    'isErased', true,
+    'principal', case when context->'principal' is not null
+      then jsonb_build_object('id', context->'principal'->'id', 'tenant', context->'principal'->'tenant')
+    end
+  ))`
+
+/** The options of a change. */
+export interface ChangeOptions extends RepairOptions {
+  /** For `withdraw`, the names that are declared with `maxAttempts: 1`. */
+  readonly singleAttempts?: readonly string[]
+  /** For `assumeSucceeded`, the result as JSON text. */
+  readonly result?: string | undefined
+  /** True to report what would change. */
+  readonly isDryRun?: boolean | undefined
+  /** Runs in the transaction of each batch that has changed a job. */
+  readonly onBatch?: (executor: Executor, count: number) => Promise<unknown>
+  /** Receives every job that is skipped, whereas the report has only the first ones. */
+  readonly onSkip?: (job: Candidate) => void
+}
+
+interface Action {
+  /** The statuses of a selection that names neither a status nor an ID. @defaultValue all */
+  readonly statuses?: readonly string[]
+  /** Returns the SQL for the `Refusal` of the row `job`, which is null if the job can be changed. */
+  refusalSql(bind: Bind, selection: Selection, options: ChangeOptions): string
+  /** Without assignments, the job is deleted. */
+  readonly assignmentsSql?: (bind: Bind, options: ChangeOptions) => string
+  readonly tells?: 'enqueued' | 'canceled'
+}
+
+const HAS_ENDED = `when is_canceled then 'canceled' when expires_at is not null then 'ended'`
+
+const removalRefusalSql = (): string => `case
+  when expires_at is null then 'unfinished'
+  when hf.is_job_needed(parent) then 'needed'
+end`
+
+const assumptionRefusalSql = (): string =>
+  `case when not ${IS_OUTCOME_UNKNOWN_SQL} then 'known' end`
+
+/**
+ * A job that still waits for its first attempt is retried only by its ID. Otherwise a retry of all jobs after an outage
+ * would also send next month's reminders.
+ */
+function retryRefusalSql(bind: Bind, selection: Selection, { allow }: ChangeOptions): string {
+  const { ids, thresholds = '{}' } = selection
+  return `case
+    when status = 'failed' or ${IS_OUTCOME_UNKNOWN_SQL} then case
+      when ${IS_ERASED_SQL} then 'erased'
+      when status = 'failed' and parent is not null then 'child'
+      when ${IS_SUPERSEDED} then 'superseded'
+      when ${hasUnnamedRiskSql(allow)} then 'risk'
+    end
+    ${HAS_ENDED}
+    when status = 'parked' then null
+    when status <> 'scheduled' and not ${isBreakerOpenSql(bind(thresholds))} then 'active'
+    when ${ids === undefined} and started_at is null then 'unstarted'
+  end`
+}
+
+/** Notes that a job is no longer wanted, without ending it. `repaired-children.ts` of workflows reads `wakes`. */
+const NOTE_CANCELLATION_SQL = `cancel_reason = 'Canceled', wakes = wakes + 1`
+
+/**
+ * Returns the condition for a job whose only attempt may have taken effect or may still do so. Only an operator cancels
+ * it, because the application or its run would refund it then. `isSingle` is the SQL for `maxAttempts: 1`.
+ */
+export const mayTakeEffectSql = (isSingle: string): string => `(${IS_OUTCOME_UNKNOWN_SQL}
+  or ${isSingle} and status in ('ready', 'running') and ${STARTED_AT_SQL} is not null and final_error is null)`
+
+/** What can be done to a job. */
+export type JobAction =
+  | 'cancel'
+  | 'withdraw'
+  | 'retry'
+  | 'assumeSucceeded'
+  | 'assumeFailed'
+  | 'runNow'
+  | 'erase'
+  | 'delete'
+
+/** The rules of each action. */
+export const ACTIONS: Readonly<Record<JobAction, Action>> = {
+  cancel: {
+    statuses: ['unfinished'],
+    refusalSql: () => `case ${HAS_ENDED} end`,
+    assignmentsSql: () => `${CANCEL_SQL}, ${NOTE_CANCELLATION_SQL}`,
+    tells: 'canceled',
+  },
+  // The application's `cancel`. Where that comes too late, `changeSql` still notes it.
+  withdraw: {
+    statuses: ['unfinished', 'failed'],
+    refusalSql: (bind, _, { singleAttempts = [] }) => `case ${HAS_ENDED}
+      when ${mayTakeEffectSql(`job.name = any(${listSql(bind, singleAttempts)})`)} then 'unknown'
+    end`,
+    assignmentsSql: () => `${CANCEL_SQL}, ${NOTE_CANCELLATION_SQL}`,
+    tells: 'canceled',
+  },
+  retry: {
+    statuses: ['scheduled', 'ready', 'parked', 'failed'],
+    refusalSql: retryRefusalSql,
+    // A job that has only its `onFailed` left does not need its key.
+    assignmentsSql: () => `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL}, cancel_reason = null,
+      unique_key = case when final_error is null then ${UNIQUE_KEY_SQL} else unique_key end`,
+    tells: 'enqueued',
+  },
+  assumeSucceeded: {
+    statuses: ['parked'],
+    refusalSql: assumptionRefusalSql,
+    assignmentsSql: (bind, { result }) => `${setStatusSql(`'completed'`)},
+      result = ${result === undefined ? 'null' : `${bind(result)}::json`}, checkpoint = null, error = null`,
+  },
+  // A worker then runs only `onFailed`.
+  assumeFailed: {
+    statuses: ['parked'],
+    refusalSql: assumptionRefusalSql,
+    assignmentsSql: () => `${setStatusSql(`'ready'`)}, context = ${RETRIED_CONTEXT_SQL},
+      final_error = 'An operator recorded that it failed', error_code = 'HF_FAIL_REQUESTED'`,
+    tells: 'enqueued',
+  },
+  runNow: {
+    statuses: ['scheduled'],
+    refusalSql: () => `case ${HAS_ENDED}
+      when status = 'parked' then 'parked'
+      when status <> 'scheduled' then 'active'
+    end`,
+    assignmentsSql: () => `status = 'ready', wake_at = clock_timestamp()`,
+    tells: 'enqueued',
+  },
+  erase: { refusalSql: removalRefusalSql, assignmentsSql: () => ERASE_SQL },
+  delete: { refusalSql: removalRefusalSql },
+}
+
+/** A job that a change has found. */
+export interface Candidate extends Readonly<Record<'name' | 'tenant' | 'id', string>> {
+  readonly refusal: Refusal | null
+  readonly risks: readonly FoundRisk[]
+  /** The status after the change. */
+  readonly status?: string
+  /** The account and the key before the change. */
+  readonly account?: string
+  readonly key?: string
+}
+
+/** Returns the columns that say whether the row `job` can be changed. */
+export function decisionSql(
+  bind: Bind,
+  action: JobAction,
+  selection: Selection,
+  options: ChangeOptions,
+): string {
+  const risks = action === 'retry' ? JOB_RISKS_SQL : `'[]'::json`
+  return `${ACTIONS[action].refusalSql(bind, selection, options)} as refusal, ${risks} as risks`
+}
+
+/** Returns the sentences that say why a job is skipped. */
+export function explainSkip({ refusal, risks }: Candidate, { allow }: RepairOptions): string {
+  if (refusal !== 'risk') return REFUSALS[refusal ?? 'changed']
+  const { problem, fix } = describeRisks(findUnnamed(risks, allow))
+  return `It ${problem}. ${fix}`
+}
+
+/** $1 is a JSON array of `Candidate`. */
+const ERASE_KEYS = eraseKeysSql(
+  'json_to_recordset($1::text::json) as given(name text, account text, tenant text, key text)',
+)
+
+/** Returns the statement that changes a batch. It selects its jobs as a JSON array of `Candidate`. */
+function changeSql(
+  bind: Bind,
+  action: JobAction,
+  selection: Selection,
+  batch: readonly Candidate[],
+  options: ChangeOptions,
+): string {
+  const assignments = ACTIONS[action].assignmentsSql?.(bind, options)
+  const keys = batch.map(({ name, tenant, id }) => [name, tenant, id])
+  return `
+    with batch as materialized (
+      -- Lock the jobs in the order of the primary key, and decide again (A2).
+      select job.name as job_name, job.tenant as job_tenant, job.id as job_id, bucket as job_bucket,
+        ${SCOPE_SQL} as job_scope, account as job_account, key as job_key,
+        ${matchesSql(bind, selection)} as is_match, ${decisionSql(bind, action, selection, options)}
+      from json_array_elements(${bind(JSON.stringify(keys))}::json) as given(path)
+        join hf.job as job on (job.name, job.tenant, job.id) = (path->>0, path->>1, (path->>2)::uuid)
+      order by 1, 2, 3
+      for ${assignments === undefined ? 'update' : 'no key update'} of job
+    ),
+    changed as (
+      -- Change those whose buckets this transaction can hold.
+      ${assignments === undefined ? 'delete from hf.job using' : `update hf.job set ${assignments} from`} batch
+      where (name, tenant, id) = (job_name, job_tenant, job_id)
+        and is_match
+        and refusal is null
+        and ${isHeldSql('job_bucket')}
+      returning job_name, job_tenant, job_id, job_scope, status
+    ),
+    noted as (
+      -- A cancellation that comes too late keeps later retries away.
+      update hf.job
+      set ${NOTE_CANCELLATION_SQL}
+      from batch
+      where ${action === 'withdraw'}
+        and (name, tenant, id) = (job_name, job_tenant, job_id)
+        and is_match
+        and refusal is not null
+        and status <> 'completed'
+        and ${isHeldSql('job_bucket')}
+    ),
+    cooled as (
+      -- End the cooldown of the circuit breakers of the retried jobs (A4).
+      update hf.job_breaker
+      set retry_at = now()
+      where ${action === 'retry'}
+        and scope in (
+          select scope
+          from hf.job_breaker
+          where scope in (select job_scope from changed)
+          for update skip locked
+        )
+    )
+    select coalesce(json_agg(json_build_object(
+      'name', job_name, 'tenant', job_tenant, 'id', job_id, 'status', status, 'account', job_account, 'key', job_key,
+      'risks', risks,
+      'refusal', case when not is_match then 'changed' when status is null then coalesce(refusal, 'moving') end
+    )), '[]')::text as jobs
+    from batch left join changed using (job_name, job_tenant, job_id)`
+}
+
+/** Changes those jobs of a batch that still match the selection (A2), and returns what has become of each. */
+export async function changeBatch(
+  tx: StoreTransaction,
+  action: JobAction,
+  selection: Selection,
+  batch: readonly Candidate[],
+  options: ChangeOptions,
+): Promise<readonly Candidate[]> {
+  const { executor } = tx
+  // Take the queue's lock to wait for a claim in progress. If that claim has already read the old
+  // cooldown, it would otherwise postpone the key again after this retry.
+  const withBreakers =
+    action === 'retry' ? Object.keys(JSON.parse(selection.thresholds ?? '{}')) : []
+  for (const name of withBreakers.toSorted()) {
+    const { text, params } = lockStatement('job', name)
+    // Some clients cannot read a column of the type `void`.
+    if (batch.some((each) => each.name === name)) await executor.query(`${text}::text`, params)
+  }
+  const { text, params } = buildStatement((bind) =>
+    changeSql(bind, action, selection, batch, options),
+  )
+  const { rows } = await executor.query<{ jobs: string }>(text, params)
+  const jobs: readonly Candidate[] = JSON.parse(rows[0]?.jobs ?? '[]')
+  const { tells } = ACTIONS[action]
+  const changed = jobs.filter(({ refusal }) => refusal === null)
+  if (action === 'erase') await executor.query(ERASE_KEYS, [JSON.stringify(changed)])
+  if (tells !== undefined)
+    for (const [name, group] of Map.groupBy(changed, (each) => each.name)) {
+      const ended = group.flatMap(({ id, status }) => (status === 'canceled' ? id : []))
+      await tx.onChange(name, tells, ended)
+    }
+  return jobs
+}
+
+/** Changes the selected jobs. If it throws, earlier batches stay committed. */
+export async function changeJobs(
+  store: Store,
+  action: JobAction,
+  given: Selection,
+  options: ChangeOptions = {},
+): Promise<ChangeReport> {
+  const { isDryRun = false, onBatch, onSkip } = options
+  const statuses =
+    given.statuses ?? (given.ids === undefined ? ACTIONS[action].statuses : undefined)
+  const columns = (bind: Bind): string =>
+    `name, tenant, id, ${decisionSql(bind, action, given, options)}`
+  const isInBatch = ({ refusal }: Candidate): boolean => refusal === null || action === 'withdraw'
+  const tally = new ChangeTally()
+  for await (const found of findAll<Candidate>(store.executor, { ...given, statuses }, columns)) {
+    const batch = found.filter(isInBatch)
+    const done =
+      isDryRun || batch.length === 0
+        ? batch
+        : await store.transact(async (tx) => {
+            const jobs = await changeBatch(tx, action, given, batch, options)
+            const count = jobs.filter(({ refusal }) => refusal === null).length
+            if (count > 0) await onBatch?.(tx.executor, count)
+            return jobs
+          })
+    for (const job of [...found.filter((each) => !isInBatch(each)), ...done]) {
+      if (job.refusal === null) {
+        tally.changed += 1
+        continue
+      }
+      tally.skip(job, explainSkip(job, options))
+      onSkip?.(job)
+    }
+  }
+  return tally.report()
+}

@@ -1,0 +1,194 @@
+/**
+ * Implements the `jobs` object.
+ */
+import { assert } from '../base/errors/assert.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
+import { scopeOf } from '../queue/limits.ts'
+import { setRateStatement } from '../queue/rates.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import type {
+  ChangeReport,
+  ListOptions,
+  TenantOption,
+  WorkPage,
+} from '../model/jobs/work-filter.ts'
+import type {
+  EnqueueOptions,
+  JobFilter,
+  JobReader,
+  JobReference,
+  JobSnapshot,
+  JobWaiter,
+  JobWriter,
+} from '../model/jobs/job-client.ts'
+import type { Job } from '../model/jobs/job.ts'
+import { type KeyRate, resolveKeyRate } from '../model/work-queue.ts'
+import { changeJobs, type JobAction, REFUSALS } from './changes.ts'
+import { enqueueJobs, type JobAccess } from './enqueue.ts'
+import {
+  type Call,
+  checkPage,
+  findDeclared,
+  listDeclarations,
+  splitAllowed,
+  toChangeSelection,
+  toSelection,
+} from './filter.ts'
+import { listSchedules } from './schedule-list.ts'
+import { scheduleJob, unscheduleJob } from './schedules.ts'
+import { countRows, findPage } from './search.ts'
+import { JOBS, SNAPSHOT_COLUMNS, type SnapshotRow, toSnapshot } from './snapshots.ts'
+import type { WithStore } from './store.ts'
+import { jobValues } from './values.ts'
+import { type WaitContext, waitFor } from './waits.ts'
+
+/** Checks that the caller may use a job, and runs one operation on it. */
+export type WithJob = <T>(job: JobReference, work: (access: JobAccess) => Promise<T>) => Promise<T>
+
+async function withCall<T>(
+  withStore: WithStore,
+  given: unknown,
+  work: (call: Call) => Promise<T>,
+): Promise<T> {
+  const jobs = listDeclarations<Job>(given, jobValues)
+  return withStore(jobs, (store) => work({ kind: JOBS, values: jobValues, store, jobs }))
+}
+
+/** Creates the members of `jobs` that read. */
+export function createJobReader(withStore: WithStore): JobReader {
+  return {
+    get: (jobs, id, options = {}) => withCall(withStore, jobs, (call) => getJob(call, id, options)),
+    list: (jobs, options = {}) => withCall(withStore, jobs, (call) => listJobs(call, options)),
+    count: (jobs, { after, ...filter } = {}) =>
+      withCall(withStore, jobs, (call) =>
+        countRows(call.store.executor, toSelection(call, filter), after),
+      ),
+    schedules: (jobs, options = {}) =>
+      withCall(withStore, jobs, (call) => listSchedules(call, options)),
+  }
+}
+
+/** Creates `jobs.wait`. `contextOf` receives the job that is awaited, or none for `'*'`. */
+export function createJobWait(
+  withStore: WithStore,
+  contextOf: (jobs: readonly Job[]) => WaitContext,
+): JobWaiter['wait'] {
+  const reader = createJobReader(withStore)
+  return async (jobs, id, { timeout, ...options } = {}) =>
+    waitFor(contextOf(listDeclarations(jobs, jobValues)), {
+      timeout,
+      // The tenant, once it is known, saves the search through all others.
+      read: (last) => reader.get(jobs, id, last?.tenant ? { tenant: last.tenant } : options),
+      keyOf: (found) => [found.name, found.tenant ?? '', found.id],
+      isOver: ({ endedAt }) => endedAt !== undefined,
+    })
+}
+
+/** Creates a `jobs` object, whose members that read use `toRead`. */
+export function createJobWriter(
+  withJob: WithJob,
+  withStore: WithStore,
+  toRead: WithStore = withStore,
+): JobWriter {
+  const change =
+    (action: JobAction) =>
+    (jobs: unknown, target: string | JobFilter, options: TenantOption = {}) =>
+      withCall(withStore, jobs, (call) =>
+        changeJobs(call.store, action, toChangeSelection(call, target, options)),
+      )
+  const cancel = (jobs: unknown, target: string | JobFilter, options: TenantOption = {}) =>
+    withCall(withStore, jobs, async (call) => {
+      const singleAttempts = [...call.jobs, ...call.store.declared].flatMap(({ name, retry }) =>
+        retry.maxAttempts === 1 ? name : [],
+      )
+      const selection = toChangeSelection(call, target, options)
+      const report = await changeJobs(call.store, 'withdraw', selection, { singleAttempts })
+      return typeof target === 'string' ? describeCancellation(report) : report
+    })
+  return {
+    ...createJobReader(toRead),
+    // The type of `target` decides that of the result, as the overloads say.
+    cancel: cancel as JobWriter['cancel'],
+    retry: (jobs: unknown, target: string | JobFilter, options = {}) =>
+      withCall(withStore, jobs, (call) => {
+        const [allowed, rest] = splitAllowed(call, options)
+        return changeJobs(call.store, 'retry', toChangeSelection(call, target, rest), allowed)
+      }),
+    runNow: change('runNow'),
+    erase: change('erase'),
+    delete: change('delete'),
+    schedule: (job, id, options) => withJob(job, (access) => scheduleJob(access, id, options)),
+    unschedule: (job, id, options) => withJob(job, (access) => unscheduleJob(access, id, options)),
+    setRate: (job, key, rate) => withJob(job, (access) => setRate(access, key, rate)),
+    enqueueMany: (job, entries) => withJob(job, (access) => enqueueJobs(access, entries)),
+    enqueue: (job: JobReference, input?: unknown, options?: EnqueueOptions) =>
+      withJob(job, async (access) => {
+        const [enqueued] = await enqueueJobs(access, [{ ...options, input }])
+        assert(enqueued !== undefined, 'each entry has a result')
+        return enqueued
+      }),
+  }
+}
+
+async function getJob<Result, Input>(
+  call: Call,
+  id: string,
+  options: TenantOption,
+): Promise<JobSnapshot<Result, Input> | undefined> {
+  assertKnownOptions('the options', options, ['tenant'])
+  if (typeof id !== 'string') return undefined
+  return (await listJobs<Result, Input>(call, { ...options, id })).items[0]
+}
+
+async function listJobs<Result, Input>(
+  call: Call,
+  { after, limit, offset, ...filter }: JobFilter & ListOptions,
+): Promise<WorkPage<JobSnapshot<Result, Input>>> {
+  const page = await findPage<SnapshotRow>(call.store.executor, toSelection(call, filter), {
+    ...checkPage(jobValues, { after, limit, offset }),
+    columns: () => SNAPSHOT_COLUMNS,
+  })
+  const items = page.items.map((row) =>
+    toSnapshot<Result, Input>(findDeclared(call, row.name), row),
+  )
+  return { ...page, items: await Promise.all(items) }
+}
+
+async function setRate(access: JobAccess, key: string, rate: KeyRate | null): Promise<void> {
+  const { job, executor, principal } = access
+  const where = `setRate of '${job.name}'`
+  if (job.key === undefined || job.rate?.maxPerKey === undefined)
+    throw jobValues.invalidValue(
+      `${where} needs the job's \`key\`, and \`rate.maxPerKey\` as the default`,
+    )
+  const tenant = principal?.tenant ?? ''
+  const scope = scopeOf(job.name, {
+    account: tenant,
+    tenant,
+    key: jobValues.checkKey(key, 'key'),
+  })
+  access.placeKey?.(key)
+  try {
+    const { text, params } = setRateStatement(
+      'job',
+      scope,
+      rate === null ? null : resolveKeyRate(where, rate),
+      job.rate.perMs,
+    )
+    await executor.query(text, params)
+  } catch (error) {
+    throw isHoldfastError(error, 'HF_DECLARATION_INVALID')
+      ? jobValues.invalidValue(error.detail, error)
+      : error
+  }
+  await access.onChange('enqueued', [])
+}
+
+function describeCancellation({
+  changed,
+  reasons: [skipped],
+}: ChangeReport): 'canceled' | 'too-late' | 'not-found' {
+  if (changed > 0 || skipped?.reason === REFUSALS.canceled) return 'canceled'
+  const isTooLate = skipped?.reason === REFUSALS.ended || skipped?.reason === REFUSALS.unknown
+  return isTooLate ? 'too-late' : 'not-found'
+}

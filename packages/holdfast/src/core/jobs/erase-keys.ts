@@ -1,0 +1,51 @@
+/**
+ * Removes the keys of erased jobs and runs from the queue's other tables. A rate from `setRate` stays, because it is
+ * the application's configuration.
+ */
+import { isHeldSql } from '../db/bucket-fence.ts'
+import { SCOPE_SQL } from '../queue/limits.ts'
+
+/** Skips the rows that a worker is changing, because waiting could deadlock. Those rows expire by themselves. */
+const deleteSql = (table: string, condition: string): string => `
+  delete from ${table}
+  where ctid = any(array(
+    select ctid
+    from ${table}
+    where ${condition}
+    for update skip locked
+  ))`
+
+const IS_UNUSED = 'scope = any(array(select scope from unused))'
+
+/**
+ * Returns the statement that deletes the starts, circuit breakers and turns of keys that no unfinished work has.
+ * `source` follows `from`, and has the `name`, `account`, `tenant` and `key` from before the erasure.
+ */
+export const eraseKeysSql = (source: string): string => `
+  with traced as materialized (
+    -- The keys that one of the tables has. Without any, no backlog is read.
+    select *
+    from (select name, account, tenant, key, ${SCOPE_SQL} as scope from ${source}) as erased
+    where key <> ''
+      and (
+        exists (select from hf.job_start where scope = erased.scope)
+        or exists (select from hf.job_breaker where scope = erased.scope)
+        or exists (select from hf.job_turn where (line, account, key) = (erased.name, erased.account, erased.key))
+      )
+  ),
+  unused as materialized (
+    -- Leave out the keys of unfinished work. Each condition on the status has its own index.
+    select *
+    from traced
+    where (name, tenant, key) not in (
+      select distinct name, tenant, key
+      from hf.job
+      where name = any(array(select name from traced))
+        and (status = 'ready' or status in ('scheduled', 'blocked', 'running', 'parked'))
+        and key in (select key from traced)
+    )
+  ),
+  starts as (${deleteSql('hf.job_start', `${IS_UNUSED} and ${isHeldSql()}`)}),
+  breakers as (${deleteSql('hf.job_breaker', IS_UNUSED)})
+  -- Work that commits later has its own turns (ready-items-are-reachable in claim.sql).
+  ${deleteSql('hf.job_turn', '(line, account, tenant, key) in (select name, account, tenant, key from unused)')}`

@@ -1,0 +1,88 @@
+/**
+ * Defines which work has failed, for the console, the metrics and the alerts (ADR 0129).
+ *
+ * A business rejection is not a failure: `abort`, a cancellation and a declared error end a run as its author has
+ * intended. The SQL refers to a row of `hf.job`, and a job's checkpoint is never parsed.
+ */
+import type { WorkflowFailure } from '../model/workflows/workflow-client.ts'
+
+const FAILURE_REASONS: readonly WorkflowFailure['reason'][] = ['failed', 'timeout']
+
+/** True if a run that has ended for this reason has failed, and false if it was rejected. */
+export const isFailureReason = (reason: WorkflowFailure['reason']): boolean =>
+  FAILURE_REASONS.includes(reason)
+
+/**
+ * The `error_code` of a rejected run, which keeps it out of the index `job_error`. That index cannot read the reason,
+ * because each step would then write to all indexes. Version 0.2 has not stored this code.
+ */
+export const REJECTED_CODE = 'rejected'
+
+/** True for a job or a run that has ended with a failure, whether or not it was compensated. */
+export const HAS_FAILED_SQL: string = `(case
+  when status = 'completed' and error is not null
+    then coalesce(checkpoint->'failure'->>'reason' in ('${FAILURE_REASONS.join("', '")}'), true)
+  else status = 'failed'
+end)`
+
+/** The states of work that has an error. Work that is `retrying` has not failed yet. */
+export const ERROR_STATES = ['failed', 'parked', 'retrying'] as const
+
+/** One of `ERROR_STATES`. */
+export type ErrorState = (typeof ERROR_STATES)[number]
+
+/** The `ErrorState` of a row in the index `job_error`, and the second column of that index. */
+export const ERROR_STATE_SQL = `(case
+  when expires_at is not null then 'failed'
+  when status = 'parked' then 'parked'
+  else 'retrying'
+end)`
+
+/** The third column of the index. Among rows with one state and retention, it is the order of their latest errors. */
+export const ERROR_ORDER_SQL = 'coalesce(expires_at, setback_at, enqueued_at)'
+
+/**
+ * True if an operator has dismissed the failure with which a row has ended. Work that runs again gets another expiry,
+ * so its next failure counts, and no statement of this or an earlier version has to remove the mark.
+ */
+export const IS_DISMISSED_SQL = 'dismissed_until = expires_at'
+
+/** The condition of the index. It leaves out what an operator has retried or dismissed, and steps that only poll. */
+export const IN_ERROR_INDEX: string = `(case
+  when ${IS_DISMISSED_SQL} then false
+  when error is null then status = 'failed'
+  when expires_at is not null then status <> 'canceled' and error_code is distinct from '${REJECTED_CODE}'
+  else status = 'parked' or retrying_since is not null and (failures > 0 or error_code is not null)
+end)`
+
+/**
+ * True for a row in the index that still needs attention. A failure no longer does when it has expired, was erased or
+ * canceled, or when the repair of its parent is about to run it again.
+ */
+export const IS_UNRESOLVED_SQL: string = `(case
+  when expires_at is null then not is_canceled
+  else expires_at > now()
+    and cancel_reason is null
+    and context->'isErased' is null
+    and context->'repair' is null
+    and ${HAS_FAILED_SQL}
+end)`
+
+/**
+ * Selects the rows with the latest errors from the index. The arguments are SQL expressions. Apply `IS_UNRESOLVED_SQL`
+ * to the result, so that `limit` bounds the rows that are read.
+ */
+export const selectErrors = (
+  name: string,
+  state: string,
+  limit: string | number,
+  { order = 'desc', condition = 'true' }: { order?: 'asc' | 'desc'; condition?: string } = {},
+): string => `
+  select *
+  from hf.job
+  where name = ${name}
+    and ${ERROR_STATE_SQL} = ${state}
+    and ${IN_ERROR_INDEX}
+    and ${condition}
+  order by ${ERROR_ORDER_SQL} ${order}, id ${order}
+  limit ${limit}`

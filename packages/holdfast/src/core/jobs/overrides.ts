@@ -1,0 +1,75 @@
+/**
+ * Lets operators and the application pause or limit the name of a job or a workflow.
+ */
+import { uuid } from '../base/world/random.ts'
+import type { World } from '../base/world/world.ts'
+import type { Executor } from '../db/connection.ts'
+import type { OverrideTarget } from '../operate/overrides/targets.ts'
+import { setLastingOverride } from '../operate/overrides/operations.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import { type Job, jobOperation } from '../model/jobs/job.ts'
+import type { OverrideOptions, WorkOverride } from '../model/jobs/work-filter.ts'
+import { WORKER } from '../../services/model/worker-system.ts'
+import { type Call, readTenant } from './filter.ts'
+import { withJsonRows } from './store.ts'
+
+/** Says what can be overridden for a job. */
+export function overrideTargetOf(service: string, job: Job): Omit<OverrideTarget, 'service'> {
+  return {
+    name: jobOperation(service, job),
+    kind: 'job',
+    declared: {
+      concurrency: Math.min(
+        job.concurrency.perInstance ?? Infinity,
+        job.concurrency.max ?? Infinity,
+      ),
+      rate: (1_000 * (job.rate?.max ?? Infinity)) / (job.rate?.perMs ?? 1),
+    },
+    filters: job.schedule === undefined ? ['tenant'] : [],
+    effect:
+      job.workflow === undefined
+        ? 'Running jobs continue. The others wait in the queue.'
+        : 'Steps in progress finish. The runs then wait, but their timeouts keep running.',
+  }
+}
+
+/** Sets or clears the override of the application. @throws HF_USAGE (effect none) */
+export async function overrideWork(
+  call: Pick<Call, 'store' | 'values'> & {
+    readonly world: Pick<World, 'clock' | 'random'>
+    /** The service that runs the job, if the client knows it. */
+    readonly service: string | undefined
+  },
+  job: Job,
+  given: WorkOverride | null,
+  options: OverrideOptions,
+): Promise<void> {
+  const { store, values, world } = call
+  assertKnownOptions('override', options, ['tenant', 'reason'])
+  const tenant = readTenant(call, options)
+  if (tenant === '')
+    throw values.invalidValue(
+      '`override` has no tenant here. Name one, or leave `tenant` out where there is no principal',
+    )
+  const reason = values.checkIdentifier(options.reason ?? 'Set from code', '`reason`')
+  await store.transact(async (tx) => {
+    const executor = withJsonRows(tx.executor)
+    // The target begins with the name of the service that has these tables.
+    const service = job.service ?? call.service ?? (await readOwner(executor)) ?? WORKER
+    const target = overrideTargetOf(service, job)
+    const operator = {
+      actor: 'the application',
+      reason,
+      entryId: uuid(world.random, world.clock.wallMs()),
+    }
+    await setLastingOverride(executor, target, { tenant: tenant ?? '', given }, operator)
+  })
+}
+
+/** The test kit's database has no table of owners. */
+async function readOwner(executor: Executor): Promise<string | undefined> {
+  const found = await executor.query(`select 1 as found where to_regclass('hf.owner') is not null`)
+  if (found.rows.length === 0) return undefined
+  return (await executor.query<{ service: string }>('select service from hf.owner')).rows[0]
+    ?.service
+}

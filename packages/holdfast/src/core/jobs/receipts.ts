@@ -1,0 +1,89 @@
+/**
+ * Keeps the receipts of a job or a run in its row, so that a caller that reads the row also reads its writes.
+ *
+ * A receipt names an event that a read-your-writes query may have to wait for (`calls/positions/receipts.ts`).
+ *
+ * Invariant: a receipt is stored with the transaction that emits its event, or before the call that returned it
+ * resolves.
+ */
+import { PLACEHOLDER_SQL, RECEIPT_LIFETIME_MS } from '../../calls/positions/receipts.ts'
+import { currentContext } from '../telemetry/context.ts'
+import { epochMs } from '../db/sql-times.ts'
+import type { Statement } from '../db/connection.ts'
+import { usesReceipts } from '../../services/context/receipts.ts'
+import type { Call } from '../model/handler.ts'
+import { backgroundReceipts } from '../../calls/client/positions.ts'
+import type { CallFactory } from '../../calls/client/client.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { withShortLockWaits } from './lock-waits.ts'
+
+type JobKey = Readonly<Record<'name' | 'tenant' | 'id', string>>
+
+/** The number of receipts that a row keeps. One placeholder stands for all older ones. */
+export const RECEIPTS_MAX = 16
+
+/** Adds the receipts $4 to the job with the name $1, the tenant $2 and the ID $3. */
+const ADD_RECEIPTS = `
+  update hf.job
+  set receipts = array(
+    select case when rank <= ${RECEIPTS_MAX} then receipt else ${PLACEHOLDER_SQL} end
+    from (
+      -- Number the stored and the new receipts, newest first. A receipt begins with its time.
+      select receipt, row_number() over (order by receipt collate "C" desc) as rank
+      from (select distinct unnest(receipts || $4::text[]) as receipt) as merged
+    ) as ranked
+    where rank <= ${RECEIPTS_MAX + 1}
+  )
+  where (name, tenant, id) = ($1, $2, $3::uuid)`
+
+/** The receipts of a row that have not expired, separated by commas, or null. A receipt begins with its time. */
+export const RECEIPTS_SQL: string = `(case when receipts is not null then (
+  select string_agg(receipt, ',')
+  from unnest(receipts) as receipt
+  where receipt collate "C" > lpad(to_hex((${epochMs('now()')})::bigint - ${RECEIPT_LIFETIME_MS}), 12, '0')
+) end)`
+
+/** Gives the value of `RECEIPTS_SQL` to the caller of the current request. */
+export function passReceiptsOn(receipts: string | null | undefined): void {
+  if (receipts) currentContext()?.onReceipts?.(receipts.split(','))
+}
+
+/** Returns the statement that adds receipts to a row. It can be repeated. */
+export function addReceipts({ name, tenant, id }: JobKey, receipts: readonly string[]): Statement {
+  return { text: ADD_RECEIPTS, params: [name, tenant, id, receipts] }
+}
+
+/** Returns a `bind` function whose calls store their receipts. `persist` repeats a write while the database is down. */
+export function recordingCalls(
+  {
+    serviceContext: { system, world, database },
+    calls,
+    claimed,
+  }: {
+    readonly serviceContext: ServiceContext
+    readonly calls: CallFactory
+    readonly claimed: JobKey
+  },
+  persist: (write: () => Promise<unknown>) => Promise<unknown>,
+): Pick<CallFactory, 'bind'> {
+  if (!usesReceipts(system)) return calls
+  return {
+    bind(abort, _listener, claim, held): Call {
+      const receipts = backgroundReceipts(world.clock)
+      const call = calls.bind(abort, { receipts }, claim, held)
+      let saved = receipts.all
+      const saveAfter = async <T>(result: Promise<T>): Promise<T> => {
+        await result.catch(() => undefined)
+        const { all } = receipts
+        const added = all.filter((each) => !saved.includes(each))
+        if (added.length > 0)
+          await persist(() => withShortLockWaits(database).queryAll([addReceipts(claimed, added)]))
+        saved = all
+        return result
+      }
+      const outcome: Call['outcome'] = (...args) => saveAfter(call.outcome(...args))
+      const plain = <Op>(...args: Parameters<typeof call<Op>>) => saveAfter(call(...args))
+      return Object.assign(plain, { outcome })
+    },
+  }
+}

@@ -1,0 +1,397 @@
+/**
+ * The statements that turn the slots of schedules into jobs. A run of a workflow is a job too.
+ */
+import { atMs, epochMs } from '../db/sql-times.ts'
+import { CURRENT_BUCKET, SERVICE_BUCKET } from '../db/tables/buckets.ts'
+import type { Database, Transaction } from '../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
+import { queryByIndex } from '../db/planner-settings.ts'
+import { sqlTag } from '../db/statement-tags.ts'
+import type { DueWork } from '../runtime/background/stored-work.ts'
+import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
+import type { Job } from '../model/jobs/job.ts'
+import { IN_ERROR_INDEX, IS_UNRESOLVED_SQL } from './failures.ts'
+import type { ReplacedTiming } from './replaced-timing.ts'
+
+const BATCH_ROWS = 500
+
+/** A position in the order in which the schedules of one job are due. */
+export interface ScheduleCursor {
+  readonly name: string
+  readonly ms: number
+  readonly tenant: string
+  readonly id: string
+}
+
+/** A row of `hf.job_schedule`, and the database's time. */
+export interface StoredSchedule {
+  /** The row's `ctid`, which identifies the row while it is locked. */
+  readonly location: string
+  readonly name: string
+  readonly tenant: string
+  readonly id: string
+  readonly bucket: number
+  readonly cron: string
+  readonly timeZone: string
+  /** The previous times, while one of their slots is due. */
+  readonly replaced: ReplacedTiming | null
+  /** The oldest slot that has been neither enqueued nor skipped. */
+  readonly slotMs: number
+  /** When the scheduler next looks at the schedule. */
+  readonly nextMs: number
+  readonly lastSlotMs: number | null
+  /** The last slot's job, until it has ended. `isRetrying` means that it waits after an error, and is not a run. */
+  readonly unfinished: {
+    readonly id: string
+    readonly ageMs: number
+    readonly isRetrying: boolean
+  } | null
+  /** Why the expression cannot be evaluated, or else why the last slot's job is failing or has failed. */
+  readonly error: string | null
+  readonly nowMs: number
+}
+
+/**
+ * Follows `from`, and finds the job of the last slot of the schedule `stored`. If a declared schedule has started
+ * a job or a workflow, its context has the name of that.
+ */
+export const LAST_JOB = `hf.job where (job.name, job.tenant, job.id) =
+  (coalesce(stored.context->>'lastName', stored.name), stored.tenant, last_job)`
+
+/**
+ * True for a job that the next slot has to wait for. A job that is parked with an unknown outcome no longer runs,
+ * and one deploy must not stop its schedule until an operator has looked at it.
+ */
+const HOLDS_UP_SCHEDULE = `expires_at is null and not ${IS_OUTCOME_UNKNOWN_SQL}`
+
+/** Why the schedule `stored` is failing, or null. A run that was rejected has not failed. */
+export const SCHEDULE_ERROR_SQL: string = `coalesce(error, (
+  select case when ${IN_ERROR_INDEX} and ${IS_UNRESOLVED_SQL} then job.error end
+  from ${LAST_JOB}
+))`
+
+/** Selects the `StoredSchedule`s that this shard owns. */
+export const SELECT_SCHEDULES: string = `
+  select stored.ctid::text as location, name, tenant, id, bucket, cron, time_zone as "timeZone",
+    ${epochMs('slot_at')} as "slotMs",
+    ${epochMs('next_at')} as "nextMs",
+    ${epochMs('last_slot_at')} as "lastSlotMs",
+    ${epochMs('now()')} as "nowMs",
+    ${SCHEDULE_ERROR_SQL} as error,
+    case when ${epochMs('slot_at')} <= (context->'replaced'->>'untilMs')::float8
+      then context->'replaced'
+    end as replaced,
+    (
+      select case when ${HOLDS_UP_SCHEDULE} then json_build_object(
+        'id', job.id,
+        'ageMs', ${epochMs('now()')} - ${epochMs('enqueued_at')},
+        'isRetrying', status = 'scheduled' and job.error is not null and run_id is null
+      ) end
+      from ${LAST_JOB}
+    ) as unfinished
+  from hf.job_schedule as stored
+  where ${isOwnedSql()}`
+
+/** True if this shard may change a schedule: it holds the row's bucket, and has checked which buckets it owns. */
+export const IS_WRITABLE: string = `${isHeldSql()} and (select hf.is_ownership_checked())`
+
+/** Returns a SQL expression for the time at which a schedule of these jobs is next due. */
+export function selectNextSlot(names: string): string {
+  return `(
+    select min(next_at)
+    from unnest(${names}::text[]) as wanted,
+      lateral (
+        select next_at
+        from hf.job_schedule
+        where name = wanted
+          and next_at is not null
+          and ${isOwnedSql()}
+        order by next_at
+        limit 1
+      ) as first
+  )`
+}
+
+/** Selects the new position of each cursor. $1 is a JSON array of `ScheduleCursor`. */
+const FIND_FIRST = `
+  select given.name,
+    ${epochMs('least(next_at, now())')} as ms,
+    case when next_at <= now() then first.tenant else '' end as tenant,
+    case when next_at <= now() then first.id else '' end as id,
+    coalesce(${epochMs('next_at')} - ${epochMs('now()')}, 1000) as "dueInMs"
+  from json_to_recordset($1::text::json) as given(name text, ms float8, tenant text, id text)
+    left join lateral (
+      -- The first schedule at or after the cursor that is due within a second.
+      select next_at, tenant, id
+      from hf.job_schedule
+      where name = given.name
+        and (next_at, tenant, id) >= (${atMs('given.ms')}, given.tenant, given.id)
+        and next_at < now() + interval '1 second'
+        and ${isOwnedSql()}
+      order by next_at, tenant, id
+      limit 1
+    ) as first on true
+  order by given.name ${sqlTag('job-poll')}`
+
+/** Moves each cursor to the first schedule that is due, or else to the present. It looks a second ahead. */
+export async function advanceCursors(
+  database: Database,
+  cursors: readonly ScheduleCursor[],
+): Promise<(ScheduleCursor & { readonly dueInMs: number })[]> {
+  const statement = { text: FIND_FIRST, params: [JSON.stringify(cursors)], isPlannedOnce: true }
+  return (await queryByIndex<ScheduleCursor & { dueInMs: number }>(database, statement)).rows
+}
+
+/** Locks the due schedules that no other scheduler has locked. $1 to $4 are the fields of a `ScheduleCursor`. */
+const LOCK_DUE = `${SELECT_SCHEDULES}
+    and name = $1
+    and (next_at, tenant, id) >= (${atMs('$2')}, $3, $4)
+    and next_at <= now()
+    and ${IS_WRITABLE}
+  order by next_at, tenant, id
+  limit ${BATCH_ROWS}
+  for no key update skip locked`
+
+/** Locks a batch of the schedules that are due, from a cursor on. */
+export async function lockDue(
+  tx: Transaction,
+  { name, ms, tenant, id }: ScheduleCursor,
+): Promise<StoredSchedule[]> {
+  return (
+    await queryByIndex<StoredSchedule>(tx, { text: LOCK_DUE, params: [name, ms, tenant, id] })
+  ).rows
+}
+
+/** $1 has the names of the jobs, and $2 is `overdueMs`. */
+const WAKE_WAITING = `
+  with woken as (
+    -- End the delay of the schedules whose last job has ended.
+    update hf.job_schedule
+    set next_at = date_trunc('milliseconds', now())
+    where ctid = any(array(
+      select ctid
+      from hf.job_schedule as stored
+      where name = any($1::text[])
+        and next_at > now()
+        and slot_at <= now() - $2::float8 * interval '1 millisecond'
+        and error is null
+        and not exists (select from ${LAST_JOB} and ${HOLDS_UP_SCHEDULE})
+        and ${IS_WRITABLE}
+      limit ${BATCH_ROWS}
+      for no key update skip locked
+    ))
+    returning id
+  )
+  select exists (select from woken) as "hasWoken"
+  from hf.job_schedule
+  where name = any($1::text[])
+    and next_at > slot_at
+  limit 1`
+
+/**
+ * Lets the scheduler take the slots that have been due for `overdueMs` and wait only for its next check.
+ * `hasWaiting` is true if the scheduler had postponed any due slot.
+ */
+export async function wakeWaitingSlots(
+  database: Database,
+  names: readonly string[],
+  overdueMs: number,
+): Promise<{ readonly hasWoken: boolean; readonly hasWaiting: boolean }> {
+  const { rows } = await database.query<{ hasWoken: boolean }>(WAKE_WAITING, [names, overdueMs])
+  return { hasWoken: rows[0]?.hasWoken === true, hasWaiting: rows.length > 0 }
+}
+
+/** The job for one slot of a locked schedule. */
+export interface SlotJob {
+  readonly location: string
+  readonly id: string
+  readonly slotMs: number
+  readonly idempotencyKey: string
+  /** The ID of the run, with its tenant. */
+  readonly runId?: string | undefined
+  /** The ID of the failing job that it replaces. */
+  readonly replaces?: string | undefined
+}
+
+/** What the slots of some schedules start. */
+export interface SlotTarget {
+  /** The job under whose name the schedules are stored. */
+  readonly owner: Job
+  /** Differs from `owner` for a declared schedule that starts a job or a workflow. */
+  readonly job: Job
+  /** The values of such a schedule, which come from its declaration instead of its row. */
+  readonly template:
+    | { readonly key: string; readonly input: string | null; readonly version: number }
+    | undefined
+  /** The first checkpoint of a run, as JSON. */
+  readonly checkpoint: string | undefined
+  /** True if the next slot may cancel a job that waits for a retry. */
+  readonly canReplace: boolean
+}
+
+/** Cancels the last job of each schedule if that job still waits for a retry. $1 has each schedule's `location`. */
+const CANCEL_RETRYING = `
+  update hf.job
+  set ${CANCEL_SQL}
+  where ctid = any(array(
+    select found.ctid
+    from unnest($1::text[]::tid[]) as location
+      join hf.job_schedule as stored on stored.ctid = location,
+      lateral (
+        select ctid, status
+        from ${LAST_JOB}
+        ${OPTIMIZATION_FENCE}
+        for no key update skip locked
+      ) as found
+    where found.status = 'scheduled'
+  ))
+  returning id::text`
+
+const STARTED_COLUMNS =
+  'status, checkpoint, version, key, input, context, wake_at, retention_ms, account, enqueued_at, expires_at'
+
+/**
+ * Inserts the jobs of some slots.
+ *
+ * - $1: a JSON array of `SlotJob`.
+ * - $2, $3, $4: their retention in milliseconds, their name, and the checkpoint of a run.
+ * - $5, $6, $7: the version, the key and the input of a `template`, or null to use those of the schedule's row.
+ * - $8: further fields of their context.
+ *
+ * Each `wake_at` is a microsecond after the previous one, so that the jobs of a backfill start in order.
+ */
+const ENQUEUE = `
+  insert into hf.job as job (
+    name, tenant, id, status, run_id, checkpoint,
+    version, key, input,
+    context,
+    wake_at, retention_ms, bucket,
+    account,
+    error, error_code, retrying_since, setback_at
+  )
+  select $3::text, tenant, given.id, 'ready', "runId", $4::text::json,
+    coalesce($5::int, version), coalesce($6::text, key), coalesce($7::text::json, input),
+    (context - 'lastName' - 'replaced') || $8::text::jsonb
+      || jsonb_build_object('slotMs', "slotMs", 'idempotencyKey', "idempotencyKey"),
+    now() + ordinality * interval '1 microsecond', $2::float8,
+    case when name = $3::text then bucket else ${CURRENT_BUCKET} end,
+    coalesce(nullif(tenant, ''), context->'principal'->>'id', ''),
+    replaced.*
+  from rows from (
+      json_to_recordset($1::text::json)
+        as (location tid, id uuid, "slotMs" bigint, "idempotencyKey" text, "runId" text, replaces uuid)
+    ) with ordinality as given
+    join hf.job_schedule as stored on stored.ctid = location
+    left join lateral (
+      -- A job inherits the error of the one that it replaces, so that alerts see how long the schedule has failed.
+      select job.error, error_code, retrying_since, setback_at
+      from ${LAST_JOB}
+        and replaces is not null
+      ${OPTIMIZATION_FENCE}
+    ) as replaced on true
+  -- A slot whose run exists starts nothing. A row that only holds early events becomes the run (C2 of workflows).
+  on conflict (name, tenant, id) do update
+  set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')})
+  where job.status = 'unmatched'
+  returning id::text`
+
+/** Enqueues jobs with the input, the principal and the bucket of their schedules. Returns how many are new. */
+export async function enqueueSlots(
+  tx: Transaction,
+  { job, checkpoint, template }: SlotTarget,
+  jobs: readonly SlotJob[],
+): Promise<number> {
+  const { version = null, key = null, input = null } = template ?? {}
+  // The worker corrects the retention that a declaration without `run` has assumed (`retention.ts`).
+  const context = JSON.stringify(
+    job.run === undefined ? { assumedRetentionMs: job.retentionMs } : {},
+  )
+  const shared = [job.retentionMs, job.name, checkpoint ?? null, version, key, input, context]
+  const statement = { text: ENQUEUE, params: [JSON.stringify(jobs), ...shared] }
+  return (await queryByIndex(tx, statement)).rows.length
+}
+
+/** The next state of a locked schedule. */
+export interface ScheduleStep {
+  readonly location: string
+  readonly slotMs: number
+  readonly nextMs: number
+  readonly previousSlotMs: number
+  readonly job?: SlotJob | undefined
+  readonly error?: string
+}
+
+/** Stores the next state of locked schedules. $1 is a JSON array of `ScheduleStep`, and $2 names their jobs. */
+const ADVANCE = `
+  update hf.job_schedule as stored
+  set slot_at = ${atMs('"slotMs"')},
+    next_at = ${atMs('"nextMs"')},
+    error = given.error,
+    context = case
+      when job is null then context
+      when name = $2::text then context - 'lastName'
+      else context || jsonb_build_object('lastName', $2::text)
+    end,
+    last_job = coalesce((job->>'id')::uuid, last_job),
+    last_slot_at = coalesce(${atMs(`(job->>'slotMs')`)}, last_slot_at)
+  from json_to_recordset($1::text::json) as given(location tid, "slotMs" float8, "nextMs" float8, job json, error text)
+  where stored.ctid = location`
+
+/** Enqueues the jobs of the steps, and advances their schedules. Returns the steps that it has taken. */
+export async function saveSteps(
+  tx: Transaction,
+  target: SlotTarget,
+  planned: readonly ScheduleStep[],
+): Promise<readonly ScheduleStep[]> {
+  const replacing = planned.flatMap((each) => (each.job?.replaces ? each.location : []))
+  const cancel = { text: CANCEL_RETRYING, params: [replacing] }
+  const canceled = replacing.length > 0 ? (await queryByIndex<{ id: string }>(tx, cancel)).rows : []
+  // Drop each step whose failing job could not be canceled, for example because its retry has become ready in
+  // the meantime. That schedule stays due, and is planned again.
+  const replaceable = new Set([undefined, ...canceled.map(({ id }) => id)])
+  const steps = planned.filter((each) => replaceable.has(each.job?.replaces))
+  await enqueueSlots(
+    tx,
+    target,
+    steps.flatMap((each) => each.job ?? []),
+  )
+  await queryByIndex(tx, { text: ADVANCE, params: [JSON.stringify(steps), target.job.name] })
+  return steps
+}
+
+/** The number of retries of a declared schedule's job for which the simulator stops when it skips idle time. */
+const SIMULATED_FAILURES_MAX = 8
+
+/**
+ * Tells the simulator when the schedules are due, unless they wait for a job. The schedules of a job that
+ * have the same expression and zone are reported as one row.
+ */
+export const JOB_SCHEDULE_DUE_WORK: DueWork = {
+  table: 'hf.job_schedule',
+  query: () => `
+    select concat_ws(' ', 'schedules of job', name, cron, time_zone) as name, min(least(slot_at, next_at)) as due_at,
+      count(*) as timers, null as detail, min(slot_at) as slot_at
+    from hf.job_schedule as stored
+    where next_at is not null
+      and error is null
+      and ${isOwnedSql()}
+      and (next_at <= slot_at or not exists (select from ${LAST_JOB} and ${HOLDS_UP_SCHEDULE}))
+    group by 1
+    union all
+    -- A slot whose wait has ended is overdue, but starts only when the scheduler next looks at it.
+    select concat('waiting slots of job ', name), min(next_at), count(*), null, min(slot_at)
+    from hf.job_schedule as stored
+    where next_at > slot_at
+      and error is null
+      and ${isOwnedSql()}
+      and not exists (select from ${LAST_JOB} and ${HOLDS_UP_SCHEDULE})
+    group by 1
+    union all
+    select concat('retry of ', name), wake_at, 1, null, enqueued_at
+    from hf.job
+    where bucket = ${SERVICE_BUCKET}
+      and status = 'scheduled'
+      and failures <= ${SIMULATED_FAILURES_MAX}`,
+  recurring: { stop: 'update hf.job_schedule set next_at = null' },
+}

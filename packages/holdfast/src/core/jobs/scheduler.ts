@@ -1,0 +1,227 @@
+/**
+ * Enqueues a job for each slot of a schedule, whether declared or created at run time. Every process that runs
+ * a job does this for its schedules. It reads no stored input, and runs no handler.
+ *
+ * Invariants:
+ *   S1. A slot's job commits together with the advance of its locked schedule, and only if the slot is
+ *       later than the last one. No slot is therefore enqueued twice.
+ *   S2. A schedule has at most one unfinished job, apart from those that an operator has requested or must resolve.
+ *   S3. Every step moves a schedule into the future, even if it fails. A schedule that is due therefore
+ *       waits for at most one step of each other schedule.
+ *   S4. Only sweeps scan from the beginning, as in P2 of `work/poll.ts`.
+ */
+import { formatTimestamp } from '../base/world/timestamp.ts'
+import { BackgroundLoop } from '../runtime/background/background-loop.ts'
+import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
+import { describeError } from '../runtime/background/stored-values.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { type Job, jobOperation } from '../model/jobs/job.ts'
+import { parseTiming, slotsOf } from '../model/schedules/timing.ts'
+import { selectUnsettled, storeDeclared } from './declared-schedules.ts'
+import { sweepIntervalMs } from '../queue/poll.ts'
+import { JoinedSlots } from './replaced-timing.ts'
+import type { JobRuntime } from './runtime.ts'
+import {
+  advanceCursors,
+  lockDue,
+  saveSteps,
+  type ScheduleCursor,
+  type ScheduleStep,
+  selectNextSlot,
+  type SlotTarget,
+  type StoredSchedule,
+} from './schedule-store.ts'
+import { findTarget, toSlotJob } from './slot-target.ts'
+import { decideSlot, type SlotDecision } from './slots.ts'
+import { jobValues } from './values.ts'
+
+const POLL_MS = 1_000
+const TIMEOUT = { timeoutMs: 5_000 }
+
+/** The longest time for planning one batch. It is short because evaluating expressions blocks the event loop. */
+const PLAN_MS_MAX = 20
+
+/** The delay for a schedule that this process cannot evaluate. Another process may know its time zone. */
+const RETRY_MS = 60_000
+
+type Decision = SlotDecision & { readonly error?: string }
+
+/** Runs the schedules of the given jobs on one database. */
+export class JobScheduler implements BackgroundWorker {
+  readonly #context: ServiceContext
+  readonly #runtime: JobRuntime
+  readonly #jobs: readonly Job[]
+  readonly #loop: BackgroundLoop
+  readonly #beginning: readonly ScheduleCursor[]
+  #cursors: readonly ScheduleCursor[]
+  #sweepDueMs = -Infinity
+  /** The monotonic times of the last `lookForWork`, and of the start of the last step that has left no slot due. */
+  readonly #lookMs = { asked: -Infinity, finished: -Infinity }
+
+  constructor(context: ServiceContext, runtime: JobRuntime, jobs: readonly Job[]) {
+    this.#context = context
+    this.#runtime = runtime
+    this.#jobs = jobs
+    this.#beginning = this.#jobs.map(({ name }) => ({ name, ms: 0, tenant: '', id: '' }))
+    this.#cursors = this.#beginning
+    this.#loop = new BackgroundLoop(context, {
+      name: 'job scheduler',
+      step: () => this.#step(),
+      idle: {
+        dueAt: (bind) => `least(${selectNextSlot(bind(this.#jobs.map(({ name }) => name)))},
+          case when exists (${selectUnsettled(jobs, bind)}) then now() end)`,
+      },
+    })
+  }
+
+  start(): void {
+    if (this.#jobs.length > 0) this.#loop.start()
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop()
+  }
+
+  /** Enqueues the due slots now. `isIdle` is false until that has happened. */
+  lookForWork(): void {
+    this.#lookMs.asked = this.#nowMs
+    this.#sweepDueMs = -Infinity
+    this.#loop.wake()
+  }
+
+  get isIdle(): boolean {
+    return this.#jobs.length === 0 || this.#lookMs.finished >= this.#lookMs.asked
+  }
+
+  get #nowMs(): number {
+    return this.#context.world.clock.monotonicMs()
+  }
+
+  async #step(): Promise<number> {
+    if (!(await storeDeclared(this.#context.database, this.#jobs))) this.#loop.markBusy()
+    const startedMs = this.#nowMs
+    const isSweep = this.#sweepDueMs <= startedMs
+    const from = isSweep ? this.#beginning : this.#cursors
+    const cursors = await advanceCursors(this.#context.database, from).finally(() => {
+      // A `lookForWork` during this sweep needs another one.
+      if (isSweep && this.#lookMs.asked <= startedMs)
+        this.#sweepDueMs = startedMs + sweepIntervalMs(this.#nowMs - startedMs)
+    })
+    this.#cursors = cursors
+    let waitMs = POLL_MS
+    for (const cursor of cursors) {
+      if (cursor.dueInMs > 0) waitMs = Math.min(waitMs, cursor.dueInMs)
+      else if (await this.#runBatch(cursor)) waitMs = 0
+    }
+    if (waitMs > 0) this.#lookMs.finished = startedMs
+    return waitMs
+  }
+
+  /** Advances a batch of one job's due schedules. Returns false if it has advanced none. */
+  async #runBatch(cursor: ScheduleCursor): Promise<boolean> {
+    const job = this.#jobs.find(({ name }) => name === cursor.name)
+    if (job === undefined || this.#loop.isStopping) return false
+    this.#loop.markBusy()
+    // The schedules of a paused job are not advanced, so the slots during the pause count as missed
+    // afterward.
+    const overrides = this.#context.operatorOverrides?.find(
+      this.#nowMs,
+      [jobOperation(this.#context.service.name, job)],
+      undefined,
+    )
+    if (overrides?.some(({ stored }) => stored.limits.pause) === true) return false
+    const target = await findTarget(this.#context.service, job)
+    const steps = await this.#context.database.transaction(TIMEOUT, async (tx) => {
+      const planned = this.#plan(target, await lockDue(tx, cursor))
+      return planned.length > 0 ? saveSteps(tx, target, planned) : []
+    })
+    if (steps.some((each) => each.job !== undefined)) this.#runtime.announce(target.job.name)
+    this.#report(target, steps)
+    return steps.length > 0
+  }
+
+  #plan(target: SlotTarget, due: readonly StoredSchedule[]): ScheduleStep[] {
+    const untilMs = this.#nowMs + PLAN_MS_MAX
+    const decisions = new Map<string, Decision>()
+    const steps: ScheduleStep[] = []
+    for (const stored of due) {
+      const { location, cron, timeZone, slotMs, lastSlotMs, unfinished } = stored
+      // Schedules that differ only in the age of their jobs share a decision.
+      const key = JSON.stringify([
+        cron,
+        timeZone,
+        stored.replaced,
+        slotMs,
+        lastSlotMs,
+        unfinished?.isRetrying,
+      ])
+      const decision = decisions.get(key) ?? decide(target, stored)
+      decisions.set(key, decision)
+      const { enqueueMs, ...next } = decision
+      const added =
+        enqueueMs === undefined
+          ? undefined
+          : {
+              ...toSlotJob(this.#context.world, target, stored, enqueueMs),
+              replaces: unfinished?.id,
+            }
+      steps.push({ ...next, location, previousSlotMs: slotMs, job: added })
+      if (this.#nowMs > untilMs) break
+    }
+    return steps
+  }
+
+  /** Reports only the first failure and the first skip of a batch, so that an outage cannot flood the log. */
+  #report({ owner, job: { name, workflow } }: SlotTarget, steps: readonly ScheduleStep[]): void {
+    const { onTelemetry } = this.#context
+    const service = this.#context.service.name
+    const subject = { type: 'job', service, job: name, traceId: undefined } as const
+    for (const { id, runId, replaces } of steps.flatMap(({ job }) => job ?? [])) {
+      if (replaces !== undefined) onTelemetry({ ...subject, id: replaces, change: 'canceled' })
+      if (workflow === undefined || runId === undefined)
+        onTelemetry({ ...subject, id, change: 'enqueued' })
+      else
+        onTelemetry({
+          type: 'workflow',
+          service,
+          workflow,
+          id: runId,
+          change: 'started',
+          step: undefined,
+          detail: undefined,
+          traceId: undefined,
+        })
+    }
+    const [problem] = steps.flatMap(({ error }) => error ?? [])
+    if (problem !== undefined) this.#loop.report(jobValues.invalidValue(problem))
+    const skipped = steps.find((each) => (each.job ?? each).slotMs !== each.previousSlotMs)
+    if (skipped === undefined) return
+    const from = formatTimestamp(skipped.previousSlotMs)
+    const resumesAt = formatTimestamp((skipped.job ?? skipped).slotMs)
+    onTelemetry({
+      type: 'schedule.skipped',
+      service,
+      schedule: owner.schedule?.name ?? name,
+      from,
+      resumesAt,
+    })
+  }
+}
+
+function decide({ owner, canReplace }: SlotTarget, stored: StoredSchedule): Decision {
+  try {
+    const timing = parseTiming(stored)
+    const unfinished = stored.unfinished && {
+      ...stored.unfinished,
+      isRetrying: canReplace && stored.unfinished.isRetrying,
+    }
+    const slots = slotsOf({ ...timing, name: owner.name })
+    return decideSlot(
+      stored.replaced ? new JoinedSlots(owner.name, stored.replaced, slots) : slots,
+      { ...stored, unfinished },
+      owner.schedule ?? timing,
+    )
+  } catch (error) {
+    return { slotMs: stored.slotMs, nextMs: stored.nowMs + RETRY_MS, error: describeError(error) }
+  }
+}

@@ -1,0 +1,123 @@
+/**
+ * Says what the statuses of a filter mean for jobs, and turns their rows into snapshots.
+ */
+import { toDate } from '../base/world/timestamp.ts'
+import { epochMs } from '../db/sql-times.ts'
+import { isStuckSql } from '../queue/measure.ts'
+import type { Job } from '../model/jobs/job.ts'
+import { JOB_STATUSES, type JobSnapshot } from '../model/jobs/job-client.ts'
+import { readStoredJson } from '../model/serialization/stored-json.ts'
+import { toSchemaInput } from '../model/serialization/validate.ts'
+import { passReceiptsOn, RECEIPTS_SQL } from './receipts.ts'
+import { ENDED_AT_SQL, STARTED_AT_SQL, STORED_STATUSES, type WorkKind } from './selection.ts'
+import { decodeValue, jobValues } from './values.ts'
+
+/** The rows that are not runs. */
+export const JOBS: WorkKind = {
+  isRun: false,
+  statuses: {
+    ...Object.fromEntries(JOB_STATUSES.map((status) => [status, { stored: [status] }])),
+    unfinished: { stored: STORED_STATUSES.unfinished },
+    finished: { stored: STORED_STATUSES.finished },
+    stuck: {
+      stored: STORED_STATUSES.unfinished,
+      sql: (bind, { thresholds = '{}' }) => isStuckSql('job', bind(thresholds)),
+    },
+  },
+  stored: JOB_STATUSES,
+  isRetainedSql: '(expires_at <= now()) is not true',
+  errorCodeSql: '(case when error is not null then error_code end)',
+  hasIdSql: (ids, target) =>
+    `job.name = ${target}.name and job.tenant = ${target}.tenant and job.id = any(${ids}::uuid[])`,
+  isIdPerTenant: true,
+}
+
+/** True for a row whose payloads were erased. */
+export const IS_ERASED_SQL = `(context->'isErased' is not null)`
+
+/** The columns of a `SnapshotRow`. Its `fields` change only if the snapshot does. */
+export const SNAPSHOT_COLUMNS: string = `
+  json_strip_nulls(json_build_object(
+    'name', name, 'id', id, 'status', status, 'tenant', nullif(tenant, ''), 'key', nullif(key, ''),
+    'version', version, 'priority', priority, 'enqueuedBy', context->'principal'->'id',
+    'createdAt', ${epochMs('enqueued_at')},
+    'startedAt', ${epochMs(STARTED_AT_SQL)},
+    'endedAt', ${epochMs(ENDED_AT_SQL)},
+    'dueAt', case when status in ('scheduled', 'ready') then ${epochMs('wake_at')} end,
+    'attempts', failures + (status in ('running', 'completed'))::int, 'failures', failures,
+    'progress', progress, 'error', error, 'errorCode', ${JOBS.errorCodeSql},
+    'stack', case when error is not null then attempt_history -> -1 -> 'stack' end,
+    'isCanceled', is_canceled, 'isErased', ${IS_ERASED_SQL}, 'receipts', ${RECEIPTS_SQL}
+  ))::text as fields,
+  name,
+  input::text,
+  result::text`
+
+/** The values are JSON text. */
+export interface SnapshotRow {
+  readonly fields: string
+  readonly name: string
+  readonly input: string | null
+  readonly result: string | null
+}
+
+/** Converts milliseconds since the Unix epoch. */
+export const toOptionalDate = (ms: number | null | undefined): Date | undefined =>
+  typeof ms === 'number' ? toDate(ms) : undefined
+
+const readPlain = (text: string | null): unknown =>
+  text === null ? undefined : readStoredJson(text, { hasSchema: false })
+
+/** Returns a stored input as a caller would pass it to this release. Without a declaration, it is not upcast. */
+export function readInput(job: Job | undefined, text: string | null, version: number): unknown {
+  if (job === undefined || text === null) return readPlain(text)
+  const what = `the stored input of '${job.workflow ?? job.name}'`
+  return toSchemaInput(job.input, jobValues.upcastStored(job.input, job, text, version, what))
+}
+
+/**
+ * Adds a property whose value `read` returns. If this release cannot parse the value, reading the property throws, but
+ * the others still work. That getter is not enumerable, so that logging or serializing the snapshot does not call it.
+ */
+export async function addParsed(target: object, name: string, read: () => unknown): Promise<void> {
+  try {
+    Object.assign(target, { [name]: await read() })
+  } catch (cause) {
+    Object.defineProperty(target, name, {
+      get(): never {
+        throw cause
+      },
+    })
+  }
+}
+
+/** Parses a row. */
+export async function toSnapshot<Result, Input>(
+  job: Job | undefined,
+  row: SnapshotRow,
+): Promise<JobSnapshot<Result, Input>> {
+  const { receipts, ...fields } = JSON.parse(row.fields)
+  passReceiptsOn(receipts)
+  const { tenant, key, enqueuedBy, progress, error, errorCode, stack } = fields
+  const snapshot = {
+    ...fields,
+    // The JSON omits these if they are null.
+    tenant,
+    key,
+    enqueuedBy,
+    progress,
+    error,
+    errorCode,
+    stack,
+    maxAttempts: job?.retry.maxAttempts,
+    createdAt: toDate(fields.createdAt),
+    startedAt: toOptionalDate(fields.startedAt),
+    endedAt: toOptionalDate(fields.endedAt),
+    dueAt: toOptionalDate(fields.dueAt),
+  }
+  await addParsed(snapshot, 'input', () => readInput(job, row.input, fields.version))
+  await addParsed(snapshot, 'result', () =>
+    job === undefined ? readPlain(row.result) : decodeValue(job, 'result', row.result),
+  )
+  return snapshot
+}

@@ -1,0 +1,93 @@
+/**
+ * The database on which the verbs of `jobs` and `workflows` run, as one caller reaches it.
+ */
+import type { Database } from '../db/database.ts'
+import type { Executor } from '../db/connection.ts'
+import { frameworkExecutor } from '../db/framework-schema.ts'
+import { queryByIndex } from '../db/planner-settings.ts'
+import type { ChangeReport } from '../model/jobs/work-filter.ts'
+import type { Job } from '../model/jobs/job.ts'
+import type { Rows } from '../model/executor.ts'
+
+/** A transaction of a `Store`. */
+export interface StoreTransaction {
+  readonly executor: Executor
+  /** Plans each statement with indexes, unless the transaction belongs to the application. */
+  readonly byIndex?: Executor
+  /** Tells the workers of a name. `ids` are the jobs that a cancellation has ended. */
+  onChange(name: string, change: 'enqueued' | 'canceled', ids: readonly string[]): unknown
+}
+
+/** Reads and changes the table of jobs. */
+export interface Store {
+  readonly executor: Executor
+  /** Runs one batch of a change, perhaps more than once. It commits, unless the caller has its own transaction. */
+  transact<T>(work: (tx: StoreTransaction) => Promise<T>): Promise<T>
+}
+
+/** The store of the application's code. */
+export interface CallerStore extends Store {
+  /** The tenant of a call that names none. It is empty for work without one, and missing for all tenants. */
+  readonly tenant?: string | undefined
+  /** True if the caller may not name another tenant. */
+  readonly isConfined?: boolean
+  /** The jobs that this process knows, including those of its workflows. */
+  readonly declared: readonly Job[]
+}
+
+/** Checks that the caller may use some jobs, and runs one operation. The list is empty for `'*'`. */
+export type WithStore = <T>(
+  jobs: readonly Job[],
+  work: (store: CallerStore) => Promise<T>,
+) => Promise<T>
+
+const TIMEOUT = { timeoutMs: 30_000 }
+
+/** Returns the store of an operator. Workers find the changes by polling. */
+export function operatorStore(database: Database): Store {
+  return {
+    executor: { query: (text, params) => database.query(text, params, TIMEOUT) },
+    transact: (work) =>
+      database.transaction(TIMEOUT, (tx) =>
+        work({
+          executor: frameworkExecutor(tx),
+          byIndex: {
+            query: (text, params = []) =>
+              queryByIndex({ queryAll: (all) => tx.frameworkQueryAll(all) }, { text, params }),
+          },
+          onChange() {},
+        }),
+      ),
+  }
+}
+
+/** Returns an executor that passes the rows of each `select` as JSON, so no driver converts or renames a column. */
+export function withJsonRows(executor: Executor): Executor {
+  return {
+    async query<Row>(text: string, params?: readonly unknown[]): Promise<Rows<Row>> {
+      if (!/^\s*select\b/.test(text)) return executor.query(text, params)
+      const wrapped = `select to_json(selected)::text as fields from (${text}) as selected`
+      const { rows } = await executor.query<{ fields: string }>(wrapped, params)
+      return { rows: rows.map(({ fields }): Row => JSON.parse(fields)), rowCount: rows.length }
+    },
+  }
+}
+
+const REASONS_MAX = 100
+
+/** Collects a `ChangeReport`. */
+export class ChangeTally {
+  changed = 0
+  #skipped = 0
+  readonly #reasons: ChangeReport['reasons'][number][] = []
+
+  skip(item: Readonly<Record<'name' | 'tenant' | 'id', string>>, reason: string): void {
+    this.#skipped += 1
+    if (this.#reasons.length < REASONS_MAX)
+      this.#reasons.push({ name: item.name, tenant: item.tenant || undefined, id: item.id, reason })
+  }
+
+  report(): ChangeReport {
+    return { changed: this.changed, skipped: this.#skipped, reasons: this.#reasons }
+  }
+}

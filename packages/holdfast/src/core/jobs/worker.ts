@@ -1,0 +1,133 @@
+/**
+ * Puts jobs on the work queue.
+ */
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { epochMs } from '../db/sql-times.ts'
+import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { defaultSlots } from '../queue/limits.ts'
+import { describeExpiredLease } from '../queue/lease-duration.ts'
+import { PARKED_BY_CRASHES } from '../queue/crashes.ts'
+import type { QueueDefinition, WorkTable } from '../queue/kind.ts'
+import { QueueWorker } from '../queue/worker.ts'
+import { type Job, jobOperation, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
+import type { CallFactory } from '../../calls/client/client.ts'
+import { reportError } from '../telemetry/report-error.ts'
+import { Attempt, type ClaimedJob, describeWork } from './attempt.ts'
+import { implementSchedule } from './declared-schedules.ts'
+import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
+import type { StatisticsRecorder } from './overview/recorder.ts'
+import { JOBS_CHANNEL, type JobRuntime } from './runtime.ts'
+
+const SELECT_PARENT = `
+  select
+  from hf.job
+  where (name, tenant, id) = (item.parent->>'name', item.parent->>'tenant', (item.parent->>'id')::uuid)`
+
+/** Describes `hf.job` to the work queue. `functions.sql` has the rest. */
+export const JOB_TABLE: WorkTable = {
+  table: 'job',
+  claimedSql: `input::text, checkpoint::text, context, parent, commits, final_error as "finalError",
+    cancel_reason is not null as "isUnwanted",
+    unique_key as "uniqueKey", ${IDEMPOTENCY_KEY_SQL} as "idempotencyKey", run_id as "runId", wakes, error,
+    case when run_id is not null then attempt_history -> -1 end as "lastRecord",
+    ${epochMs('enqueued_at')} as "enqueuedAtMs", (select ${epochMs('clock_timestamp()')}) as "nowMs"`,
+  isNeededSql: 'hf.is_job_needed(parent)',
+  onDeletedSql: 'case when run_id is not null then hf.delete_run(id) end',
+  wakesSql: 'wakes',
+  hasRenewals: true,
+  // A canceled child ends with its lease, and its trigger then updates its parent.
+  wouldWaitSql: `is_canceled
+    and exists (${SELECT_PARENT} ${OPTIMIZATION_FENCE})
+    and not exists (${SELECT_PARENT} for no key update skip locked)`,
+}
+
+/** Creates the worker that claims and runs the given jobs. */
+export function createJobWorker(
+  context: ServiceContext,
+  calls: CallFactory,
+  runtime: JobRuntime,
+  declared: readonly Job[],
+  statistics: StatisticsRecorder | undefined,
+): QueueWorker<ClaimedJob> {
+  const service = context.service.name
+  const jobs = new Map(declared.map((job) => [job.name, implementSchedule(job)]))
+  // A job that is declared without a database gets a plain SQL executor, whichever client its service uses.
+  const db = { ...context.service.db, wrapExecutor: (executor: unknown) => executor }
+  const withPlainSql = { ...context, service: { ...context.service, db } }
+  const slots = context.worker?.jobConcurrency
+  const perInstance = declared.flatMap(({ schedule, concurrency }) =>
+    schedule ? [] : (concurrency.perInstance ?? []),
+  )
+  const worker = new QueueWorker<ClaimedJob>(context, {
+    ...JOB_TABLE,
+    channel: JOBS_CHANNEL,
+    slots: slots ?? defaultSlots(perInstance),
+    queues: declared.map((job) => toQueue(context, job)),
+    createAttempt(claimed, { claimedMs, shouldYield, complete }) {
+      const { name, bucket } = claimed
+      const job = jobs.get(name)
+      assert(job !== undefined, 'only declared jobs are claimed')
+      const shared = job.service === undefined ? withPlainSql : context
+      const own = job.db === undefined ? shared : { ...shared, sqlClient: job.db }
+      const keyless = (job.schedule && context.shards?.unsharded) ?? own
+      // The bucket is negative for a job that was enqueued before the service was sharded. No bucket moves
+      // until every job has one, so the transactions of such a job need no fence against a move.
+      const serviceContext = (bucket >= 0 && context.shards?.contextFor({ bucket })) || keyless
+      const options = { serviceContext, calls, job, claimed, claimedMs, shouldYield, statistics }
+      if (job.workflow === undefined) return new Attempt(options, complete)
+      assert(runtime.createRunAttempt !== undefined, 'every feature is attached')
+      statistics?.countStart(claimed, claimed.attempt === 1 && claimed.commits === 0)
+      return runtime.createRunAttempt(options)
+    },
+    onEnded({ name, parent }, { status }) {
+      if (status === 'ready') runtime.announce(name)
+      else if (status !== 'scheduled' && parent !== null) runtime.announce(parent.name)
+    },
+    onLeaseExpired({ name: job, id, status }, facts) {
+      statistics?.count(job, 'errors')
+      if (status === 'parked') statistics?.count(job, 'failed')
+      const change = status === 'ready' ? 'crashed' : status
+      const detail = status === 'parked' ? PARKED_BY_CRASHES : describeExpiredLease(facts)
+      const parked = status === 'parked' ? jobs.get(job) : undefined
+      if (parked !== undefined) {
+        const error = new HoldfastError('HF_LEASE_EXPIRED', { detail })
+        // The queue knows the ID of a run's row, but not that of the run.
+        const work = parked.workflow === undefined ? { ...describeWork(parked), id } : undefined
+        reportError(context, jobOperation(service, parked), error, { work, hasOwnEvent: true })
+      }
+      context.onTelemetry({
+        type: 'job',
+        service,
+        job,
+        id,
+        change,
+        detail,
+        code: 'HF_LEASE_EXPIRED',
+        traceId: undefined,
+      })
+    },
+  })
+  runtime.worker = worker
+  return worker
+}
+
+/** Describes a job to the work queue. */
+export function toQueue({ service, worker }: ServiceContext, job: Job): QueueDefinition {
+  const perInstance = job.concurrency.perInstance ?? worker?.jobConcurrency
+  return {
+    ...job,
+    concurrency: { ...job.concurrency, perInstance },
+    overrideTargets: overrideTargetsOf(service.name, job),
+  }
+}
+
+/** A renamed workflow also obeys the overrides of its stored name, so that the rename does not end a pause. */
+function overrideTargetsOf(service: string, job: Job): string[] {
+  const stored =
+    job.workflow === undefined
+      ? job
+      : { ...job, workflow: job.name.slice(WORKFLOW_JOB_PREFIX.length) }
+  return [...new Set([jobOperation(service, job), jobOperation(service, stored)])]
+}

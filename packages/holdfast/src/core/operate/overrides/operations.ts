@@ -1,0 +1,412 @@
+/**
+ * The operator actions that set, clear and list overrides.
+ */
+import { assert } from '../../base/errors/assert.ts'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { type Duration, durationMs } from '../../base/time/duration.ts'
+import { auditStatement, type Operator } from '../../db/audit.ts'
+import type { Database } from '../../db/database.ts'
+import type { Executor, Statement } from '../../db/connection.ts'
+import { clientKey, parseAddressRange } from '../../http/client-address.ts'
+import {
+  describeLimits,
+  describeSelector,
+  type OperatorOverride,
+  OVERRIDE_PARTS,
+  type OverrideLimits,
+  type OverridePart,
+  type OverrideSelector,
+  partOf,
+} from '../../runtime/active-overrides.ts'
+import type { Feature } from '../../../services/host/service-extension.ts'
+import { type AdminOperations, change, type OperationCall, read } from '../operation.ts'
+import { Parameters } from '../parameters.ts'
+import {
+  appendStatement,
+  mergeChanges,
+  NO_EXPIRY_MS,
+  OVERRIDE_MS_MAX,
+  OVERRIDE_TIMEOUT,
+  readOverrideLog,
+  selectInForce,
+  selectSince,
+} from './store.ts'
+import {
+  describeExposure,
+  listOverrideTargets,
+  type OverrideTarget,
+  type Target,
+} from './targets.ts'
+
+/** The override that was set or cleared, and what the operator should know. */
+export interface OverrideChange {
+  readonly override: OperatorOverride
+  readonly notes: readonly string[]
+}
+
+/** The result of each operation. */
+export interface OverrideResults {
+  /** Those in force, or with `sinceMs` all that were in force since then. */
+  'overrides.list': {
+    readonly overrides: readonly OperatorOverride[]
+    readonly notes: readonly string[]
+  }
+  'overrides.set': OverrideChange
+  'overrides.clear': OverrideChange
+}
+
+/** Bounds what each instance reads and checks. */
+const CHANGES_PER_DAY_MAX = 1_000
+
+const SELECTOR = ['target', 'tenant', 'caller']
+
+/** Returns the operations by name. */
+export const overrideOperations = (
+  features: readonly Feature[],
+): AdminOperations<OverrideResults> => ({
+  'overrides.list': read(['sinceMs'], async (call) => {
+    const sinceMs = call.parameters.number('sinceMs', 0, 1e14)
+    const { changes, nowMs, databases } = await readState(call, sinceMs)
+    const overrides =
+      sinceMs === undefined ? selectInForce(changes, nowMs) : selectSince(changes, sinceMs)
+    return { overrides, notes: describeMissed(call, databases) }
+  }),
+  'overrides.set': change(
+    [...SELECTOR, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline', 'yes'],
+    (call) => set(call, features),
+  ),
+  'overrides.clear': change([...SELECTOR, 'only'], clear),
+})
+
+/** Returns the targets that are paused for all accounts. */
+export async function listPausedTargets(call: OperationCall): Promise<readonly string[]> {
+  return (await listOverridesInForce(call))
+    .filter(({ limits, tenant, caller }) => limits.pause === true && tenant + caller === '')
+    .map(({ target }) => target)
+}
+
+/** Returns the overrides of a service that apply now. */
+export async function listOverridesInForce(
+  call: OperationCall,
+): Promise<readonly OperatorOverride[]> {
+  const { changes, nowMs } = await readState(call)
+  return selectInForce(changes, nowMs)
+}
+
+async function set(call: OperationCall, features: readonly Feature[]): Promise<OverrideChange> {
+  const { parameters, operator } = call
+  const selector = readSelector(parameters)
+  const target = findTarget(call, selector, features)
+  const limits = readLimits(parameters, target)
+  const forMs = readDuration(parameters, 'for') ?? Infinity
+  // Any other target can hold back events, which cannot wait forever.
+  const mayLast = limits.pause === true && target.kind === 'job'
+  if (forMs === Infinity ? !mayLast : forMs < 1_000 || forMs > OVERRIDE_MS_MAX)
+    throw usage(
+      "an override must expire: 'for' must be from 1s to 24h. Only a pause of a job, a schedule or a workflow can leave it out",
+    )
+  if ((operator.reason ?? '').trim() === '' || operator.actor.trim() === '')
+    throw usage('an override needs a reason and an author')
+  const exposure = describeExposure(call.system, target.name)
+  if (parameters.flag('yes') !== true && exposure !== undefined)
+    throw new HoldfastError('HF_USAGE', {
+      detail: exposure,
+      fix: 'Nothing was changed. Override the subscription or job instead of its calls: `holdfast overrides targets` lists them. To accept a repetition as often as once a second, pass --yes, or `yes: true` in the admin API.',
+    })
+
+  const state = await readState(call)
+  assertRoom(state)
+  const part = partOf(limits)
+  const duration = forMs === Infinity ? 'until cleared' : `for ${parameters.text('for')}`
+  const action = `${describeLimits({ ...selector, limits })} ${duration}`
+  const { override, notes } = await append(call, state, { selector, part, limits, forMs, action })
+  const others = findInForce(state, selector).map(
+    (each) =>
+      `It ${each.part === part ? 'replaces' : 'keeps'} '${describeLimits(each)}' by ${each.actor}.`,
+  )
+  const effect =
+    (limits.pause ?? limits.concurrency ?? limits.rate ?? limits.deadlineMs) === undefined
+      ? []
+      : [target.effect]
+  const warning = exposure === undefined ? [] : [`Warning: ${exposure}.`]
+  return { override, notes: [...effect, ...warning, ...others, ...notes] }
+}
+
+function assertRoom({ changes, nowMs }: Log): void {
+  const recent = changes.filter((each) => each.startsAtMs > nowMs - OVERRIDE_MS_MAX)
+  if (recent.length >= CHANGES_PER_DAY_MAX)
+    throw usage(
+      `the overrides of this service have changed ${CHANGES_PER_DAY_MAX} times within a day. They can still be cleared`,
+    )
+}
+
+/**
+ * Sets an override that lasts until it is cleared, or clears one, in a transaction on a service's only database. Repeating
+ * a call changes nothing, so an application can make it whenever it starts. `executor` must parse JSON.
+ *
+ * @throws HF_USAGE (effect none)
+ */
+export async function setLastingOverride(
+  executor: Executor,
+  target: Target,
+  { tenant, given }: { readonly tenant: string; readonly given: object | null },
+  operator: Operator,
+): Promise<void> {
+  const selector = { target: target.name, tenant, caller: '' }
+  const { part, limits } =
+    given === null ? { part: null, limits: undefined } : readLasting(given, target)
+  const stored = await readOverrideLog(executor)
+  const log = { nowMs: stored.nowMs, changes: mergeChanges([stored]) }
+  const [previous] = findInForce(log, selector, part)
+  let next = clearing(selector, part)
+  if (limits !== undefined) {
+    const text = describeLimits({ ...selector, limits })
+    if (previous?.endsAtMs === NO_EXPIRY_MS && describeLimits(previous) === text) return
+    assertRoom(log)
+    next = { selector, part, limits, forMs: Infinity, action: `${text} until cleared` }
+  } else if (previous === undefined) return
+  for (const each of planChange(log, operator, next).statements)
+    await executor.query(each.text, each.params)
+}
+
+/** Returns the part that a `WorkOverride` changes, and its new limits unless it clears that part. */
+function readLasting(
+  given: object,
+  target: Target,
+): { readonly part: OverridePart; readonly limits?: OverrideLimits } {
+  const parameters = new Parameters(given, ['pause', 'concurrency', 'rate'])
+  const isPause = parameters.flag('pause') !== undefined
+  const fields = Object.entries(given).filter(([, value]) => value !== undefined)
+  if (isPause ? fields.length > 1 : fields.length === 0)
+    throw usage('`override` takes either `pause`, or any of `concurrency` and `rate`')
+  const kept = fields.filter(([, value]) => value !== (isPause ? false : null))
+  const part = isPause ? 'pause' : 'limits'
+  if (kept.length === 0) return { part }
+  const changed = new Parameters(Object.fromEntries(kept), ['pause', 'concurrency', 'rate'])
+  return { part, limits: readLimits(changed, target) }
+}
+
+function clearing(selector: OverrideSelector, part: OverridePart | null): NewChange {
+  return { selector, part, limits: {}, forMs: 0, action: part ? `clear ${part}` : 'clear' }
+}
+
+/** The target need not be declared, because another release may have set the override. */
+async function clear(call: OperationCall): Promise<OverrideChange> {
+  const selector = readSelector(call.parameters)
+  const state = await readState(call)
+  const only = call.parameters.oneOf('only', OVERRIDE_PARTS) ?? null
+  const [override, second] = findInForce(state, selector, only)
+  if (second !== undefined)
+    throw usage(
+      `${describeSelector(selector)} has both a pause and limits. Choose one with \`--only pause\` or \`--only limits\``,
+    )
+  // A shard that is down may be the only one that has the override.
+  if (override === undefined && state.databases.length === call.databases.length) {
+    const others = selectInForce(state.changes, state.nowMs).map(describeSelector)
+    throw usage(
+      `${describeSelector(selector)} has no ${only ?? 'override'}. The tenant and the caller must match too. In force: ${others.join('; ') || 'none'}`,
+    )
+  }
+  const cleared = await append(call, state, clearing(selector, only))
+  return { ...cleared, override: override ?? cleared.override }
+}
+
+interface Log {
+  readonly changes: readonly OperatorOverride[]
+  readonly nowMs: number
+}
+
+/** What the databases that could be read have. */
+interface State extends Log {
+  readonly databases: readonly Database[]
+}
+
+async function readState({ databases }: OperationCall, sinceMs?: number): Promise<State> {
+  const logs = await onReachable(databases, async (database) => ({
+    database,
+    ...(await readOverrideLog(database, sinceMs)),
+  }))
+  return {
+    databases: logs.map(({ database }) => database),
+    changes: mergeChanges(logs),
+    nowMs: Math.max(...logs.map(({ nowMs }) => nowMs)),
+  }
+}
+
+function findInForce(
+  { changes, nowMs }: Log,
+  selector: OverrideSelector,
+  part: OverridePart | null = null,
+): readonly OperatorOverride[] {
+  return selectInForce(changes, nowMs).filter(
+    (each) => hasSelector(each, selector) && (part === null || each.part === part),
+  )
+}
+
+function hasSelector(
+  each: OverrideSelector,
+  { target, tenant, caller }: OverrideSelector,
+): boolean {
+  return each.target === target && each.tenant === tenant && each.caller === caller
+}
+
+interface NewChange {
+  readonly selector: OverrideSelector
+  readonly part: OverridePart | null
+  readonly limits: OverrideLimits
+  readonly forMs: number
+  readonly action: string
+}
+
+function planChange(
+  { changes, nowMs }: Log,
+  operator: Operator,
+  { selector, part, limits, forMs, action }: NewChange,
+): { readonly override: OperatorOverride; readonly statements: readonly Statement[] } {
+  const { entryId: id, actor, reason = '' } = operator
+  assert(id !== undefined, 'the registry gives each action an ID')
+  // The change must come last even if a clock has moved backward.
+  const previous = changes.findLast((each) => hasSelector(each, selector))
+  const startsAtMs = Math.max(nowMs, (previous?.startsAtMs ?? 0) + 1)
+  const override = {
+    id,
+    ...selector,
+    part,
+    limits,
+    actor,
+    reason,
+    startsAtMs,
+    endsAtMs: Math.min(startsAtMs + forMs, NO_EXPIRY_MS),
+  }
+  const audit = auditStatement(operator, {
+    kind: 'override',
+    name: describeSelector(selector),
+    action,
+  })
+  return { override, statements: [appendStatement(override), audit] }
+}
+
+async function append(call: OperationCall, state: State, next: NewChange): Promise<OverrideChange> {
+  const { override, statements } = planChange(state, call.operator, next)
+  const written = await onReachable(state.databases, (database) =>
+    database.transaction(OVERRIDE_TIMEOUT, (tx) => tx.queryAll(statements)),
+  ).finally(() => {
+    for (const each of call.running?.all ?? []) each.overrideWatcher.wake()
+  })
+  return { override, notes: describeMissed(call, written) }
+}
+
+/** Returns the results of the databases on which `work` succeeded. It fails only if there are none. */
+async function onReachable<T>(
+  databases: readonly Database[],
+  work: (database: Database) => Promise<T>,
+): Promise<T[]> {
+  const all = databases.map(work)
+  const results = (await Promise.allSettled(all)).flatMap((each) =>
+    each.status === 'fulfilled' ? [each.value] : [],
+  )
+  return results.length > 0 ? results : Promise.all(all)
+}
+
+function describeMissed(
+  { databases, service }: OperationCall,
+  reached: readonly unknown[],
+): string[] {
+  if (reached.length === databases.length) return []
+  return [
+    `Only ${reached.length} of the ${databases.length} shards of ${service.name} responded. Instances combine the overrides of all shards that they can reach.`,
+  ]
+}
+
+function readSelector(parameters: Parameters): OverrideSelector {
+  const [tenant = '', caller = ''] = ['tenant', 'caller'].map((name) => {
+    const value = parameters.optionalText(name)
+    // An unset shell variable must not widen the override to everyone.
+    if (value?.trim() === '') throw usage(`the ${name} is empty. To select all, leave it out`)
+    return value
+  })
+
+  return {
+    target: parameters.text('target'),
+    tenant,
+    caller: isAddress(caller) ? clientKey(caller) : caller,
+  }
+}
+
+function isAddress(text: string): boolean {
+  return !text.includes('/') && parseAddressRange(text) !== undefined
+}
+
+function findTarget(
+  { system, service, parameters }: OperationCall,
+  selector: OverrideSelector,
+  features: readonly Feature[],
+): OverrideTarget {
+  const targets = listOverrideTargets(service, features)
+  const target = targets.find(({ name }) => name === selector.target)
+  if (target === undefined) {
+    // The map and the dead letters name a subscription after its edge.
+    const [, producer, consumer, event = ''] = /^(\w+)>(\w+):?(\w+)?$/.exec(selector.target) ?? []
+    const meant = system.services
+      .flatMap((each) => listOverrideTargets(each, features))
+      .filter(({ name }) => name.startsWith(`${consumer}<${producer}.${event}`))
+    const names = (meant.length > 0 ? meant : targets).map(({ name }) => name)
+    throw usage(`unknown target '${selector.target}'. Use one of: ${names.join(', ')}`)
+  }
+  if (target.refusal !== undefined)
+    throw usage(`${target.name} cannot be overridden: ${target.refusal}`)
+  for (const filter of ['tenant', 'caller'] as const)
+    if (selector[filter] !== '' && !target.filters.includes(filter))
+      throw usage(`${target.name} cannot be overridden for one ${filter}`)
+  const caller = parameters.optionalText('caller') ?? 'public'
+  const callers = ['public', ...[...system.services, ...system.clients].map(({ name }) => name)]
+  if (callers.includes(caller) || isAddress(caller)) return target
+  throw usage(`unknown caller '${caller}'. Use an IP address, or one of: ${callers.join(', ')}`)
+}
+
+function readLimits(parameters: Parameters, { name, kind, declared }: Target): OverrideLimits {
+  const limits = {
+    concurrency: parameters.number('concurrency', 1, 100_000),
+    rate: parameters.number('rate', 0.001, 1_000_000),
+    attempts: parameters.number('attempts', 1, 100),
+    deadlineMs: readDuration(parameters, 'deadline'),
+  }
+  const pause = parameters.flag('pause') === true
+  if (pause === Object.values(limits).some((value) => value !== undefined))
+    throw usage(
+      'an override either pauses, or sets any of concurrency, rate, attempts and deadline',
+    )
+  for (const key of ['concurrency', 'rate', 'attempts', 'deadlineMs'] as const) {
+    const [value, max] = [limits[key], declared[key]]
+    if (value === undefined) continue
+    const text = describeLimits({ target: name, limits: { [key]: value } })
+    if (key !== 'rate' && !Number.isInteger(value)) throw usage(`${text} is not a whole number`)
+    if (max === undefined && kind === 'calls')
+      throw usage(
+        `${name} has a command without an idempotency key, whose effect a shorter deadline could repeat`,
+      )
+    if (max === undefined) throw usage(`${text} applies only to calls, and not to ${name}`)
+    if (value >= max)
+      throw usage(
+        `${text} is not below the ${max} that ${name} declares. An override can only tighten`,
+      )
+  }
+  return pause ? { pause } : limits
+}
+
+function readDuration(parameters: Parameters, name: string): number | undefined {
+  const text = parameters.optionalText(name)
+  try {
+    // `durationMs` checks the format.
+    return text === undefined ? undefined : Math.round(durationMs(text as Duration)) || 1
+  } catch {
+    throw usage(`'${name}' must be a duration with a unit, such as 500ms or 30m`)
+  }
+}
+
+function usage(detail: string): HoldfastError {
+  return new HoldfastError('HF_USAGE', {
+    detail,
+    fix: 'Nothing was changed. `holdfast overrides targets` lists what can be overridden.',
+  })
+}

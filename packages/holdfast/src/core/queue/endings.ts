@@ -1,0 +1,77 @@
+/**
+ * Implements `fail` and `retryAfter` for jobs, steps and subscriptions.
+ *
+ * The value that they return is an error, which `Endings.accept` throws once the function has returned it.
+ * It then takes the path of any other error: it rolls back an open transaction, and `classifyError` reads its code.
+ */
+import { HoldfastError } from '../base/errors/error.ts'
+import { type DueTime, toDueTime } from '../base/time/delay.ts'
+import type { AttemptEnding, EndingContext } from '../model/attempt-ending.ts'
+import { describeError } from '../runtime/background/stored-values.ts'
+
+/** The value of `fail`. */
+class FailRequest extends HoldfastError implements AttemptEnding {
+  readonly '~ending' = true
+
+  constructor(reason: string) {
+    super('HF_FAIL_REQUESTED', { detail: describeError(reason) })
+  }
+}
+
+/** The value of `retryAfter`. */
+export class RetryRequest extends HoldfastError implements AttemptEnding {
+  readonly '~ending' = true
+  readonly due: DueTime
+
+  constructor(due: DueTime) {
+    super('HF_RETRY_REQUESTED', { detail: 'it has returned `retryAfter`' })
+    this.due = due
+  }
+
+  /** Returns the milliseconds from `nowMs`, which counts from the Unix epoch, until the next attempt. */
+  delayMs(nowMs: number): number {
+    return this.due.inMs ?? Math.max(0, this.due.atMs - nowMs)
+  }
+}
+
+/** Remembers the ending that a function has created, in order to notice if the function does not return it. */
+export class Endings {
+  /** The first ending since the last `accept`. A later one must not hide that this one was dropped. */
+  created: AttemptEnding | undefined
+
+  /** The members for the function's context. */
+  readonly context: EndingContext = {
+    fail: (reason) => this.add(new FailRequest(reason)),
+    retryAfter: (delay) => this.add(new RetryRequest(toDueTime(delay, invalidDelay))),
+  }
+
+  add(ending: AttemptEnding): AttemptEnding {
+    this.created ??= ending
+    return ending
+  }
+
+  /**
+   * Checks what the function has returned, and passes it on.
+   *
+   * @throws the value of `fail` or `retryAfter`; HF_ENDING_NOT_RETURNED
+   */
+  accept<T>(returned: T): T {
+    const { created } = this
+    this.created = undefined
+    if (created !== undefined && created !== returned) throw notReturnedError()
+    if (returned instanceof FailRequest || returned instanceof RetryRequest) throw returned
+    return returned
+  }
+}
+
+/** Returns the error for a function that has created an ending without returning it. */
+export function notReturnedError(): HoldfastError {
+  return new HoldfastError('HF_ENDING_NOT_RETURNED', {
+    detail:
+      'it must return the value of `complete`, `fail` or `retryAfter`, as in `return complete(...)`',
+  })
+}
+
+function invalidDelay(detail: string): Error {
+  return new RangeError(`retryAfter: ${detail}`)
+}

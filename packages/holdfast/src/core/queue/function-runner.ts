@@ -1,0 +1,225 @@
+/**
+ * Runs the function of a job or a step once, with a timeout and a signal.
+ *
+ * JavaScript cannot stop a function, so an interruption aborts its signal and then waits for a grace period.
+ *
+ * Invariants:
+ *   R1. A function is not called once it has been interrupted.
+ *   R2. `run` settles only when the function has, so that the next attempt does not overlap it. A function that
+ *       outlasts the grace period is abandoned.
+ *   R3. A function that can see its signal, and returns after an abort, may have stopped early. Its result is
+ *       therefore discarded. A function that never looks at its signal has finished its work when it returns.
+ */
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { TimedSignal } from '../base/world/wait.ts'
+import { createLogger } from '../telemetry/logger.ts'
+import { currentContext, type OperationContext, runInContext } from '../telemetry/context.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+
+/** The time that an attempt has to save its work once it is being handed over to another worker. */
+export const HANDOVER_MS = 2_000
+
+/** Why a function has to stop. */
+export type Interruption =
+  | 'timeout'
+  | 'handover'
+  | 'unconfirmed'
+  | 'lost'
+  | 'canceled'
+  | 'compensating'
+
+interface InterruptionRule {
+  readonly detail: string
+  /** How long the function has to return (R2). Without it, the function has until its timeout. */
+  readonly graceMs?: number
+  /** What happens to a value that the function still returns (R3). */
+  readonly result: 'kept' | 'kept-unless-observed' | 'discarded'
+}
+
+const GRACE_MS = 30_000
+
+/** A function that obeys its signal returns within this time after its timeout. Any other is then logged. */
+const OVERDUE_MS = 1_000
+
+const RULES: Readonly<Record<Interruption, InterruptionRule>> = {
+  timeout: {
+    detail: 'did not finish within its `timeout`',
+    graceMs: GRACE_MS,
+    result: 'kept-unless-observed',
+  },
+  handover: {
+    detail: 'is being handed over to another worker',
+    graceMs: HANDOVER_MS,
+    result: 'kept-unless-observed',
+  },
+  unconfirmed: {
+    detail: 'could not renew its lease, because the database was unavailable',
+    graceMs: GRACE_MS,
+    result: 'kept-unless-observed',
+  },
+  lost: {
+    detail: 'has lost its lease or its database, or was canceled',
+    graceMs: GRACE_MS,
+    result: 'discarded',
+  },
+  canceled: { detail: 'was canceled', graceMs: GRACE_MS, result: 'discarded' },
+  // The compensation must not overlap the function, and receives its result.
+  compensating: {
+    detail: 'has lost a race, or belongs to a run that is being compensated',
+    result: 'kept',
+  },
+}
+
+/** The error of an interrupted function, which is also the reason of its signal. */
+export class InterruptedError extends HoldfastError {
+  readonly reason: Interruption
+
+  /** `subject` names the work, as in `job 'welcome'`. */
+  constructor(subject: string, reason: Interruption, suffix = '', cause?: unknown) {
+    const code = reason === 'timeout' ? 'HF_ATTEMPT_TIMEOUT' : 'HF_JOB_INTERRUPTED'
+    super(code, { detail: `${subject} ${RULES[reason].detail}${suffix}`, cause })
+    this.reason = reason
+  }
+}
+
+/** Records whether a function could notice the abort, through `signal` or through a call. */
+class ObservedSignal extends TimedSignal {
+  isObserved = false
+
+  override get signal(): AbortSignal {
+    this.isObserved = true
+    return super.signal
+  }
+
+  override get aborted(): boolean {
+    this.isObserved ||= this.isTimedOut
+    return super.aborted
+  }
+
+  override addEventListener(...listener: Parameters<TimedSignal['addEventListener']>): void {
+    this.isObserved = true
+    super.addEventListener(...listener)
+  }
+}
+
+const NO_INTERRUPTIONS: ReadonlySet<Interruption> = new Set()
+
+/** The runner of one call of a function. */
+export class FunctionRunner {
+  readonly #context: ServiceContext
+  readonly #subject: string
+  readonly #id: string
+  readonly #abort = new ObservedSignal({ reason: () => this.createError() }, undefined)
+  /** In the order in which they have occurred. The first one decides how the attempt ends. */
+  #interruptions = NO_INTERRUPTIONS
+  readonly #cancelTimers: (() => void)[] = []
+  #stopWaiting: ((error: Error) => void) | undefined
+  #state: 'new' | 'running' | 'returned' | 'abandoned' = 'new'
+
+  /** `subject` names the work in errors, as in `job 'welcome'`. `id` identifies the job or the run in the log. */
+  constructor(context: ServiceContext, subject: string, id: string) {
+    this.#context = context
+    this.#id = id
+    this.#subject = subject
+  }
+
+  /** The source of the function's `signal`. */
+  get abort(): TimedSignal {
+    return this.#abort
+  }
+
+  /** An `abandoned` function may still be running. */
+  get state(): 'new' | 'running' | 'returned' | 'abandoned' {
+    return this.#state
+  }
+
+  get interruptions(): ReadonlySet<Interruption> {
+    return this.#interruptions
+  }
+
+  /** Aborts the function's signal, and starts the grace period. It does nothing once `run` has settled. */
+  interrupt(reason: Interruption): void {
+    const isOver = this.#state === 'returned' || this.#state === 'abandoned'
+    if (isOver || this.#interruptions.has(reason)) return
+    // Work that cannot be stopped may as well finish. The fence then decides whether the lease is really lost.
+    if (reason === 'unconfirmed' && !this.#abort.isObserved) return
+    this.#interruptions = new Set(this.#interruptions).add(reason)
+    const { graceMs } = RULES[reason]
+    if (graceMs !== undefined && this.#state === 'running')
+      this.#after(graceMs, () => this.#abandon())
+    if (!this.#abort.isTimedOut) this.#abort.onTime()
+  }
+
+  /**
+   * Calls the function, and returns its result.
+   *
+   * @throws the error of the function, or an `InterruptedError`.
+   */
+  async run<T>(work: () => T | PromiseLike<T>, timeoutMs: number): Promise<T> {
+    if (this.#interruptions.size > 0) throw this.createError()
+    this.#state = 'running'
+    const operation = currentContext()
+    this.#after(timeoutMs, () => {
+      this.#after(OVERDUE_MS, () => this.#logOverdue(operation, timeoutMs))
+      this.interrupt('timeout')
+    })
+    let cause: unknown
+    try {
+      const result = await new Promise<T>((resolve, reject) => {
+        this.#stopWaiting = reject
+        Promise.resolve(work()).then(resolve, reject)
+      })
+      if ([...this.#interruptions].every((reason) => this.#keepsResult(reason, result)))
+        return result
+    } catch (error) {
+      // After an abort, a library throws an error of its own, which would look like a failure.
+      if (this.#interruptions.size === 0) throw error
+      if (!(error instanceof InterruptedError)) cause = error
+    } finally {
+      if (this.#state === 'running') this.#state = 'returned'
+      for (const cancel of this.#cancelTimers.splice(0)) cancel()
+    }
+    throw this.createError(cause)
+  }
+
+  /** Returns the error that says why the function can do nothing more. */
+  createError(cause?: unknown): HoldfastError {
+    const [reason] = this.#interruptions
+    if (reason === undefined)
+      return new HoldfastError('HF_JOB_INTERRUPTED', {
+        detail: `${this.#subject} has already returned`,
+      })
+    const suffix =
+      this.#state === 'abandoned'
+        ? ', but its function has ignored `signal` and is still running'
+        : ''
+    return new InterruptedError(this.#subject, reason, suffix, cause)
+  }
+
+  #keepsResult(reason: Interruption, returned: unknown): boolean {
+    // A timeout is a failure anyway, and the function may know that a retry is not safe. A deploy must fail no work.
+    if (reason === 'timeout' && isHoldfastError(returned, 'HF_FAIL_REQUESTED')) return true
+    const { result } = RULES[reason]
+    return result === 'kept' || (result === 'kept-unless-observed' && !this.#abort.isObserved)
+  }
+
+  #logOverdue(operation: OperationContext | undefined, timeoutMs: number): void {
+    const log = (): void =>
+      createLogger(this.#context).warn(
+        `${this.#subject} is still running after its \`timeout\` of ${timeoutMs} ms. ` +
+          'Pass `signal` to what it awaits, or raise the `timeout`',
+        { id: this.#id, code: 'HF_ATTEMPT_TIMEOUT' },
+      )
+    if (operation === undefined) log()
+    else runInContext(operation, log)
+  }
+
+  #abandon(): void {
+    this.#state = 'abandoned'
+    this.#stopWaiting?.(this.createError())
+  }
+
+  #after(ms: number, callback: () => void): void {
+    this.#cancelTimers.push(this.#context.world.timers.after(ms, callback))
+  }
+}

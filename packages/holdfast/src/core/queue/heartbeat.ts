@@ -1,0 +1,251 @@
+/**
+ * Renews the leases of a worker's attempts with one statement, which also saves their progress and
+ * finds cancellations and wakeups. It has its own connection, so that a busy pool does not cost items their leases.
+ */
+import { unconfirmedMsMax } from './lease-duration.ts'
+import type { Database } from '../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
+import { BackgroundLoop } from '../runtime/background/background-loop.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Lease, Outcome, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
+import { select } from './poll.ts'
+import { storeRenewalsSql } from './renewals.ts'
+import { renewSql } from './transitions.ts'
+
+/** The interval of the loop while attempts run. */
+const TICK_MS = 1_000
+/** The interval without attempts. A new attempt wakes the loop. */
+const IDLE_MS = 60_000
+/** The age at which a lease is renewed. An attempt that ends sooner needs no renewal. */
+const RENEW_AFTER_MS = 1_500
+const TIMEOUT = { timeoutMs: 3_000 }
+
+/** An attempt whose lease this worker holds. */
+interface Held {
+  readonly attempt: WorkAttempt
+  readonly queue: QueueDefinition
+  /** The monotonic time at which the claim or the last successful renewal was sent. */
+  confirmedMs: number
+  /** Cancels the timer, set after a failed renewal, that interrupts the attempt as `unconfirmed`. */
+  cancelExpiry?: () => void
+}
+
+/** The heartbeat's connection to each database. This process's workers of all kinds share it. */
+const connections = new WeakMap<Database, { dedicated: Database | undefined; users: number }>()
+
+/** The heartbeat of one worker. */
+export class LeaseKeeper {
+  readonly #context: ServiceContext
+  readonly #kind: WorkTable
+  readonly #held = new Set<Held>()
+  readonly #loop: BackgroundLoop
+  #dedicated: Database | undefined
+  #isIdle = true
+  /** True if the next step renews every lease, however recent, to find cancellations. */
+  #isUrgent = false
+
+  constructor(context: ServiceContext, kind: WorkTable) {
+    this.#context = context
+    this.#kind = kind
+    this.#loop = new BackgroundLoop(context, {
+      name: `${kind.table} heartbeat`,
+      step: () => this.#step(),
+    })
+  }
+
+  get attempts(): readonly WorkAttempt[] {
+    return [...this.#held].map(({ attempt }) => attempt)
+  }
+
+  start(): void {
+    const { database } = this.#context
+    const shared = connections.get(database) ?? { dedicated: database.openDedicated?.(), users: 0 }
+    connections.set(database, shared)
+    shared.users += 1
+    this.#dedicated = shared.dedicated
+    this.#loop.start()
+  }
+
+  async stop(): Promise<void> {
+    await this.#loop.stop()
+    const shared = connections.get(this.#context.database)
+    if (this.#dedicated === undefined || shared === undefined || (shared.users -= 1) > 0) return
+    connections.delete(this.#context.database)
+    await this.#dedicated.close()
+  }
+
+  /** Runs an attempt, and renews its lease meanwhile. */
+  async run(attempt: WorkAttempt, queue: QueueDefinition, claimedMs: number): Promise<Outcome> {
+    const held: Held = { attempt, queue, confirmedMs: claimedMs }
+    this.#held.add(held)
+    if (this.#isIdle) this.#loop.wake()
+    try {
+      return await attempt.run()
+    } finally {
+      held.cancelExpiry?.()
+      this.#held.delete(held)
+    }
+  }
+
+  /** Looks for cancellations now. */
+  check(): void {
+    this.#isUrgent = true
+    this.#loop.wake()
+  }
+
+  async #step(): Promise<number> {
+    const { database, world } = this.#context
+    const dueMs = this.#isUrgent ? Infinity : world.clock.monotonicMs() - RENEW_AFTER_MS
+    const isDue = (each: Held): boolean => each.attempt.hasNewProgress || each.confirmedMs <= dueMs
+    const due = [...this.#held].filter(isDue)
+    const watched = [...this.#held].filter((each) => !isDue(each) && 'onWakes' in each.attempt)
+    this.#isUrgent = false
+    const moved =
+      due.length + watched.length === 0
+        ? []
+        : await this.#renew(this.#dedicated ?? database, due, watched)
+    await Promise.all(moved.map((each) => this.#renewMoved(each)))
+    this.#isIdle = this.#held.size === 0
+    return this.#isIdle ? IDLE_MS : TICK_MS
+  }
+
+  /**
+   * Renews a lease on the shard to which its bucket has moved. With `concurrency.max`, the attempt
+   * is also handed over, because the new shard may already be running its whole part of that limit.
+   */
+  async #renewMoved(held: Held): Promise<void> {
+    const { attempt, queue } = held
+    if (queue.concurrency.max !== undefined) attempt.interrupt('handover')
+    const { database } =
+      this.#context.shards?.contextFor({ bucket: attempt.lease.bucket }) ?? this.#context
+    await this.#renew(database, [held])
+  }
+
+  /**
+   * Renews leases, and interrupts the attempts that are canceled or have lost theirs. Returns the
+   * attempts whose buckets the database does not own. The items of `watched` are only read.
+   */
+  async #renew(
+    database: Database,
+    due: readonly Held[],
+    watched: readonly Held[] = [],
+  ): Promise<readonly Held[]> {
+    const { clock, timers } = this.#context.world
+    const sentMs = clock.monotonicMs()
+    for (const { attempt } of due) attempt.hasNewProgress = false
+    const all = [...due, ...watched]
+    const leases = all.map(({ attempt }) => attempt.lease)
+    const reports = await renew(database, this.#kind, leases, due.length).catch(
+      (error: unknown) => {
+        this.#loop.report(error)
+        return undefined
+      },
+    )
+    for (const [index, held] of all.entries()) {
+      const { state, wakes = 0 } = reports?.[index] ?? {}
+      if (state === 'elsewhere' || !this.#held.has(held)) continue
+      held.cancelExpiry?.()
+      if (index < due.length && (state === 'held' || state === 'canceled'))
+        held.confirmedMs = sentMs
+      if (state === 'held') held.attempt.onWakes?.(wakes)
+      if (state === 'lost' || state === 'canceled') held.attempt.interrupt(state)
+      const leftMs = Math.max(
+        0,
+        held.confirmedMs + unconfirmedMsMax(this.#context) - clock.monotonicMs(),
+      )
+      // The renewal has failed, so the attempt is interrupted just before another worker can take
+      // its item. That is unnecessary on an embedded database, which no other worker can open.
+      if (state === undefined && !database.exclusive)
+        held.cancelExpiry = timers.after(leftMs, () => held.attempt.interrupt('unconfirmed'))
+    }
+    return all.filter((_, index) => reports?.[index]?.state === 'elsewhere')
+  }
+}
+
+/** What the heartbeat finds out about a lease. */
+interface LeaseReport {
+  /** `elsewhere` means that the database does not own the item's bucket. */
+  readonly state: 'held' | 'canceled' | 'lost' | 'elsewhere'
+  readonly wakes: number
+}
+
+/** True for the item of the row `lease`, as long as the same claim owns it. */
+const IS_LEASED = `name = lease.name
+  and tenant = lease.tenant
+  and id = lease.id
+  and owner = lease.owner`
+
+/** Selects a `LeaseReport` for each `Lease` in the JSON list `$1`, and renews the first `$2` of them. */
+const heartbeatSql = (kind: WorkTable): string => `
+  -- The given leases, numbered so that the result has the same order.
+  with lease as materialized (
+    select *
+    from rows from (
+      json_to_recordset($1::text::json) as (
+        name text, tenant text, id uuid, owner text, progress text, bucket int, "leaseMs" float8
+      )
+    ) with ordinality
+  ),
+
+  -- Extend each lease and save its progress. A locked item is skipped.
+  renewed as (
+    update hf.${kind.table} as item
+    set ${renewSql('item', '"leaseMs"')},
+      progress = coalesce(lease.progress::jsonb, item.progress)
+    from
+      lease,
+      lateral (
+        select ctid
+        from hf.${kind.table}
+        where ${IS_LEASED}
+          and lease.ordinality <= $2::int
+        for no key update skip locked
+      ) as locked
+    where item.ctid = locked.ctid
+      and ${isHeldSql('item.bucket')}
+    returning lease.ordinality
+  ),
+
+  -- The leases that were skipped. A renewal of one that has been lost matches no item.
+  skipped as (
+    select *
+    from lease
+    where ordinality <= $2::int
+      and ordinality not in (select ordinality from renewed)
+  ),
+
+  -- Extend those without touching their items.
+  stored as (${storeRenewalsSql(kind, 'skipped')})
+  select
+    case
+      when not ${isOwnedSql()} then 'elsewhere'
+      else coalesce(found.state, 'lost')
+    end as state,
+    coalesce(found.wakes, 0) as wakes
+  from lease
+  left join lateral (
+    select case when is_canceled then 'canceled' else 'held' end as state, ${kind.wakesSql ?? '0'} as wakes
+    from hf.${kind.table} as item
+    where ${IS_LEASED}
+    ${OPTIMIZATION_FENCE}
+  ) as found on true
+  order by ordinality`
+
+/**
+ * Renews the first `count` leases, and reports on all. It waits for no row lock, so one item cannot cost the others
+ * their leases.
+ */
+export async function renew(
+  database: Database,
+  kind: WorkTable,
+  leases: readonly Lease[],
+  count: number,
+): Promise<LeaseReport[]> {
+  return select(
+    { queryAll: (statements) => database.queryAll(statements, TIMEOUT) },
+    heartbeatSql(kind),
+    JSON.stringify(leases),
+    count,
+  )
+}

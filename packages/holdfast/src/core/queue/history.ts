@@ -1,0 +1,124 @@
+/**
+ * The history of unsuccessful attempts. A job or an event has it in its row, and a step in its journal entry.
+ *
+ * Invariants:
+ *   H1. A record is written by the statement that ends its attempt, so work that succeeds at once writes none.
+ *   H2. Each start that does not succeed adds a record. The latest record therefore says how often the work has begun.
+ *   H3. A history keeps its first records, which usually show the cause, and its latest ones. Once it is full,
+ *       a `retryAfter` replaces the one before it, so that polling does not push out the errors.
+ */
+import { LEASE_EXPIRED } from './lease-duration.ts'
+import { epochMs } from '../db/sql-times.ts'
+import type { Code } from '../base/errors/code.ts'
+import { redactStack } from '../telemetry/redact.ts'
+import { describeError, toStorableLines } from '../runtime/background/stored-values.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { errorCodeOf, unwrapError } from './classify-error.ts'
+
+const RECORDS = { max: 10, first: 3 }
+
+/** Where an attempt has run. For an event, that is in its consumer. */
+export interface AttemptOrigin {
+  /** The host name and the process ID. */
+  readonly worker?: string | undefined
+  /** The value of `HOLDFAST_RELEASE`. */
+  readonly release?: string | undefined
+  /** The frames of the error and of its causes, redacted like a log line. */
+  readonly stack?: string | undefined
+  readonly traceId?: string | undefined
+}
+
+/** One attempt that has not succeeded. */
+export interface AttemptRecord extends AttemptOrigin {
+  /** Counts from 1. A repetition of `complete` has the number of the attempt that it belongs to. */
+  readonly attempt: number
+  /** Milliseconds since the Unix epoch. */
+  readonly startedAtMs: number
+  /** Missing after a crash, whose time is not known. */
+  readonly durationMs?: number | undefined
+  readonly code: Code
+  readonly message: string
+}
+
+/** Returns the origin of an error that has occurred in this process. */
+export function originOf(
+  { worker }: Pick<ServiceContext, 'worker'>,
+  thrown: unknown,
+  traceId: string | undefined,
+): AttemptOrigin {
+  // Work can poll with `retryAfter` many times, and nothing has gone wrong there.
+  const isPolling = errorCodeOf(thrown) === 'HF_RETRY_REQUESTED'
+  // A simulated process has no `worker`. The paths in a stack would make its run differ between machines.
+  const frames = isPolling || worker === undefined ? '' : redactStack(thrown)
+  const stack = toStorableLines(frames) || undefined
+  return { worker: worker?.name, release: worker?.release, stack, traceId }
+}
+
+/** Returns the record of an attempt that has ended with an error. */
+export function toAttemptRecord(
+  thrown: unknown,
+  {
+    attempt,
+    startedAtMs,
+    durationMs,
+  }: Readonly<Record<'attempt' | 'startedAtMs' | 'durationMs', number>>,
+  origin: AttemptOrigin,
+): AttemptRecord {
+  return {
+    attempt,
+    startedAtMs: Math.round(startedAtMs),
+    durationMs: Math.round(durationMs),
+    code: errorCodeOf(thrown),
+    message: describeError(unwrapError(thrown)),
+    ...origin,
+  }
+}
+
+/** Returns a history with one more record (H3). */
+export function appendRecord(
+  history: readonly AttemptRecord[] | undefined,
+  record: AttemptRecord,
+): readonly AttemptRecord[] {
+  const all = [...(history ?? []), record]
+  if (all.length <= RECORDS.max) return all
+  const isPolling = all.slice(-2).every(({ code }) => code === 'HF_RETRY_REQUESTED')
+  return all.toSpliced(isPolling ? -2 : RECORDS.first, 1)
+}
+
+/** Returns the SQL for `appendRecord`. The arguments are `jsonb` expressions, and a null record changes nothing. */
+export const appendRecordSql = (history: string, record: string): string => `
+  case
+    when ${record} is null then ${history}
+    when coalesce(jsonb_array_length(${history}), 0) < ${RECORDS.max} then coalesce(${history}, '[]') || ${record}
+    when 'HF_RETRY_REQUESTED' = all(array[${history} -> -1 ->> 'code', ${record} ->> 'code'])
+      then (${history} - (${RECORDS.max} - 1)) || ${record}
+    else (${history} - ${RECORDS.first}) || ${record}
+  end`
+
+/**
+ * The SQL for the number of an item's current or next attempt (H2).
+ * Version 0.2 kept no history and no code, so its attempts are inferred from its counters and its error.
+ */
+export const ATTEMPT_SQL = `
+  1 + coalesce(
+    (attempt_history -> -1 ->> 'attempt')::int,
+    greatest(failures + crashes, (error is not null and error_code is null)::int))`
+
+/**
+ * Returns the `owner` of a claim: its ID, the worker's name and the release, separated by spaces. A worker that
+ * crashes cannot write its record, so the worker that finds the expired lease reads them from there.
+ */
+export function toOwner(claimId: string, { worker }: Pick<ServiceContext, 'worker'>): string {
+  return [claimId, worker?.name, worker?.release].join(' ').trimEnd()
+}
+
+/** The SQL for the record of an `item` whose lease has expired. It is null if the item has no owner. */
+export const EXPIRED_RECORD_SQL: string = `
+  case when item.owner is not null then jsonb_strip_nulls(jsonb_build_object(
+    'attempt', ${ATTEMPT_SQL},
+    'startedAtMs', ${epochMs('coalesce(started_at, enqueued_at)')},
+    'code', 'HF_LEASE_EXPIRED',
+    'message', '${LEASE_EXPIRED}',
+    'worker', nullif(split_part(item.owner, ' ', 2), ''),
+    'release', substring(item.owner from '^[^ ]+ [^ ]* (.+)')
+  )) end`

@@ -1,0 +1,159 @@
+/**
+ * What a kind of work, such as jobs, tells the queue.
+ */
+import type { Code } from '../base/errors/code.ts'
+import type { QueueLimits } from '../model/work-queue.ts'
+
+/** The SQL that differs between kinds. In each expression, `item` is a row of the table. */
+export interface WorkTable {
+  /** A table in Holdfast's schema, with `WORK_COLUMNS`, `workTablesSql` and `queueSql`. */
+  readonly table: string
+  /** What a claim returns besides the fields of `ClaimedItem`. `ready_at[ordinality]` is when the item became ready. */
+  readonly claimedSql: string
+  /** True while a finished item must be kept although its retention has ended. */
+  readonly isNeededSql: string
+  /** Deletes what belongs to an item whose retention has ended. @defaultValue nothing */
+  readonly onDeletedSql?: string
+  /** Counts the wakeups that have been sent to an item, for `WorkAttempt.onWakes`. @defaultValue 0 */
+  readonly wakesSql?: string
+  /** True if it has a table for the leases of locked items (`renewals.ts`). @defaultValue false */
+  readonly hasRenewals?: boolean
+  /** True if a poll would have to wait for a lock on another row to end an item's lease. @defaultValue false */
+  readonly wouldWaitSql?: string
+}
+
+/** The items with one name. */
+export interface QueueDefinition extends QueueLimits {
+  readonly name: string
+  /** Items with a higher version are left to other workers. */
+  readonly version: number
+  /** The targets by which an operator's override can pause or limit this queue. */
+  readonly overrideTargets: readonly string[]
+  /** The lines of its items, each of which has its own slots. @defaultValue one, which has the queue's name */
+  readonly lines?: readonly string[]
+  /** Returns the worker's current number of slots for a line. @defaultValue `concurrency.perInstance` */
+  readonly countSlots?: (line: string) => number
+}
+
+/** A name and the version of it that a worker declares. */
+export type DeclaredQueue = Pick<QueueDefinition, 'name' | 'version'>
+
+/** A kind of work, as one worker runs it. */
+export interface WorkKind<Item extends ClaimedItem> extends WorkTable {
+  /** The channel on which other processes announce ready items. */
+  readonly channel: string
+  readonly queues: readonly QueueDefinition[]
+  /** The most items that the worker runs at once, of all queues together. @defaultValue no limit */
+  readonly slots?: number
+  createAttempt(item: Item, slot: Slot): WorkAttempt
+  /** Called when an attempt has ended, unless its outcome could not be saved. */
+  onEnded(item: Item, outcome: Outcome): void
+  /**
+   * Called for each expired lease that this worker's poll has ended. `isAfterOutage` is true if its own polls have
+   * failed during that lease.
+   */
+  onLeaseExpired(item: ExpiredItem, facts: { readonly isAfterOutage: boolean }): void
+}
+
+/** What an attempt gets from its worker. */
+export interface Slot {
+  /** A monotonic time just before the claim was sent, so the lease began no earlier. */
+  readonly claimedMs: number
+  /** Returns true while the attempt should return its item to the queue, if it can do so without losing work. */
+  readonly shouldYield: () => boolean
+  /**
+   * Sends an argument for the kind's SQL function `_complete` with the next claim. If it resolves to false, the attempt
+   * must complete its item itself.
+   */
+  readonly complete: (json: string) => Promise<boolean>
+}
+
+/** An item whose lease has expired, with its new status. */
+export interface ExpiredItem {
+  readonly name: string
+  readonly id: string
+  readonly status: 'ready' | 'parked' | 'canceled'
+}
+
+/** What a limit per key applies to. */
+export interface Keyed {
+  /** The tenant that enqueued the item, or else the user, or empty. Accounts take turns. */
+  readonly account: string
+  readonly tenant: string
+  readonly key: string
+}
+
+/** An item that this process has claimed. `core/db/tables/work.ts` describes the columns. */
+export interface ClaimedItem extends Keyed {
+  readonly name: string
+  readonly id: string
+  /** The ID of the claim. Only statements that name it can commit for the item. */
+  readonly owner: string
+  /** Negative if the item belongs to no bucket. */
+  readonly bucket: number
+  readonly version: number
+  readonly failures: number
+  readonly crashes: number
+  /** The number of this start, counted from 1. */
+  readonly attempt: number
+  /** How its latest attempt has ended, or null if it has had none. */
+  readonly errorCode: Code | null
+  /** How long it has been ready. */
+  readonly waitedMs: number
+  /** The time since the first setback after its last progress, or null if it has had none. */
+  readonly retryingMs: number | null
+  /** How much of `retry.maxDuration` it has used. */
+  readonly retriedMs: number
+}
+
+/** Identifies a claim. */
+export interface Lease extends Pick<ClaimedItem, 'name' | 'tenant' | 'id' | 'owner' | 'bucket'> {
+  /** How long it lasts after each renewal. */
+  readonly leaseMs: number
+  /** The latest progress as JSON, if the attempt has reported any. */
+  readonly progress: string | null
+}
+
+/** How an attempt has ended. */
+export interface Outcome {
+  /** The item's new status, unless the lease was lost. */
+  readonly status:
+    | 'ready'
+    | 'running'
+    | 'scheduled'
+    | 'parked'
+    | 'completed'
+    | 'failed'
+    | 'canceled'
+    | undefined
+  /** True if it counts against the circuit breaker of its key. */
+  readonly isFailure: boolean
+  /**
+   * True if the attempt has made progress, such as a step of a workflow, which closes that breaker.
+   * By default, only a completed item closes it.
+   */
+  readonly hasAdvanced?: boolean
+}
+
+/** One attempt of a claimed item. It fences its own transactions. */
+export interface WorkAttempt {
+  readonly lease: Lease
+  /** Resolves when the application's function has been called, or will not be. */
+  readonly started: Promise<void>
+  /** True if the progress has changed since the last renewal. */
+  hasNewProgress: boolean
+  /**
+   * Asks the attempt to stop.
+   *
+   * - `canceled`: the item has been canceled.
+   * - `lost`: this claim no longer owns the item.
+   * - `unconfirmed`: renewals are failing, and the lease is about to expire. The attempt may still
+   *   be able to commit, because in a database outage no other worker can take the item either.
+   * - `handover`: another worker should run the item, usually because this one is shutting down.
+   */
+  interrupt(reason: 'canceled' | 'lost' | 'unconfirmed' | 'handover'): void
+  /** If an attempt has this method, the heartbeat calls it every second with the item's `wakesSql`. */
+  onWakes?(wakes: number): void
+  /** Rejects if the outcome cannot be saved. */
+  run(): Promise<Outcome>
+}

@@ -1,0 +1,49 @@
+/**
+ * The length of a worker's leases. Each lease stores its own end, so workers with different lengths can share a queue.
+ */
+import type { ServiceContext } from '../../services/context/service-context.ts'
+
+/** How long a lease lasts after its last renewal, unless the worker has the option `lease`. */
+export const LEASE_MS_DEFAULT = 15_000
+
+/** A worker stops relying on a lease this long before it ends. */
+const MARGIN_MS = 500
+
+type Worker = Pick<ServiceContext, 'worker'>
+
+/** Returns how long the leases of a worker last after their last renewal. */
+export function leaseMsOf({ worker }: Worker): number {
+  return worker?.leaseMs ?? LEASE_MS_DEFAULT
+}
+
+/** Returns the time without a confirmed renewal after which a lease is about to expire. */
+export function unconfirmedMsMax(context: Worker): number {
+  return leaseMsOf(context) - MARGIN_MS
+}
+
+const ADVICE =
+  'If code blocks the event loop for that long, raise the option `lease` of `startWorker` or `serve`'
+
+/** Explains an expired lease whose cause is not known, as in the history. */
+export const LEASE_EXPIRED: string =
+  'Its worker has ended, has lost its connection to the database, or has not responded for a whole lease. ' +
+  ADVICE
+
+/** Explains an expired lease in the log of the worker that finds it. */
+export function describeExpiredLease({
+  isAfterOutage,
+}: {
+  readonly isAfterOutage: boolean
+}): string {
+  return isAfterOutage
+    ? 'Its lease has expired after the database was unavailable, and its worker has not renewed it since'
+    : LEASE_EXPIRED
+}
+
+/** Explains a lost lease in the log of the worker that had it. `isUnconfirmed` is true if its renewals have failed. */
+export function describeLostLease(context: Worker, isUnconfirmed: boolean): string {
+  const cause = isUnconfirmed
+    ? 'Its renewals have failed, because the database was unavailable to this worker'
+    : ADVICE
+  return `The attempt no longer holds its lease, which ends after ${leaseMsOf(context)} ms without a renewal. ${cause}`
+}

@@ -1,0 +1,85 @@
+/**
+ * The limits of a queue, as they apply on one database. `core/db/queue/claim.sql` enforces those that instances share.
+ */
+import { HoldfastError } from '../base/errors/error.ts'
+import type { Statement } from '../db/connection.ts'
+import type { QueueLimits } from '../model/work-queue.ts'
+import type { Keyed } from './kind.ts'
+
+const SLOTS_DEFAULT = { perName: 20, perWorker: 100 }
+
+/** The limits of a queue on one database. `Infinity` means none. */
+export interface Limits {
+  readonly name: string
+  /** `concurrency.perInstance`. */
+  readonly slots: number
+  /** The most items that may run on all instances together. */
+  readonly running: number
+  readonly runningPerKey: number
+  /** The most items that may start in one window of the rate. */
+  readonly starts: number
+  readonly startsPerKey: number
+  /** The failures in a row that open a key's circuit breaker. */
+  readonly failuresPerKey: number
+}
+
+/** Returns one shard's part of the limits. @throws HF_CONFIG_INVALID if that would be nothing. */
+export function limitsOf(
+  { name, concurrency, rate, breaker }: QueueLimits & { readonly name: string },
+  shards: number,
+): Limits {
+  const divide = (option: string, max = Infinity): number => {
+    if (max >= shards) return Math.floor(max / shards)
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: `'${name}' has a ${option}.max of ${max}, which ${shards} shards cannot divide`,
+      fix: `Raise it to ${shards}, use maxPerKey, or move the work to an unsharded service.`,
+    })
+  }
+  return {
+    name,
+    slots: concurrency.perInstance ?? SLOTS_DEFAULT.perName,
+    running: divide('concurrency', concurrency.max),
+    runningPerKey: concurrency.maxPerKey ?? Infinity,
+    starts: divide('rate', rate?.max),
+    startsPerKey: rate?.maxPerKey ?? Infinity,
+    failuresPerKey: breaker?.failures ?? Infinity,
+  }
+}
+
+/** Returns the default size of a worker, which has additional room for each declared `perInstance`. */
+export function defaultSlots(declared: readonly number[]): number {
+  return declared.reduce((total, each) => total + each, SLOTS_DEFAULT.perWorker)
+}
+
+/** True if the end of an item can let another one with its key start. */
+export function waitsForEnds({ runningPerKey, failuresPerKey }: Limits): boolean {
+  return Math.min(runningPerKey, failuresPerKey) < Infinity
+}
+
+/** True if instances have to agree on a claim. */
+export function isShared(limits: Limits): boolean {
+  return (
+    waitsForEnds(limits) || Math.min(limits.running, limits.starts, limits.startsPerKey) < Infinity
+  )
+}
+
+/** Returns the statement that waits for the claims of a queue with shared limits, and holds back further ones. */
+export function lockStatement(table: string, name: string): Statement {
+  return {
+    text: `select pg_advisory_xact_lock('hf.${table}'::regclass::oid::int, hashtext($1))`,
+    params: [name],
+  }
+}
+
+/** Names what a limit per key counts: a tenant's key, or else an account. The scope of all keys is the name. */
+export function scopeOf(name: string, { account, tenant, key }: Keyed): string {
+  return JSON.stringify([name, key === '' ? account : tenant, key])
+}
+
+/** `scopeOf` for a row. */
+export const SCOPE_SQL = 'hf.scope_of(name, account, tenant, key)'
+
+/** True if an account that runs `running` items may have one of `free` slots. It mirrors `hf.account_room`. */
+export function hasAccountRoom(running: number, free: number): boolean {
+  return free > 0 && (running === 0 || 3 * free - running >= 4)
+}

@@ -1,0 +1,435 @@
+/**
+ * The statements with which a worker finds work. None of them claims an item.
+ *
+ * A poll makes items ready whose `wake_at` has passed. That column is the end of the lease of a running
+ * item, and the timer of a scheduled, blocked or parked one. A sweep is a poll that scans from the
+ * beginning of time. A purge deletes the rows whose retention has ended.
+ *
+ * Invariants:
+ *   P1. Only the database's clock decides that a timer or a lease has expired.
+ *   P2. Except in a sweep, every scan starts where the previous one found the earliest work. It thus
+ *       skips the dead index entries that vacuum cannot remove while a transaction has an old snapshot.
+ */
+import { appendRecordSql, EXPIRED_RECORD_SQL } from './history.ts'
+import { assert } from '../base/errors/assert.ts'
+import { atMs, epochMs } from '../db/sql-times.ts'
+import type { Database } from '../db/database.ts'
+import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
+import {
+  OPTIMIZATION_FENCE,
+  USE_BREAKER_EXPIRY_INDEX,
+  USE_START_EXPIRY_INDEX,
+  USE_TIMER_INDEX,
+} from '../db/planner-hints.ts'
+import { queryAllByIndex, queryByIndex } from '../db/planner-settings.ts'
+import { sqlTag } from '../db/statement-tags.ts'
+import {
+  CRASHES_PARKED,
+  type HeldAccount,
+  PARKED_BY_CRASHES,
+  selectHeldAccounts,
+} from './crashes.ts'
+import type { DeclaredQueue, ExpiredItem, WorkTable } from './kind.ts'
+import { memoize } from './memoize.ts'
+import { isRenewedSql, purgeRenewalsSql } from './renewals.ts'
+import { RENEWAL_MS_MAX, setStatusSql } from './transitions.ts'
+
+/** Bounds the rows that one statement changes for one name. */
+export const BATCH_ROWS = 1_000
+
+/**
+ * How far the start of a scan stays behind the clock. A row becomes visible only when it commits,
+ * which is after its time was written. A sweep finds the rows that took longer to commit.
+ */
+export const COMMIT_MARGIN_MS = 2_000
+const COMMIT_MARGIN_SQL = `interval '${COMMIT_MARGIN_MS} ms'`
+
+/** Bounds the lines of one queue that a sweep finds. */
+const LINES_MAX = 1_000
+
+/**
+ * How often a worker sweeps. Dead index entries make sweeps slow (P2), so the interval grows until
+ * they take only `timeRatio` of the time.
+ */
+const SWEEP = { timeRatio: 0.02, intervalMsMin: 1_000, intervalMsMax: 30_000 }
+
+/** Returns the time from the start of a sweep until the next one. */
+export function sweepIntervalMs(durationMs: number): number {
+  return Math.min(Math.max(durationMs / SWEEP.timeRatio, SWEEP.intervalMsMin), SWEEP.intervalMsMax)
+}
+
+const IS_OWNED = isOwnedSql()
+
+/** Runs a periodic statement, with a tag that hides it in simulator traces. @throws HF_DB_* */
+export async function select<Row>(
+  database: Pick<Database, 'queryAll'>,
+  text: string,
+  ...params: unknown[]
+): Promise<Row[]> {
+  const statement = { text: `${text} ${sqlTag('job-poll')}`, params, isPlannedOnce: true }
+  return (await queryByIndex<Row>(database, statement)).rows
+}
+
+/** Like `select`, for a statement without a table. @throws HF_DB_* */
+export async function selectOne<Row>(
+  database: Database,
+  text: string,
+  ...params: unknown[]
+): Promise<Row> {
+  const [row] = await select<Row>(database, text, ...params)
+  assert(row !== undefined, 'a select without a table returns one row')
+  return row
+}
+
+/** Returns a `from` item with a row for each queue. The arguments are parameters that hold arrays. */
+const queuesSql = (names: string, versions: string): string =>
+  `unnest(${names}::text[], ${versions}::int[]) as queues(wanted, declared_version)`
+
+const namesOf = (queues: readonly DeclaredQueue[]): string[] => queues.map(({ name }) => name)
+const versionsOf = (queues: readonly DeclaredQueue[]): number[] =>
+  queues.map(({ version }) => version)
+
+/**
+ * True for every timer, and for the lease of an item that this worker could run. The crash of a
+ * newer item is counted by a worker that declares its version. Its timer is not left
+ * to that worker, because every sweep would read it again.
+ */
+const MAY_WAKE = `(status <> 'running' or version <= declared_version)`
+
+/**
+ * Returns a `from` list with the earliest timers and leases that match `condition`: up to `limit`
+ * for each name and status. Each pair is one ordered scan of the `_timer` index. `queues` is the
+ * result of `queuesSql`, and `limit` may end in a locking clause.
+ */
+const timersSql = (table: string, queues: string, condition: string, limit = '1'): string => `
+  ${queues},
+  unnest(array['scheduled', 'blocked', 'running', 'parked']) as statuses(waiting),
+  lateral (
+    select ctid, status, owner, wake_at
+    from hf.${table} as item
+    where name = wanted
+      and status = waiting
+      and ${USE_TIMER_INDEX}
+      and ${condition}
+      and ${IS_OWNED}
+    order by wake_at
+    limit ${limit}
+  ) as timer`
+
+/** Returns a `from` list with the first turn that the worker could use in each line of `queues`. */
+function firstTurnsSql(table: string, queues: string): string {
+  // The name of a line is that of its queue, which a space and more can follow. "!" is the character after the space.
+  const nextLineSql = (condition: string): string => `
+    select line, turn_at
+    from hf.${table}_turn
+    where ${condition}
+      and list < wanted || '!'
+      and version <= declared_version
+    order by list, turn_at
+    limit 1`
+  return `
+    ${queues},
+    lateral (
+      -- Each step finds the next line with one index lookup.
+      with recursive found as (
+        (${nextLineSql('list >= wanted')})
+        union all
+        select next.*
+        from found, lateral (${nextLineSql('list > found.line')}) as next
+      )
+      select *
+      from found
+      limit ${LINES_MAX}
+    ) as first`
+}
+
+/**
+ * Returns a SQL expression for the time at which an idle worker next has work. `bind` adds a
+ * parameter and returns its placeholder.
+ */
+export function selectNextWork(
+  table: string,
+  declared: readonly DeclaredQueue[],
+  bind: (value: unknown) => string,
+): string {
+  const queues = queuesSql(bind(namesOf(declared)), bind(versionsOf(declared)))
+  return `least(
+    -- The first timer or lease.
+    (
+      select min(wake_at)
+      from ${timersSql(table, queues, MAY_WAKE)}
+    ),
+    -- The first end of a retention. It is delayed, so that one wakeup purges many rows.
+    (
+      select expires_at + interval '10 minutes'
+      from hf.${table}
+      where expires_at is not null
+        and ${IS_OWNED}
+      order by expires_at
+      limit 1
+    ),
+    -- The first turn.
+    (
+      select min(turn_at)
+      from ${firstTurnsSql(table, queues)}
+    )
+  )`
+}
+
+/** What a poll has done and found. */
+export interface Poll {
+  /** The number of items whose status it has changed, and their distinct names. */
+  readonly wokenCount: number
+  readonly wokenNames: readonly string[]
+  /** Those among them whose leases had expired. */
+  readonly expired: readonly ExpiredItem[]
+  /**
+   * True if `mayTakeOver` was false, and the lease of an item that this worker is not running has
+   * expired or is about to.
+   */
+  readonly hasLateLeases: boolean
+  /** Where the next poll's scans can begin. Nothing that it may wake is due earlier. */
+  readonly timersFromMs: number
+  /** The time until the next timer, if that is within a second. */
+  readonly dueInMs: number | null
+  readonly heldAccounts: readonly HeldAccount[]
+  /** The first turn of each line that has any, if it was a sweep. The times are by the database's clock. */
+  readonly firstTurns: readonly {
+    readonly name: string
+    readonly line: string
+    readonly firstMs: number
+  }[]
+  readonly nowMs: number
+}
+
+const QUEUES = queuesSql('$1', '$6')
+
+/** True if an item has crashed too often, including the crash that this poll counts. */
+const IS_PARKING = `item.crashes + is_crash::int >= ${CRASHES_PARKED}`
+
+const SET_READY_OR_PARKED = setStatusSql(
+  `case when ${IS_PARKING} then 'parked' else 'ready' end`,
+  `case when not ${IS_PARKING} then clock_timestamp() end`,
+)
+
+/** True for an expired timer, and for an expired lease that this worker may take over. */
+const isDueSql = (kind: WorkTable): string => `wake_at between ${atMs('$2')} and now()
+  and ${MAY_WAKE}
+  and (
+    status <> 'running'
+    or $5::boolean
+      and id <> all($4::uuid[])
+      and not ${isRenewedSql(kind, 'now()')}
+      and not (${kind.wouldWaitSql ?? 'false'})
+  )`
+
+const LATE_UNTIL = `now() + interval '${RENEWAL_MS_MAX} ms'`
+
+/** True for a lease that has expired or is about to, unless this worker is running its item. */
+const isLateLeaseSql = (kind: WorkTable): string => `waiting = 'running'
+  and wake_at between ${atMs('$2')} and ${LATE_UNTIL}
+  and not ${isRenewedSql(kind, LATE_UNTIL)}
+  and id <> all($4::uuid[])`
+
+/**
+ * True for a timer or a lease that the next poll still has to reach. The expired lease of a newer
+ * item falls behind `timersFromMs`, and so stops counting against the limits.
+ */
+const isOverdueSql = (
+  kind: WorkTable,
+): string => `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}
+  and (${MAY_WAKE} or ${isRenewedSql(kind, 'now()')})`
+
+const IS_DUE_SOON = `wake_at > now() and wake_at < now() + interval '1 second'`
+
+/**
+ * Wakes the items that are due, and selects most of a `Poll`. The parameters are those of `PollRequest`:
+ * `$1` and `$6` are the names and versions of `queues`, `$2` is `fromMs`, `$3` is `worker`,
+ * `$4` is `running` and `$5` is `mayTakeOver`.
+ */
+const pollSql = memoize(
+  (kind: WorkTable, { table }: WorkTable = kind) => `
+  -- Lock the items whose timers or leases have expired.
+  with due as materialized (
+    select
+      ctid as row_address,
+      status = 'running' as was_running,
+      -- An owner begins with the ID of its worker. Timers and released leases have no owner.
+      coalesce(not starts_with(owner, $3), false) as is_crash
+    from ${timersSql(table, QUEUES, isDueSql(kind), `${BATCH_ROWS} for no key update skip locked`)}
+  ),
+
+  -- Make them ready, for which a trigger adds their turns, or park them after too many crashes.
+  woken as (
+    update hf.${table} as item
+    set crashes = crashes + is_crash::int,
+      error = case when ${IS_PARKING} then '${PARKED_BY_CRASHES}' else error end,
+      -- An expired lease is an interrupted attempt, which its own worker could not record.
+      error_code = case when item.owner is null then error_code else 'HF_LEASE_EXPIRED' end,
+      attempt_history = (
+        select ${appendRecordSql('attempt_history', 'record')}
+        from (select ${EXPIRED_RECORD_SQL} as record ${OPTIMIZATION_FENCE}) as expired
+      ),
+      ${SET_READY_OR_PARKED}
+    from due
+    where item.ctid = row_address
+      and ${isHeldSql()}
+    returning name, id, status, was_running
+  )
+
+  -- The scans below still see the items as they were before this statement.
+  select
+    (select count(*)::int from woken) as "wokenCount",
+    (select coalesce(json_agg(distinct name), '[]') from woken) as "wokenNames",
+    (
+      select coalesce(json_agg(woken order by id), '[]')
+      from woken
+      where was_running
+    ) as expired,
+    not $5 and exists (select from ${timersSql(table, QUEUES, isLateLeaseSql(kind))}) as "hasLateLeases",
+    (
+      select ${epochMs(`least(min(wake_at), now() - ${COMMIT_MARGIN_SQL})`)}
+      from ${timersSql(table, QUEUES, isOverdueSql(kind))}
+    ) as "timersFromMs",
+    (
+      select (extract(epoch from min(wake_at) - now()) * 1000)::float8
+      from ${timersSql(table, QUEUES, IS_DUE_SOON)}
+    ) as "dueInMs"
+  ${sqlTag('job-poll')}`,
+)
+
+/**
+ * Selects the rest of a `Poll`. It is a second statement, so that it sees the crashes and the turns of the first.
+ * `$1` and `$2` are the names and versions of the queues to sweep.
+ */
+const afterPollSql = memoize(
+  ({ table }) => `
+  select
+    (
+      select coalesce(json_agg(held), '[]')
+      from (${selectHeldAccounts(table)}) as held
+    ) as "heldAccounts",
+    (
+      select coalesce(json_agg(json_build_object('name', wanted, 'line', line, 'firstMs', ${epochMs('turn_at')})), '[]')
+      from ${firstTurnsSql(table, queuesSql('$1', '$2'))}
+    ) as "firstTurns",
+    ${epochMs('clock_timestamp()')} as "nowMs"
+  ${sqlTag('job-poll')}`,
+)
+
+/** Selects what a poll makes ready. */
+export interface PollRequest {
+  readonly queues: readonly DeclaredQueue[]
+  /** Where the scans begin: `timersFromMs` of the previous poll, or `-Infinity` in a sweep. */
+  readonly fromMs: number
+  /**
+   * The ID of the polling worker. An expired lease that it owns is not counted as a crash, because
+   * the worker is still running.
+   */
+  readonly worker: string
+  /**
+   * The IDs of the items that the worker is running. It keeps them even if their leases have
+   * expired.
+   */
+  readonly running: readonly string[]
+  /**
+   * True if items with expired leases are made ready. It is false just after a start or a database
+   * outage, when their owners may be alive and have had no chance to renew them.
+   */
+  readonly mayTakeOver: boolean
+}
+
+/** Makes the items ready whose timers or leases have expired. */
+export async function poll(
+  database: Database,
+  kind: WorkTable,
+  request: PollRequest,
+): Promise<Poll> {
+  const { queues, fromMs, worker, running, mayTakeOver } = request
+  const params = [namesOf(queues), fromMs, worker, running, mayTakeOver, versionsOf(queues)]
+  const swept = fromMs === -Infinity ? queues : []
+  const results = await queryAllByIndex(
+    database,
+    [
+      { text: pollSql(kind), params, isPlannedOnce: true },
+      {
+        text: afterPollSql(kind),
+        params: [namesOf(swept), versionsOf(swept)],
+        isPlannedOnce: true,
+      },
+    ],
+    {},
+  )
+  return Object.assign({}, ...results.map(({ rows }) => rows[0]))
+}
+
+/** Locks and selects a batch of the rows that have expired since `$1`. */
+const expiredSql = (table: string, condition: string, columns: string): string => `
+  select ${columns}
+  from hf.${table} as item
+  where expires_at between ${atMs('$1')} and now()
+    and ${condition}
+  order by expires_at
+  limit ${BATCH_ROWS}
+  for update skip locked`
+
+/** True for a row that is among the locked `rows`, unless its bucket is being handed to another shard. */
+const isAmongSql = (rows: string): string =>
+  `${isHeldSql()} and ctid = any(array(select ctid from ${rows}))`
+
+/** Selects the last expiry in a batch if the batch is full, so that more rows may follow, or else null. */
+const endOfFullBatchSql = (batch: string): string =>
+  `(select max(expires_at) from ${batch} having count(*) = ${BATCH_ROWS})`
+
+/** `$1` is the time at which the scans begin, in milliseconds since the Unix epoch. */
+const purgeSql = (
+  kind: WorkTable,
+  { table, isNeededSql, onDeletedSql = 'null' } = kind,
+): string => `
+  -- Lock finished items whose retention has ended.
+  with items as (${expiredSql(table, IS_OWNED, `ctid, expires_at, ${isNeededSql} as is_needed`)}),
+
+  -- Lock starts that have left the window of their rate.
+  starts as (
+    ${expiredSql(`${table}_start`, `${USE_START_EXPIRY_INDEX} and ${IS_OWNED}`, 'ctid, expires_at')}
+  ),
+
+  -- Forget the circuit breakers of keys that have not failed for a long time.
+  breakers as (
+    delete from hf.${table}_breaker
+    where ctid = any(array(${expiredSql(`${table}_breaker`, USE_BREAKER_EXPIRY_INDEX, 'ctid')}))
+  ),
+
+  -- Remove the renewals that have expired.
+  renewals as (${purgeRenewalsSql(kind, BATCH_ROWS)}),
+
+  -- Keep the items that are still needed for another day. The expiry minus the retention remains their end.
+  kept as (
+    update hf.${table}
+    set expires_at = now() + interval '1 day',
+      retention_ms = retention_ms + extract(epoch from now() + interval '1 day' - expires_at) * 1000
+    where ${isAmongSql('items where is_needed')}
+  ),
+
+  -- Remove the other items. The "returning" expression removes what belongs to each.
+  deleted_items as (
+    delete from hf.${table}
+    where ${isAmongSql('items where is_needed is not true')}
+    returning ${onDeletedSql}
+  ),
+
+  -- Remove the locked starts.
+  deleted_starts as (
+    delete from hf.${table}_start
+    where ${isAmongSql('starts')}
+  )
+  select ${epochMs(`least(${endOfFullBatchSql('items')}, ${endOfFullBatchSql('starts')})`)} as "nextMs"`
+
+/** Deletes a batch of rows that have expired since `fromMs`. Returns where to continue, if there are more. */
+export async function purge(
+  database: Database,
+  kind: WorkTable,
+  fromMs: number,
+): Promise<number | null> {
+  return (await selectOne<{ nextMs: number | null }>(database, purgeSql(kind), fromMs)).nextMs
+}

@@ -1,0 +1,334 @@
+/**
+ * The worker for one kind of work, of one service instance on one database.
+ *
+ * Its loop makes due items ready and deletes old ones (`poll.ts`). It tells the claimer (`claimer.ts`) which lines may
+ * have items, and runs the attempts of what that has claimed.
+ *
+ * Most scans begin where the previous one found work. They miss rows that appear with an earlier
+ * time, as after a long transaction, a failover or the move of a bucket. A sweep scans from the
+ * beginning, so sweeps guarantee progress. Other polls and notifications only reduce latency.
+ *
+ * A notification names the queue that has new items. An empty one means any queue, and that other
+ * commits may have sent none. The worker then looks at all queues, at doubling intervals.
+ */
+import { uuid } from '../base/world/random.ts'
+import { BackgroundLoop } from '../runtime/background/background-loop.ts'
+import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { Claimer } from './claimer.ts'
+import { LeaseKeeper } from './heartbeat.ts'
+import type { ClaimedItem, Outcome, WorkAttempt, WorkKind } from './kind.ts'
+import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
+import type { Line, Polled } from './line.ts'
+import { LostClaims } from './lost-claims.ts'
+import { BATCH_ROWS, type Poll, poll, purge, selectNextWork, sweepIntervalMs } from './poll.ts'
+import { confirmStarts } from './rates.ts'
+import { RENEWAL_MS_MAX } from './transitions.ts'
+
+/** The first interval between the looks that follow an empty notification. */
+const LOOK_MS = 20
+
+const POLL_MS = 1_000
+const PURGE_MS = 60_000
+
+/** The shortest time between polls, so that timers that are due close together share one. */
+const POLL_MS_MIN = 20
+
+/** The time for handing over the attempts that have not finished by the end of a shutdown's grace period. */
+const HANDOVER_MS = 4_000
+
+/** Claims and runs the items of a kind. */
+export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
+  readonly #context: ServiceContext
+  readonly #kind: WorkKind<Item>
+  readonly #claimer: Claimer<Item>
+  readonly #loop: BackgroundLoop
+  readonly #leases: LeaseKeeper
+  readonly #lostClaims: LostClaims
+  /**
+   * The monotonic times at which each task is next due. `takeover` is the time from which polls may
+   * end other workers' expired leases. It is `Infinity` until a poll has looked for late leases. If
+   * there are any, their owners get `RENEWAL_MS_MAX` to renew them. `look` is the next read of all
+   * queues after an empty notification.
+   */
+  readonly #dueMs = {
+    poll: -Infinity,
+    sweep: -Infinity,
+    takeover: -Infinity,
+    purge: Infinity,
+    look: Infinity,
+  }
+  #id = ''
+  /** What the last successful poll has found. */
+  #polled: Polled = { timersFromMs: -Infinity, heldAccounts: [] }
+  /** The monotonic time at which that poll began. */
+  #polledMs = Infinity
+  /** The monotonic time at which a poll has last failed. */
+  #pollFailedMs = -Infinity
+  /** The monotonic times of the latest notifications. None arrive through a pooler. */
+  readonly #notifiedMs = { named: -Infinity, empty: -Infinity }
+  #purgeFromMs = -Infinity
+  #unlisten: (() => void) | undefined
+  /** The monotonic time at which all lines have last been swept or asked. */
+  #lookedMs = -Infinity
+  #isPolling = false
+  #endedAttempts = 0
+
+  constructor(context: ServiceContext, kind: WorkKind<Item>) {
+    this.#context = context
+    this.#kind = kind
+    this.#leases = new LeaseKeeper(context, kind)
+    this.#lostClaims = new LostClaims(context, kind)
+    this.#loop = new BackgroundLoop(context, {
+      name: `${kind.table} worker`,
+      step: (previous) => this.#step(previous),
+      idle: { dueAt: (bind) => selectNextWork(kind.table, kind.queues, bind) },
+    })
+    this.#claimer = new Claimer(context, kind, {
+      id: () => this.#id,
+      polled: () => (this.isAwaitingTakeover || this.#isDraining ? undefined : this.#polled),
+      lostClaims: this.#lostClaims,
+      spawn: (task) => this.#loop.spawn(task),
+      run: (items, claimedMs) => this.#runAll(items, claimedMs),
+    })
+    this.#loop.signal.addEventListener('abort', () => {
+      for (const attempt of this.#leases.attempts) attempt.interrupt('handover')
+    })
+  }
+
+  start(): void {
+    const { world, database } = this.#context
+    this.#id = uuid(world.random, world.clock.wallMs())
+    this.#dueMs.purge = this.#nowMs + PURGE_MS
+    // The database may just have returned from an outage, in which live workers could not renew
+    // their leases. A new worker cannot know that, so it delays the takeover.
+    if (!database.exclusive) this.#dueMs.takeover = Infinity
+    this.#unlisten = database.listen?.(this.#kind.channel, (name) => this.#onNotification(name))
+    this.#leases.start()
+    this.#claimer.start()
+    this.#loop.start()
+  }
+
+  async stop(): Promise<void> {
+    this.#unlisten?.()
+    const graceMs = Math.max(0, this.#context.shutdown?.deadline?.remainingMs() ?? 0)
+    await this.#loop.stop({ graceMs, abandonMs: graceMs + HANDOVER_MS })
+    await Promise.all([
+      this.#claimer.stop().catch((error: unknown) => this.#loop.report(error)),
+      this.#lostClaims.release().catch((error: unknown) => this.#loop.report(error)),
+      this.#leases.stop(),
+    ])
+  }
+
+  /**
+   * Call it after a commit that has made items ready. Returns true if this worker has a free slot,
+   * so that the caller need not notify other processes.
+   */
+  onReady(name: string): boolean {
+    const lines = this.#claimer.lines.filter(({ queue }) => queue.name === name)
+    if (lines.length === 0 || this.#isDraining) return false
+    this.#look(lines)
+    return lines.every((line) => this.#claimer.hasRoom(line))
+  }
+
+  /** Call it after a commit that has canceled items. */
+  onCanceled(): void {
+    this.#leases.check()
+  }
+
+  /** Sweeps now. `isIdle` is false until that has happened. */
+  lookForWork(): void {
+    this.#dueMs.poll = this.#dueMs.sweep = -Infinity
+    this.#loop.wake()
+  }
+
+  /** True if nothing is running here, and nothing is known that it could claim. */
+  get isIdle(): boolean {
+    const isLooking = this.#isPolling || this.#dueMs.poll <= this.#nowMs || this.isAwaitingTakeover
+    return !isLooking && this.#leases.attempts.length === 0 && this.#claimer.isIdle
+  }
+
+  /** The number of attempts that have ended here. */
+  get endedAttempts(): number {
+    return this.#endedAttempts
+  }
+
+  /**
+   * True until a poll has been allowed to take over expired leases, which counts their crashes. Nothing is claimed
+   * meanwhile. Otherwise a backlog of items that kill their process could kill each new worker before that.
+   */
+  get isAwaitingTakeover(): boolean {
+    return this.#dueMs.takeover > this.#polledMs || this.#polledMs === Infinity
+  }
+
+  get #nowMs(): number {
+    return this.#context.world.clock.monotonicMs()
+  }
+
+  get #isDraining(): boolean {
+    return this.#loop.isStopping || this.#context.shutdown?.deadline !== undefined
+  }
+
+  #look(lines: readonly Line[]): void {
+    for (const line of lines) line.lookIn(0)
+    this.#claimer.wake()
+  }
+
+  #guessAll(): void {
+    for (const line of this.#claimer.lines) line.guess()
+    this.#claimer.wake()
+  }
+
+  #onNotification(name: string): void {
+    if (name === '') {
+      this.#notifiedMs.empty = this.#dueMs.look = this.#nowMs
+      this.#loop.wake()
+    } else {
+      this.#notifiedMs.named = this.#nowMs
+      this.onReady(name)
+    }
+  }
+
+  /** Returns the time until the next step. `hasSlept` is true if the loop was suspended as idle. */
+  async #step({ hasSlept }: { readonly hasSlept: boolean }): Promise<number> {
+    const due = this.#dueMs
+    if (hasSlept) due.poll = due.sweep = -Infinity
+    if (due.poll <= this.#nowMs) await this.#poll(hasSlept)
+    if (due.look <= this.#nowMs) {
+      const waitMs = Math.max(LOOK_MS, this.#nowMs - this.#notifiedMs.empty)
+      due.look = waitMs < POLL_MS / 2 ? this.#nowMs + waitMs : Infinity
+      this.#guessAll()
+    }
+    if (due.purge <= this.#nowMs) await this.#purge()
+    return Math.min(due.poll, due.purge, due.look) - this.#nowMs
+  }
+
+  async #poll(hasSlept: boolean): Promise<void> {
+    const due = this.#dueMs
+    const startedMs = this.#nowMs
+    const isSweep = due.sweep <= startedMs
+    due.poll = startedMs + POLL_MS
+    // A long gap between successful polls suggests a database outage, in which other workers could
+    // not renew their leases. The takeover is delayed, unless it is already, so that they can.
+    // A lease can be a third old when the outage begins, and other workers may have the default length.
+    const leaseMs = Math.min(leaseMsOf(this.#context), LEASE_MS_DEFAULT)
+    const wasCutOff = startedMs - this.#polledMs > (2 * leaseMs) / 3 && !hasSlept
+    if (wasCutOff && due.takeover <= this.#polledMs) due.takeover = Infinity
+    this.#isPolling = true
+    if (isSweep) due.sweep = Infinity
+    try {
+      // This comes first, because the poll would end the leases of those claims as interrupted attempts.
+      await this.#lostClaims.release()
+      const found = await poll(this.#context.database, this.#kind, {
+        queues: this.#kind.queues,
+        fromMs: isSweep ? -Infinity : this.#polled.timersFromMs,
+        worker: this.#id,
+        running: this.#leases.attempts.map(({ lease }) => lease.id),
+        mayTakeOver: due.takeover <= startedMs,
+      })
+      this.#polled = found
+      this.#polledMs = startedMs
+      due.takeover = found.hasLateLeases
+        ? Math.min(due.takeover, this.#nowMs + RENEWAL_MS_MAX)
+        : -Infinity
+      const dueInMs = found.wokenCount >= BATCH_ROWS ? 0 : (found.dueInMs ?? POLL_MS)
+      due.poll = Math.min(due.poll, this.#nowMs + Math.max(dueInMs, POLL_MS_MIN))
+      // A lease that was last renewed before an outage is taken over within this time after it.
+      const isAfterOutage =
+        startedMs - this.#pollFailedMs < leaseMsOf(this.#context) + RENEWAL_MS_MAX
+      for (const each of found.expired) this.#kind.onLeaseExpired(each, { isAfterOutage })
+      this.#lookAfter(found, isSweep, startedMs)
+    } catch (error) {
+      this.#pollFailedMs = this.#nowMs
+      if (hasSlept) due.takeover = Infinity
+      throw error
+    } finally {
+      this.#isPolling = false
+      const nextSweepMs = startedMs + sweepIntervalMs(this.#nowMs - startedMs)
+      // `lookForWork` may have asked for another sweep meanwhile.
+      if (isSweep) due.sweep = Math.min(due.sweep, nextSweepMs)
+    }
+  }
+
+  /** Makes the claimer look at the lines in which a poll may have found or added turns. */
+  #lookAfter({ firstTurns, wokenNames, nowMs }: Poll, isSweep: boolean, startedMs: number): void {
+    for (const { name, line, firstMs } of firstTurns)
+      this.#claimer.findLine(name, line)?.onSwept(firstMs, nowMs)
+    // The lines with turns have just been asked, so this leaves them alone.
+    if (isSweep) for (const line of this.#claimer.lines) line.onSweptEmpty(startedMs)
+    // While sweeps are rare, because they are slow, all lines are asked from their cursors instead.
+    const asksAll = !isSweep && this.#nowMs - this.#lookedMs >= POLL_MS
+    if (isSweep || asksAll) this.#lookedMs = this.#nowMs
+    if (asksAll) this.#guessAll()
+    this.#look(this.#claimer.lines.filter(({ queue }) => wokenNames.includes(queue.name)))
+  }
+
+  async #purge(): Promise<void> {
+    this.#dueMs.purge = this.#nowMs + PURGE_MS
+    const nextMs = await purge(this.#context.database, this.#kind, this.#purgeFromMs)
+    this.#purgeFromMs = nextMs ?? -Infinity
+    if (nextMs === null) return
+    this.#dueMs.purge = this.#nowMs + POLL_MS_MIN
+    this.#loop.markBusy()
+  }
+
+  /** Runs the items of one claim. Resolves when all their attempts have ended. */
+  async #runAll(items: ReadonlyMap<Line, readonly Item[]>, claimedMs: number): Promise<void> {
+    const { database } = this.#context
+    // On Citus, an item can be visible before the other rows of the transaction that enqueued it.
+    let mayRun = true
+    if (database.awaitCommits !== undefined)
+      await database.awaitCommits().catch((error: unknown) => {
+        // Those rows may still be invisible, so the items are handed over, which is not a failure.
+        mayRun = false
+        this.#loop.report(error)
+      })
+    const runs: Promise<void>[] = []
+    const rated: WorkAttempt[] = []
+    for (const [line, own] of items)
+      for (const item of own) {
+        const attempt = this.#kind.createAttempt(item, {
+          claimedMs,
+          shouldYield: () =>
+            line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
+          complete: (json) => this.#complete(line, item, json),
+        })
+        if (this.#isDraining || !mayRun) attempt.interrupt('handover')
+        if (line.queue.rate !== undefined) rated.push(attempt)
+        runs.push(this.#run(line, item, attempt, claimedMs))
+      }
+    if (rated[0] !== undefined) {
+      const { owner } = rated[0].lease
+      const started = Promise.all(rated.map((attempt) => attempt.started))
+      this.#loop.spawn(started.then(() => confirmStarts(database, this.#kind.table, owner)))
+    }
+    await Promise.all(runs)
+  }
+
+  async #run(line: Line, item: Item, attempt: WorkAttempt, claimedMs: number): Promise<void> {
+    let outcome: Outcome | undefined
+    try {
+      outcome = await this.#leases.run(attempt, line.queue, claimedMs)
+      if (outcome.status === 'scheduled') {
+        this.#dueMs.poll = Math.min(this.#dueMs.poll, this.#nowMs + POLL_MS_MIN)
+        this.#loop.wake()
+      }
+      this.#kind.onEnded(item, outcome)
+    } catch (error) {
+      this.#loop.report(error)
+    } finally {
+      this.#endedAttempts += 1
+      if (this.#claimer.free(line, item, outcome)) this.#lookUnlessNotified(line)
+    }
+  }
+
+  #complete(line: Line, item: Item, json: string): Promise<boolean> {
+    this.#lookUnlessNotified(line)
+    return this.#claimer.complete(line, item, json)
+  }
+
+  /** Without notifications, as behind a pooler, the end of an item is the best moment to look for new ones. */
+  #lookUnlessNotified(line: Line): void {
+    if (this.#nowMs - this.#notifiedMs.named >= POLL_MS) line.guess()
+  }
+}

@@ -1,0 +1,287 @@
+/**
+ * Idempotent routes in the application's own web framework (ADR 0126). They use the inbox as a service's commands do.
+ *
+ * Invariants:
+ *   R1. A successful response is sent only after it has committed with the handler's writes.
+ *   R2. The writes of a handler that throws, or that returns a status of 400 or more, are rolled back.
+ *   R3. A final 4xx is stored in a second transaction. If a duplicate has stored its response in between, both
+ *       requests get that one.
+ *   R4. Only the errors of the protocol are answered here. All others reach the framework's error handler.
+ *
+ * Source: IETF draft-ietf-httpapi-idempotency-key-header.
+ */
+import { unescape } from 'node:querystring'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { Deadline } from '../base/time/deadline.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../base/world/node.ts'
+import type { ClientHandle, Database } from '../db/database.ts'
+import type { Executor } from '../db/connection.ts'
+import { hasMethods } from '../db/sql-clients/members.ts'
+import { toExecutor } from '../db/sql-clients/executor.ts'
+import { transactThrough } from '../db/sql-clients/client-transaction.ts'
+import { type Claim, tryClaimKey } from '../transaction/inbox.ts'
+import { executeOnce, ONCE_SCOPE } from '../transaction/external-transaction.ts'
+import { fingerprint, slowFingerprint } from '../transaction/fingerprint.ts'
+import { whenKeyIsFree } from '../transaction/key-wait.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import type { TransactionOf } from '../model/own-client.ts'
+import { unchecked } from '../model/unchecked.ts'
+import { holdsSecret } from '../model/serialization/secrets.ts'
+import { isRepresentableAsJson } from '../model/serialization/json.ts'
+import { header } from '../http/headers.ts'
+import { problemReply } from '../http/problem-details.ts'
+import { readEventId, readKey } from '../http/idempotency-key.ts'
+import { SlowHashQueue } from './slow-hash-queue.ts'
+import { type Exchange, type SerializedResponse, toExchange } from './exchange.ts'
+import { KeyCleanup } from './key-cleanup.ts'
+import { type RouteResponse, serializeResponse } from './route-response.ts'
+
+/** Options for `respondOnce`. */
+export interface RespondOnceOptions<Db> {
+  /**
+   * The application's Prisma client, TypeORM `DataSource`, Knex, Sequelize, Drizzle or Kysely instance, or pool, or a
+   * `TransactionFunction`. It must reach the database of `connect`.
+   */
+  readonly db: Db
+  /** The authenticated user, account or vendor. Callers never share keys, or see each other's responses. */
+  readonly caller: string | number | bigint
+  /** Answers 400 to a request without `Idempotency-Key`. @defaultValue false: it runs, and nothing is stored */
+  readonly requireKey?: boolean | undefined
+  /**
+   * The ID of a webhook's event, which replaces the header. The query and the body are then not compared, and no 4xx
+   * is stored. If the option is present but `undefined`, the response is 400.
+   */
+  readonly key?: string | number | undefined
+  /**
+   * JSON data to compare in place of the request's body, such as the fields and the checksum of an upload.
+   * A `File` is rejected.
+   */
+  readonly body?: unknown
+}
+
+/** The type of `holdfast.respondOnce`. */
+export type RespondOnce = <Target extends object, Db extends object>(
+  target: Target,
+  options: RespondOnceOptions<Db>,
+  handler: (context: {
+    readonly tx: TransactionOf<Db>
+  }) => PromiseLike<RouteResponse> | RouteResponse,
+) => Promise<Target extends { readonly newResponse: unknown } ? Response : void>
+
+/** Runs a function with the client's own database, once that has been checked. The client of a test has none. */
+export type WithDatabase = <T>(work: (database: Database | undefined) => Promise<T>) => Promise<T>
+
+type Produce = (tx: unknown) => Promise<SerializedResponse>
+
+/** A request's key. */
+interface RouteClaim extends Claim {
+  /** What to compare with the stored fingerprint, if that can be one which version 0.3 has computed. */
+  readonly comparedWith?: Uint8Array
+}
+
+const OPTIONS = ['db', 'caller', 'requireKey', 'key', 'body']
+
+/** With this timeout, a duplicate waits 5 seconds for its key. */
+const LIMITS = { connectTimeoutMs: 5_000, timeoutMs: 30_000 }
+
+const ANY_JSON = unchecked()
+
+/** All clients share Node's thread pool. */
+const slowHashes = new SlowHashQueue()
+
+/** These statuses invite the client to repeat the same request. */
+const TRANSIENT_STATUSES = new Set([401, 403, 408, 425, 429])
+
+/** What a missing value becomes in a template string. */
+const NOT_A_CALLER = /^(?:\s*|undefined|null|NaN|\[object Object\])$/
+
+/** Ends a transaction with the handler's response or error, so that neither is taken for an error of the protocol. */
+class Rollback extends Error {
+  readonly response: SerializedResponse | undefined
+
+  constructor(response: SerializedResponse | undefined, cause?: unknown) {
+    super('the route has rolled its transaction back', { cause })
+    this.response = response
+  }
+}
+
+/** Builds the `respondOnce` of one client. */
+export function createRespondOnce(withDatabase: WithDatabase): RespondOnce {
+  const routes = new IdempotentRoutes(withDatabase)
+  const respondOnce = async (
+    target: object,
+    options: RespondOnceOptions<object>,
+    handler: (context: { readonly tx: unknown }) => unknown,
+  ): Promise<unknown> => {
+    assertKnownOptions('respondOnce', options, OPTIONS)
+    const exchange = toExchange(target)
+    let thrown: Rollback | undefined
+    const produce: Produce = async (tx) => {
+      let response: SerializedResponse
+      thrown = undefined
+      try {
+        response = await serializeResponse(exchange, await handler({ tx }))
+      } catch (error) {
+        thrown = new Rollback(undefined, error)
+        throw thrown
+      }
+      if (response.status >= 400) throw new Rollback(response)
+      return response
+    }
+    try {
+      return await exchange.send(await routes.respond(exchange, options, produce))
+    } catch (error) {
+      // The handler may have turned the error of `for update nowait` into its own.
+      if (thrown !== undefined && isHoldfastError(error, 'HF_DB_LOCK_TIMEOUT')) throw thrown.cause
+      if (!(error instanceof Rollback)) return exchange.send(toProblem(error))
+      if (error.response === undefined) throw error.cause
+      return exchange.send(error.response)
+    }
+  }
+  // The client determines the type of `tx`, and the framework that of the result.
+  return respondOnce as RespondOnce
+}
+
+/** The transactions of one client's routes. */
+class IdempotentRoutes {
+  readonly #withDatabase: WithDatabase
+  readonly #cleanup = new KeyCleanup()
+  /** The requests that share this object take turns with a key. */
+  readonly #world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+
+  constructor(withDatabase: WithDatabase) {
+    this.#withDatabase = withDatabase
+  }
+
+  /** Returns a response that has committed. @throws Rollback for any other outcome of the handler. */
+  async respond(
+    exchange: Exchange,
+    options: RespondOnceOptions<object>,
+    produce: Produce,
+  ): Promise<SerializedResponse> {
+    const { db } = options
+    const claim = await readClaim(exchange, options)
+    if (claim === undefined) return this.#transact(db, ({ tx }) => produce(tx))
+    const response = await whenKeyIsFree({ world: this.#world }, claim, LIMITS, () =>
+      this.#runOnce(db, claim, produce).catch((error: unknown) => {
+        const refusal = error instanceof Rollback ? error.response : undefined
+        // A vendor redelivers after any error, and expects the event to be handled then.
+        if (refusal === undefined || 'key' in options || !isFinal(refusal.status)) throw error
+        return this.#runOnce(db, claim, async () => refusal)
+      }),
+    )
+    await this.#cleanup.afterRequest((work) => this.#transact(db, ({ tx }) => work(toExecutor(tx))))
+    return response
+  }
+
+  async #runOnce(db: object, claim: RouteClaim, produce: Produce): Promise<SerializedResponse> {
+    const take = async (inbox: Executor) => ({
+      keyClaim: { ...claim, fingerprint: claim.comparedWith ?? claim.fingerprint },
+      isNew: await tryClaimKey(inbox, claim),
+    })
+    const stored = await this.#transact(db, ({ tx, afterCallback }) =>
+      executeOnce(toExecutor(tx), take, async () => {
+        const { status, headers, body } = await produce(tx)
+        await afterCallback()
+        return { status, body: JSON.stringify({ headers, body }) }
+      }),
+    )
+    const { headers, body }: Omit<SerializedResponse, 'status'> = JSON.parse(stored.body)
+    // Version 0.3 has stored cookies.
+    const { 'set-cookie': _cookies, ...others } = headers
+    const mark = stored.isReplayed ? { [header.replayed]: 'true' } : {}
+    return { status: stored.status, headers: { ...others, ...mark }, body }
+  }
+
+  #transact<T>(db: object, work: (client: ClientHandle) => Promise<T>): Promise<T> {
+    return this.#withDatabase((database) => {
+      const host = { database, world: this.#world, onErrorAfterCommit: warnAfterCommit }
+      return transactThrough(db, host, LIMITS, (_, client) => work(client))
+    })
+  }
+}
+
+function warnAfterCommit(error: unknown): void {
+  process.emitWarning(`The \`db\` of \`respondOnce\` has failed after its commit: ${String(error)}`)
+}
+
+function isFinal(status: number): boolean {
+  return status < 500 && !TRANSIENT_STATUSES.has(status)
+}
+
+/** Returns `undefined` if the request has no key and needs none. */
+async function readClaim(
+  exchange: Exchange,
+  options: RespondOnceOptions<object>,
+): Promise<RouteClaim | undefined> {
+  const caller = readCaller(options.caller)
+  if (!isComparable(options.body))
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail:
+        'the option `body` of `respondOnce` has a value that JSON would lose, such as a `File` or a `Map`',
+      fix: 'Pass JSON data, with a checksum in place of each file. With Hono, omit `body` to compare the whole form.',
+    })
+  const isWebhook = 'key' in options
+  const sent = exchange.header('idempotency-key')
+  if (!isWebhook && sent === undefined && options.requireKey !== true) return undefined
+  const { key } = options
+  const id = isWebhook ? readEventId(Number.isFinite(key) ? String(key) : key) : readKey(sent)
+  const { method, url } = exchange
+  const { pathname, searchParams } = new URL(url.startsWith('/') ? `http://host${url}` : url)
+  // Without the mount path, a key that is reused with another value in it is a mismatch. A vendor, however, sends the
+  // same event to each of its endpoints. Another spelling of one endpoint must find the key, and is then a mismatch.
+  const prefix = isWebhook ? unescape(exchange.mountPath ?? '').toLowerCase() : ''
+  // A release that renames a parameter must still find the keys.
+  const route =
+    exchange.route === undefined ? pathname : prefix + exchange.route.replaceAll(/\/:\w+/g, '/:')
+  const scope = `${ONCE_SCOPE}:${JSON.stringify([isWebhook ? 'webhook' : 'route', route, caller])}`
+  const salt = `${scope}\0${id}`
+  if (isWebhook)
+    return { scope, id, fingerprint: fingerprint([method, pathname], [method, pathname], salt) }
+  searchParams.sort()
+  const body = options.body ?? (await exchange.readBody())
+  const input = [method, pathname, searchParams.toString(), body]
+  const fast = fingerprint(input, input, salt)
+  if (!hasSecretField(searchParams, body)) return { scope, id, fingerprint: fast }
+  const deadline = Deadline.in(nodeClock, LIMITS.connectTimeoutMs)
+  const slow = await slowHashes.run(deadline, () => slowFingerprint(input, input, salt))
+  // `isSameInput` accepts either half.
+  return { scope, id, fingerprint: slow, comparedWith: Buffer.concat([slow, fast]) }
+}
+
+/** Looks at the names of the fields, as for a command without a schema. Hono has a form as a list of pairs. */
+function hasSecretField(query: URLSearchParams, body: unknown): boolean {
+  const form = Array.isArray(body) && body.every(Array.isArray) ? body : []
+  const fields = [query, form].map((pairs) => Object.fromEntries(Object(pairs)))
+  // A DTO becomes a plain object.
+  return holdsSecret(ANY_JSON, JSON.parse(JSON.stringify([body, fields])))
+}
+
+/** False if different values could have the same JSON. A DTO is compared by its public fields. */
+function isComparable(value: unknown): boolean {
+  if (isRepresentableAsJson(value) || value instanceof Uint8Array) return true
+  const hasFields =
+    Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]'
+  return hasFields && !hasMethods(value, 'pipe') && Object.values(Object(value)).every(isComparable)
+}
+
+function readCaller(caller: unknown): string {
+  const isId =
+    typeof caller === 'string' || typeof caller === 'number' || typeof caller === 'bigint'
+  if (isId && !NOT_A_CALLER.test(String(caller))) return String(caller)
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: "`respondOnce` has no `caller`, so one user could receive another user's response",
+    fix: "Authenticate first, and pass the user's ID as a string or a number. For a webhook, pass the vendor's name.",
+  })
+}
+
+/** Returns the response for an error of the protocol, and throws any other (R4). */
+function toProblem(error: unknown): SerializedResponse {
+  if (
+    !isHoldfastError(error) ||
+    !/^HF_(?:IDEMPOTENCY_KEY_|INPUT_INVALID|OVERLOADED)/.test(error.code)
+  )
+    throw error
+  const { status, headers, body } = problemReply(error, undefined, { isPublic: true })
+  return { status, headers, body: Buffer.from(body).toString() }
+}

@@ -1,0 +1,82 @@
+/**
+ * Checks and serializes what the handler of an idempotent route returns. This happens before the commit, because a
+ * stored response that cannot be sent would fail every retry.
+ */
+import { validateHeaderName, validateHeaderValue } from 'node:http'
+import { HoldfastError } from '../base/errors/error.ts'
+import { hasMethods } from '../db/sql-clients/members.ts'
+import type { Exchange, SerializedResponse } from './exchange.ts'
+
+/** The response of an idempotent route. */
+export interface RouteResponse {
+  /** From 200 to 599. A status that is set on the framework's own object has no effect. */
+  readonly status: number
+  /** Sent as JSON, of at most 1 MiB. A string is sent as it is if `headers` has a `content-type`. @defaultValue none */
+  readonly body?: unknown
+  /** Stored and replayed, unlike those that are set on the framework's own object. `set-cookie` is refused. */
+  readonly headers?: Readonly<Record<string, string | readonly string[]>> | Headers | undefined
+}
+
+const FIELDS = new Set(['status', 'body', 'headers'])
+const WITHOUT_BODY = new Set([204, 205, 304])
+const BODY_BYTES_MAX = 2 ** 20
+
+/** @throws HF_HANDLER_FAILED (effect none), or the TypeError of an invalid header or of a value that is not JSON. */
+export async function serializeResponse(
+  exchange: Exchange,
+  returned: unknown,
+): Promise<SerializedResponse> {
+  if (exchange.isSent()) throw invalidResponse('was sent before the commit')
+  // The tag rules out a `Response` and an array, whose own keys say nothing.
+  const isObject = Object.prototype.toString.call(returned) === '[object Object]'
+  if (!isObject || Object.keys(Object(returned)).some((name) => !FIELDS.has(name)))
+    throw invalidResponse('is not an object with `status` and, at most, `body` and `headers`')
+  const { status, body, headers: given = {} }: RouteResponse = Object(returned)
+  if (!Number.isInteger(status) || status < 200 || status > 599)
+    throw invalidResponse('has no `status` from 200 to 599')
+  const headers: Record<string, string | readonly string[]> = {}
+  for (const [name, value] of listHeaders(given)) {
+    validateHeaderName(name)
+    if (name.toLowerCase() === 'set-cookie')
+      throw invalidResponse(
+        'has a cookie, which would be stored and replayed',
+        "Set it on the framework's own object, as with `res.cookie`. Only the first response then has it.",
+      )
+    for (const each of [value].flat()) validateHeaderValue(name, each)
+    headers[name.toLowerCase()] = value
+  }
+  if (body === undefined || WITHOUT_BODY.has(status)) return { status, headers, body: '' }
+  if (
+    body instanceof Uint8Array ||
+    ['arrayBuffer', 'pipe', 'pipeTo', 'then'].some((each) => hasMethods(body, each))
+  )
+    throw invalidResponse('has bytes, a stream or a promise as its body')
+  const isText = typeof body === 'string' && 'content-type' in headers
+  headers['content-type'] ??= 'application/json; charset=utf-8'
+  const text = isText
+    ? body
+    : await exchange.serialize(body, status, String(headers['content-type']))
+  if (exchange.isSent()) throw invalidResponse('was sent by a hook before the commit')
+  const bytes = Buffer.byteLength(text)
+  if (bytes > BODY_BYTES_MAX)
+    throw invalidResponse(`has ${bytes} bytes, but the limit is ${BODY_BYTES_MAX}`)
+  return { status, headers, body: text }
+}
+
+function listHeaders(given: object): (readonly [string, string | readonly string[]])[] {
+  if (!(Symbol.iterator in Object(given))) return Object.entries(given)
+  if (!hasMethods(given, 'getSetCookie'))
+    throw invalidResponse('has `headers` that are neither a plain object nor a `Headers`')
+  // The method identifies the class in any realm.
+  return [...(given as Headers)]
+}
+
+function invalidResponse(
+  problem: string,
+  fix = 'Return the response, as in `return { status: 201, body: order }`. Holdfast sends it after the commit.',
+): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: `the response of \`respondOnce\` ${problem}, so the transaction was rolled back`,
+    fix,
+  })
+}

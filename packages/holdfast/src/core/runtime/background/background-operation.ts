@@ -1,0 +1,86 @@
+/**
+ * Gives one piece of background work, such as a run of a schedule, its own trace.
+ */
+import {
+  type BackgroundKind,
+  type OperationContext,
+  runInContext,
+} from '../../telemetry/context.ts'
+import { type ErrorDetails, reportError } from '../../telemetry/report-error.ts'
+import type { FailedWork } from '../../telemetry/events.ts'
+import { isSampled, newTrace, type Trace } from '../../telemetry/trace-context.ts'
+import type { SpanAttributes, SpanLink } from '../../telemetry/span.ts'
+import type { ServiceContext } from '../../../services/context/service-context.ts'
+
+/** Describes the work. The fields of `OperationContext` apply to everything that it calls. */
+export interface BackgroundOperationOptions extends Pick<
+  OperationContext,
+  'deadline' | 'criticality' | 'lease' | 'principal' | 'tenant'
+> {
+  readonly kind: BackgroundKind
+  /** The name in logs and metrics, such as `ledger@report`. */
+  readonly operation: string
+  readonly spanName: string
+  readonly attributes?: SpanAttributes
+  /** The span that has asked for the work, in another trace. */
+  readonly link?: Trace | undefined
+  /** Names the work in the reports of its errors. */
+  readonly work?: FailedWork
+}
+
+/** Work that no request has caused, from its start until `end`. */
+export interface BackgroundOperation {
+  readonly traceId: string
+  /** Runs a function as part of the operation. */
+  run<T>(work: () => T): T
+  /** Reports an error under the operation's name and trace. */
+  report(error: unknown, details?: ErrorDetails): void
+  /** Ends the span, as failed if there is an error type. Only the first call counts. */
+  end(errorType?: string): void
+}
+
+/** Starts a span that has no parent, even if the caller is inside another one. */
+export function startBackgroundOperation(
+  serviceContext: ServiceContext,
+  { kind, spanName, attributes, link, work, ...fields }: BackgroundOperationOptions,
+): BackgroundOperation {
+  const { operation } = fields
+  const ids = newTrace(serviceContext.world.random)
+  const span = serviceContext.tracer?.start(undefined, {
+    name: spanName,
+    kind: 'internal',
+    attributes: { 'holdfast.operation': operation, ...attributes },
+    links: link === undefined ? [] : [toLink(link)],
+    ids,
+    isDetached: true,
+  })
+  // Viewers follow a link in only one direction, so the other trace gets a span that links back.
+  const backLink =
+    span !== undefined && link !== undefined && isSampled(link)
+      ? serviceContext.tracer?.start(link, {
+          name: `attempt of ${spanName}`,
+          kind: 'internal',
+          attributes: { ...attributes },
+          links: isSampled(span) ? [toLink(span)] : [],
+          isDetached: true,
+        })
+      : undefined
+  const context = { ...fields, background: { kind }, trace: span ?? ids }
+  const { traceId } = context.trace
+  return {
+    traceId,
+    run: (part) => runInContext(context, part),
+    report: (error, details) =>
+      runInContext(context, () =>
+        reportError(serviceContext, operation, error, { ...details, traceId, work }),
+      ),
+    end(errorType) {
+      span?.end(errorType)
+      backLink?.end(errorType)
+    },
+  }
+}
+
+function toLink({ traceId, spanId }: Trace): SpanLink {
+  return { traceId, spanId }
+}

@@ -1,0 +1,295 @@
+/**
+ * Outbox and inbox operations for caller-managed transactions, used by code that does not run in a
+ * Holdfast host.
+ *
+ * Both only need to run statements in the transaction that makes the business change. The caller
+ * begins and commits that transaction.
+ *
+ * Invariants:
+ *   T1. An event's outbox rows exist if and only if the caller's transaction commits.
+ *   T2. At the READ COMMITTED isolation level, work takes effect once per idempotency key while the
+ *       key is retained. A later run returns the result of the first.
+ *   T3. This module never begins, commits or rolls back a transaction.
+ *   T4. Backlog limits apply as they do to a handler's events (`backlog.ts`). The backlog is
+ *       measured in the caller's transaction about once per second. An emitted event counts until
+ *       the next measurement, even if the caller does not commit.
+ *   T5. If a key is canceled before its work runs, the work never runs. Canceling a key does not
+ *       affect completed work.
+ *   T6. Each tenant has its own keys, and so has the code without a tenant. Version 0.2 did not record
+ *       for whom it stored a key, so such a key counts for everyone until it expires.
+ *   T7. The first tenant to use a key stores it in a row whose ID depends only on the key. Each further
+ *       tenant gets a row of its own, after that first transaction has ended.
+ *
+ * Emit events last, because the lock on an event's ordering key is held until the commit.
+ */
+import { CURRENT_BUCKET, UNASSIGNED_BUCKET } from '../db/tables/buckets.ts'
+import { inFrameworkSchema } from '../db/framework-schema.ts'
+import { Producer } from '../db/producer.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { Contract } from '../../calls/model/contract.ts'
+import { describeIssues } from '../model/schema.ts'
+import type { Emit, EmitOptions } from '../model/handler.ts'
+import { producerOf, type System } from '../../services/model/system.ts'
+import type { SqlExecutor } from '../model/executor.ts'
+import { unchecked } from '../model/unchecked.ts'
+import { type CommandResponse, toStoredResponse } from './idempotent-transaction.ts'
+import { type Claim, claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
+import { inProgressError } from './key-wait.ts'
+import { reportUnawaitableEvents } from '../../services/context/receipts.ts'
+import type { LogSink } from '../telemetry/logger.ts'
+import type { Tracer } from '../telemetry/tracer.ts'
+import type { World } from '../base/world/world.ts'
+import { capture } from '../model/serialization/serialize.ts'
+import { BacklogGauge } from './outbox/backlog.ts'
+import { createEmitter } from './outbox/emit-buffer.ts'
+import { OUTBOX_CHANNEL } from './outbox/next-due.ts'
+import { writeEvents } from './outbox/writer.ts'
+
+/**
+ * Has one function for each event that the contract declares, such as `outbox.placed(executor,
+ * order)`.
+ */
+export type Outbox<C extends Contract> = {
+  readonly [K in keyof Emit<C>]: (
+    executor: SqlExecutor,
+    ...emitted: Parameters<Emit<C>[K]>
+  ) => Promise<Emitted>
+}
+
+/** Describes the result of emitting an event. */
+export interface Emitted {
+  /**
+   * The edges on which the event was dropped because the backlog is full and the contract sets
+   * `overflow: 'drop'`.
+   */
+  readonly dropped: readonly string[]
+}
+
+/**
+ * Creates the outbox of the service that implements `contract`. Its events go to their subscribers
+ * in `system`.
+ *
+ * The service's host must use the same database. It picks up new events within a second and
+ * delivers them. Create one outbox per database, because the outbox caches the size of the backlog.
+ *
+ * @throws HF_DECLARATION_INVALID if the service is not in the system.
+ */
+export function outboxOf<C extends Contract>(
+  contract: C,
+  {
+    system,
+    world,
+    tracer,
+    logs,
+  }: {
+    readonly system: System
+    readonly world: Pick<World, 'clock' | 'random'>
+    readonly tracer?: Tracer
+    readonly logs?: LogSink
+  },
+): Outbox<C> {
+  const { name, operations } = contract['~contract']
+  const service = system.services.find((each) => each.name === name)
+  if (service?.db.sharding !== undefined) {
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `service '${name}' is sharded, so only its handlers can emit its events`,
+      fix: 'Move the transaction into a command, which Holdfast routes and fences.',
+    })
+  }
+  if (service === undefined) {
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `system '${system.name}' has no service '${name}', so its events would never be delivered`,
+    })
+  }
+  // A placeholder for the caller's database. The backlog gauge uses only its identity.
+  const database = {}
+  // Holdfast cannot know whether the caller commits, so it reports no telemetry.
+  const serviceContext = {
+    service,
+    system,
+    world,
+    database,
+    tracer,
+    logs,
+    onTelemetry: () => {},
+    wake: () => {},
+  }
+  const edges = system.eventEdges.filter((edge) => producerOf(edge) === name)
+  const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)
+  const emit =
+    (event: string) =>
+    async (tx: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
+      const executor = new Producer(tx, { service: name }, OUTBOX_CHANNEL)
+      const emitted = createEmitter(contract, service.streams)
+      emitted.emit[event]?.(payload, options)
+      const pendingEvents = await emitted.collect()
+      reportUnawaitableEvents(serviceContext, pendingEvents, 'Your own transaction')
+      await gauge.measureInTransaction(executor)
+      const flushed = await writeEvents(serviceContext, executor, pendingEvents)
+      flushed.afterCommit()
+      return { dropped: flushed.dropped }
+    }
+  const events = Object.keys(operations).filter((each) => operations[each]?.kind === 'event')
+  // Object.fromEntries loses the type of each key. The keys are exactly the contract's events.
+  return Object.fromEntries(events.map((each) => [each, emit(each)])) as unknown as Outbox<C>
+}
+
+/** Describes the result of `runOnce`. */
+export interface OnceResult<T> {
+  readonly value: T
+  /** True if an earlier transaction did the work, in which case `value` is its stored result. */
+  readonly isReplayed: boolean
+}
+
+/** The inbox scope of the keys that `runOnce` stores. The scopes of routes begin with it, and share its retention. */
+export const ONCE_SCOPE = 'once'
+
+const ANY_JSON = unchecked()
+
+/** An idempotency key of the application. A number is the same key as its digits. */
+type OnceKey = string | number | bigint
+
+/** Inserts the row of a key, or returns false if it exists. */
+type Take = (inbox: SqlExecutor, keyClaim: Claim) => Promise<boolean>
+
+/** The row that has a key, and whether this transaction has just inserted it. */
+interface TakenKey {
+  readonly keyClaim: Claim
+  readonly isNew: boolean
+}
+
+function isName(value: unknown): value is OnceKey {
+  return typeof value === 'string'
+    ? value !== ''
+    : typeof value === 'bigint' || Number.isFinite(value)
+}
+
+/** Returns the tenant as text, which is empty for none. It can come from a principal that no schema has parsed. */
+function toOwner(tenant: unknown): string {
+  if ((tenant ?? '') === '') return ''
+  if (isName(tenant)) return String(tenant)
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail:
+      "the principal's `tenant` is not a string, so its keys cannot be kept from other tenants",
+    fix: "Pass the tenant's ID as `tenant`.",
+  })
+}
+
+/** Finds or inserts the row that has a key for one tenant (T6, T7). The stored response names the row's `owner`. */
+async function takeOwnedKey(
+  inbox: SqlExecutor,
+  key: unknown,
+  owner: string,
+  take: Take,
+): Promise<TakenKey> {
+  if (!isName(key))
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: 'the key of `runOnce` or `cancelKey` is empty, or is neither a string nor a number',
+      fix: "Pass a key that identifies the work, such as 'invoice-17'.",
+    })
+  const first = { scope: ONCE_SCOPE, id: String(key) }
+  const own = { ...first, scope: `${ONCE_SCOPE}:${JSON.stringify(['tenant', owner])}` }
+  // The tenant's own row is younger than the first one, and can remain when that has expired.
+  if ((await findVisibleRecord(inbox, own)) !== undefined) return { keyClaim: own, isNew: false }
+  if (await take(inbox, first)) return { keyClaim: first, isNew: true }
+  const record = await findVisibleRecord(inbox, first)
+  const stored: { readonly owner?: string } = JSON.parse(record?.body ?? '{}')
+  if ((stored.owner ?? owner) === owner) return { keyClaim: first, isNew: false }
+  return { keyClaim: own, isNew: await take(inbox, own) }
+}
+
+/**
+ * Runs `work` once per key and tenant, in the transaction of `executor`. The key is retained for
+ * one year. A concurrent run with the same key waits until this transaction ends.
+ *
+ * The result must be JSON, because it is stored with the key. If `work` throws, roll back the
+ * transaction.
+ *
+ * @throws HF_IDEMPOTENCY_KEY_CANCELLED (effect none) if the key was canceled.
+ * @throws HF_CONFIG_INVALID (effect none) for an invalid key, and on a shard unless Holdfast has
+ *   routed the transaction.
+ * @throws HF_HANDLER_FAILED (effect none) if a replay could not return the same value, such as a
+ *   `Date`.
+ */
+export async function runOnce<T>(
+  executor: SqlExecutor,
+  key: OnceKey,
+  work: () => Promise<T>,
+  tenant?: unknown,
+): Promise<OnceResult<T>> {
+  let first: OnceResult<T> | undefined
+  const owner = toOwner(tenant)
+  const take = (inbox: SqlExecutor): Promise<TakenKey> => takeOwnedKey(inbox, key, owner, claim)
+  const { body } = await executeOnce(executor, take, async () => {
+    const value = await work()
+    const stored = capture(ANY_JSON, value, 'output')
+    if (stored.issues !== undefined) {
+      throw new HoldfastError('HF_HANDLER_FAILED', {
+        detail: `the result of \`runOnce\` cannot be stored for a replay: ${describeIssues(stored.issues)}`,
+        fix: 'Return plain JSON data, and roll the transaction back.',
+        cause: stored.cause,
+      })
+    }
+    first = { value, isReplayed: false }
+    return { status: 200, body: JSON.stringify({ value: stored.json, owner }) }
+  })
+  // The same key identifies the same work, so the stored result has type T.
+  return first ?? { value: Reflect.get(Object(JSON.parse(body)), 'value') as T, isReplayed: true }
+}
+
+/**
+ * Claims a key with `take` and stores the response of `work`, or returns the response of an earlier claim (T2).
+ *
+ * @throws HF_IDEMPOTENCY_KEY_MISMATCH, HF_IDEMPOTENCY_KEY_CANCELLED; HF_IDEMPOTENCY_KEY_IN_PROGRESS if `take` has not
+ *   waited for a concurrent claim; HF_CONFIG_INVALID on a shard (effect none)
+ */
+export async function executeOnce(
+  executor: SqlExecutor,
+  take: (inbox: SqlExecutor) => Promise<TakenKey>,
+  work: () => Promise<{ readonly status: number; readonly body: string }>,
+): Promise<CommandResponse> {
+  const framework = await openInbox(executor)
+  const { keyClaim, isNew } = await take(framework)
+  if (isNew) {
+    const response = await work()
+    await storeResponse(framework, keyClaim, response)
+    return { ...response, isReplayed: false }
+  }
+  const record = await findVisibleRecord(framework, keyClaim)
+  if (record === undefined) throw inProgressError(keyClaim.id)
+  const replay = toStoredResponse(record, keyClaim)
+  // A key has no response yet if its own work uses it again.
+  if (record.body === undefined) throw inProgressError(keyClaim.id)
+  return replay
+}
+
+/**
+ * Cancels an idempotency key before its work runs, in the transaction of `executor`. A later
+ * `runOnce` with the key throws HF_IDEMPOTENCY_KEY_CANCELLED without running the work. Returns
+ * false and changes nothing if the work has already completed.
+ */
+export async function cancelKey(
+  executor: SqlExecutor,
+  key: OnceKey,
+  tenant?: unknown,
+): Promise<boolean> {
+  const framework = await openInbox(executor)
+  const owner = toOwner(tenant)
+  const { keyClaim, isNew } = await takeOwnedKey(framework, key, owner, insertTombstone)
+  if (!isNew) return (await findVisibleRecord(framework, keyClaim))?.state === 'cancelled'
+  await storeResponse(framework, keyClaim, { status: 200, body: JSON.stringify({ owner }) })
+  return true
+}
+
+const IS_UNROUTED = `select 1 as found where hf.is_shard() and ${CURRENT_BUCKET} = ${UNASSIGNED_BUCKET}`
+
+/** Another shard would not know the key, and a move could lose the work. */
+async function openInbox(executor: SqlExecutor): Promise<SqlExecutor> {
+  const framework = inFrameworkSchema(executor)
+  if ((await framework.query(IS_UNROUTED, [])).rows.length === 0) return framework
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail:
+      'this database is a shard, so `runOnce`, `respondOnce` and `cancelKey` cannot be used in your own transaction',
+    fix: 'Move the transaction into a command with an idempotency key, which Holdfast routes and fences.',
+  })
+}

@@ -1,0 +1,152 @@
+/**
+ * Builds the part of a handler's context that every read-write transaction has.
+ */
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { openExecutor } from './application-executor.ts'
+import { type BindToContext, captureContext, currentPrincipal } from '../telemetry/context.ts'
+import { createLogger } from '../telemetry/logger.ts'
+import { lazyFunction, lazyObject } from '../runtime/lazy.ts'
+import type { PendingEvent } from '../runtime/pending-event.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { useOf } from '../runtime/use.ts'
+import type { WriteScope, WriteScopePart } from '../runtime/handler-hooks.ts'
+import { frameworkExecutor } from '../db/framework-schema.ts'
+import type { Transaction } from '../db/database.ts'
+import type { EmitOptions, EventOptions } from '../model/handler.ts'
+import type { Event, NamedOperation } from '../../calls/model/contract.ts'
+import type { Logger } from '../model/logger.ts'
+import type { Principal } from '../model/principal.ts'
+import { sharesTables } from '../../services/model/worker-system.ts'
+import type { Use } from '../model/dependency.ts'
+import { PendingOperations } from './pending-operations.ts'
+import { createSavepointListener, followSavepoints } from './savepoints.ts'
+import { ApplicationOutbox, type CapturedEvent, captureEvent } from './outbox/application-outbox.ts'
+import { createEmitter, type Emitter } from './outbox/emit-buffer.ts'
+
+type EmitAny = (event: NamedOperation<Event>, payload: unknown, options?: EventOptions) => void
+
+/** The state of one handler invocation in one transaction. */
+export interface HandlerScope {
+  /**
+   * The run-time form of `TransactionContext`, which also has the members that features add. Spread
+   * it into the context of the handler.
+   */
+  readonly context: {
+    readonly tx: unknown
+    readonly emit: Emitter['emit'] & EmitAny
+    readonly principal: Principal | undefined
+    readonly use: Use
+    readonly log: Logger
+  }
+  /**
+   * Closes the scope after the handler has returned, and returns the events that it emitted. Inline
+   * projections run now, unless the handler's writes will be discarded.
+   */
+  collect(options?: { readonly isDiscarded: boolean }): Promise<readonly PendingEvent[]>
+}
+
+/**
+ * Opens the scope of one handler invocation. A retried transaction needs a new scope. Its functions
+ * act for the current operation, wherever they are called.
+ */
+export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction): HandlerScope {
+  const { service, hooks = [] } = serviceContext
+  const pending = new PendingOperations()
+  const emitter = createEmitter(service.contract, service.streams)
+  const scope: WriteScope = {
+    tx,
+    bind: captureContext(),
+    addEvents: (events) => emitter.addAll(events),
+    track: (operation) => pending.track(operation),
+  }
+  const parts: WriteScopePart[] = []
+  for (const each of hooks)
+    if (each.openWriteScope) parts.push(each.openWriteScope(serviceContext, scope))
+  const principal = currentPrincipal()
+  const executor = parts.reduce(
+    (inner, part) => part.wrapExecutor?.(inner) ?? inner,
+    openExecutor(serviceContext, tx, principal, 'read-write'),
+  )
+  // The events of other contracts, until the scope is closed.
+  let shared: CapturedEvent[] | undefined = []
+  const emitAny: EmitAny = (event, payload, options) => {
+    assert(shared !== undefined, 'an event must be emitted before its handler returns')
+    const own = event?.contract === service.name ? emitter.emit[event.name] : undefined
+    // The emitter checks the options.
+    if (own !== undefined) return own(payload, options as EmitOptions | undefined)
+    const captured = captureEvent(event, payload, options)
+    assertMayEmit(serviceContext, event)
+    shared.push(captured)
+  }
+  const mark = (): (() => void) => {
+    const marks = [emitter, ...parts].map((each) => each.mark?.())
+    const count = shared?.length ?? 0
+    return () => {
+      shared?.splice(count)
+      marks.forEach((restore) => restore?.())
+    }
+  }
+  tx.client?.onStatement(createSavepointListener(mark))
+  const context = {
+    tx: tx.client?.tx ?? service.db.wrapExecutor(followSavepoints(executor, mark)),
+    emit: lazyFunction(() => bindEmit(scope.bind, emitter.emit, emitAny)),
+    principal,
+    use: useOf(serviceContext),
+    log: lazyObject(() => scope.bind(createLogger)(serviceContext)),
+  }
+  for (const { members } of parts) Object.assign(context, members)
+  return {
+    context,
+    collect: async (options = { isDiscarded: false }) => {
+      if (!pending.isEmpty) await pending.settle()
+      if (tx.client !== undefined) await tx.client.afterCallback()
+      for (const part of parts) if (part.close !== undefined) await part.close(options)
+      const captured = options.isDiscarded ? [] : (shared ?? [])
+      shared = undefined
+      if (captured.length > 0)
+        for (const write of await applicationOutboxOf(serviceContext).write(
+          frameworkExecutor(tx),
+          captured,
+        ))
+          tx.afterCommit(() => write.afterCommit())
+      return emitter.collect()
+    },
+  }
+}
+
+function bindEmit(
+  bind: BindToContext,
+  emit: Emitter['emit'],
+  emitAny: EmitAny,
+): Emitter['emit'] & EmitAny {
+  const result = bind(emitAny)
+  // An assignment would fail for an event called `name` or `length`.
+  for (const [name, emitEvent] of Object.entries(emit))
+    Object.defineProperty(result, name, {
+      enumerable: true,
+      configurable: true,
+      value: bind(emitEvent),
+    })
+  // The loop has added a member for each event.
+  return result as Emitter['emit'] & EmitAny
+}
+
+function assertMayEmit({ service, system }: ServiceContext, event: NamedOperation<Event>): void {
+  const members = [...system.services, ...system.external]
+  if (sharesTables(service) && !members.some(({ name }) => name === event.contract)) return
+  throw new HoldfastError('HF_EVENT_INVALID', {
+    detail: `service '${service.name}' cannot emit ${event.contract}.${event.name}, because its subscribers do not read this service's tables`,
+    fix: "Declare the event in the service's own contract.",
+  })
+}
+
+/** By database, because each job can have a context of its own. */
+const applicationOutboxes = new WeakMap<object, ApplicationOutbox>()
+
+function applicationOutboxOf(serviceContext: ServiceContext): ApplicationOutbox {
+  const outbox =
+    applicationOutboxes.get(serviceContext.database) ?? new ApplicationOutbox(serviceContext)
+  applicationOutboxes.set(serviceContext.database, outbox)
+  return outbox
+}

@@ -1,0 +1,339 @@
+/**
+ * Runs a handler in its own transaction, at most once per idempotency key or event ID.
+ *
+ * Commands and event handlers both use this module. One transaction claims the key or ID, and writes
+ * the handler's changes, the emitted events and the stored response. A duplicate runs no handler
+ * code and gets the stored response.
+ *
+ * A command usually runs without a savepoint, and inserts its inbox row with COMMIT. A business
+ * error then rolls back, which releases the key's lock, and a second transaction stores it. A request
+ * that may be a duplicate of such a command first gives it time to do that. It then inserts its row
+ * and runs the handler in a savepoint, as every serializable command does (ADR 0084).
+ *
+ * Invariants:
+ *   O1. The claim is the first statement, and the handler does not start until the claim has
+ *       succeeded.
+ *   O2. A business error rolls back the handler's writes. The response that reports it is stored,
+ *       unless another request has taken the key since the rollback. Both then get that one's response.
+ *   O3. Events enter the outbox in the handler's transaction, so they exist if and only if it
+ *       commits.
+ *   O4. An exception rolls back everything, including the claim.
+ *   O5. A transaction runs exactly one handler invocation (ADR 0029).
+ *   O6. A duplicate is reported as done only when the original is as durable as a new commit would
+ *       be (I4 in `core/transaction/inbox.ts`).
+ */
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { Deadline } from '../base/time/deadline.ts'
+import { issueReceipts } from '../../services/context/receipts.ts'
+import type { Statement } from '../db/connection.ts'
+import { type HandlerScope, openHandlerScope } from './handler-scope.ts'
+import {
+  type Claim,
+  type InboxRecord,
+  claimAll,
+  claimKey,
+  insertRecordStatement,
+  lockKey,
+  storeRefusal,
+  storeResponseStatement,
+  lockClaims,
+  findRecord,
+  findRecordWithTimeout,
+} from './inbox.ts'
+import { currentShareClaim } from '../db/connection-share.ts'
+import type { Transaction, TransactionOptions } from '../db/database.ts'
+import { whenVisible } from '../db/distribution.ts'
+import { isSameInput } from './fingerprint.ts'
+import { inProgressError, type KeyWait, lockTimeoutFor, whenKeyIsFree } from './key-wait.ts'
+import { prepareOutboxWrite } from './outbox/writer.ts'
+import { transact } from './own-client.ts'
+import type { PendingEvent } from '../runtime/pending-event.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+
+/** Holds the result of a handler invocation, ready to be committed. */
+export interface HandlerResult {
+  readonly status: number
+  /**
+   * The response body exactly as it will be sent, or `undefined` if it does not need to be stored.
+   */
+  readonly body: string | undefined
+  readonly events: readonly PendingEvent[]
+  /**
+   * True if the handler returned a business error. Its writes and events are discarded, and only
+   * the response is stored.
+   */
+  readonly isRefused: boolean
+}
+
+/** Holds a command's response, which is either new or replayed from the inbox. */
+export interface CommandResponse {
+  readonly status: number
+  readonly body: string
+  readonly isReplayed: boolean
+}
+
+/** Configures one execution of a command handler. */
+export interface ExecuteOptions extends KeyWait {
+  /** If `undefined`, the command is not deduplicated and runs every time. */
+  readonly claim: Claim | undefined
+}
+
+type CommandHandler = (tx: Transaction) => Promise<HandlerResult>
+
+/** Runs a command's handler in one transaction, once per claim. */
+export function executeCommand(
+  serviceContext: ServiceContext,
+  options: ExecuteOptions,
+  handler: CommandHandler,
+): Promise<CommandResponse> {
+  const { database, service } = serviceContext
+  const { claim: keyClaim } = options
+  let insertsFirst = service.db.isolation === 'serializable'
+  let hasWaited = false
+  const work = async (tx: Transaction): Promise<CommandResponse> => {
+    if (keyClaim === undefined) return runWithoutKey(serviceContext, tx, handler)
+    if (insertsFirst) return insertAndRun(serviceContext, tx, keyClaim, handler)
+    const { record, isLocked } = await lockKey(tx, keyClaim)
+    if (record !== undefined) return toStoredResponse(record, keyClaim)
+    if (isLocked && !hasWaited) return runAndInsert(serviceContext, tx, keyClaim, handler)
+    // If the lock is free again, the original has rolled back and may be about to store a business error.
+    insertsFirst = isLocked
+    hasWaited = true
+    throw inProgressError(keyClaim.id)
+  }
+  const attempt = (timeoutMs: number): Promise<CommandResponse> =>
+    database.transaction(buildTransactionOptions(serviceContext, timeoutMs), work)
+  if (keyClaim === undefined) return attempt(options.timeoutMs)
+  const response = whenKeyIsFree(serviceContext, keyClaim, options, attempt)
+  return whenVisible(database, response, ({ isReplayed }) => isReplayed)
+}
+
+/** Runs the handler of a key that is locked and has no row. */
+async function runAndInsert(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  keyClaim: Claim,
+  handler: CommandHandler,
+): Promise<CommandResponse> {
+  const result = await handler(tx)
+  const stored =
+    result.body === undefined ? undefined : { status: result.status, body: result.body }
+  if (!result.isRefused) {
+    const response = completeCommand(serviceContext, tx, result)
+    tx.beforeCommit(insertRecordStatement(keyClaim, stored))
+    return response
+  }
+  // The connection is kept, because the key is unlocked until the next transaction begins.
+  await tx.restart()
+  const isStored = await runClaim(() => storeRefusal(tx, keyClaim, stored), keyClaim.id)
+  return isStored ? completeCommand(serviceContext, tx, result) : replay(tx, keyClaim)
+}
+
+/** Holds the key from before the handler until the commit, also after a business error. */
+async function insertAndRun(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  keyClaim: Claim,
+  handler: CommandHandler,
+): Promise<CommandResponse> {
+  if (!(await claimKey(tx, keyClaim))) return replay(tx, keyClaim)
+  const result = await runInSavepoint(tx, handler)
+  const response = completeCommand(serviceContext, tx, result)
+  const { status, body } = result
+  if (body !== undefined) tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))
+  return response
+}
+
+async function runWithoutKey(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  handler: CommandHandler,
+): Promise<CommandResponse> {
+  // Only a commit confirms that what the handler has read is serializable.
+  if (serviceContext.service.db.isolation === 'serializable')
+    return completeCommand(serviceContext, tx, await runInSavepoint(tx, handler))
+  const result = await handler(tx)
+  if (result.isRefused) {
+    await tx.restart()
+    // The response reveals what the handler has read, so it needs a commit's quorum and position.
+    tx.beforeCommit({ text: 'select 1', params: [] })
+  }
+  return completeCommand(serviceContext, tx, result)
+}
+
+/** Adds the handler's events to the commit (O3), and returns its response. */
+function completeCommand(
+  serviceContext: ServiceContext,
+  tx: Transaction,
+  { status, body = '', events, isRefused }: HandlerResult,
+): CommandResponse {
+  const flushed = isRefused ? undefined : prepareOutboxWrite(serviceContext, events)
+  if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)
+  tx.afterCommit(() => flushed?.afterCommit())
+  return { status, body, isReplayed: false }
+}
+
+/** Identifies the events of one handler invocation: one ID, or several for a batch subscription. */
+export interface EventClaims {
+  readonly scope: string
+  readonly ids: readonly string[]
+  readonly timeoutMs: number
+  /**
+   * True if the IDs have just been found unclaimed. The claim then travels with the handler's first statement.
+   * If another delivery wins the race, the handler has started, but PostgreSQL skips all of its statements.
+   */
+  readonly areUnclaimed?: boolean
+}
+
+/**
+ * Runs an event handler in one transaction. The handler gets the IDs that were not consumed before,
+ * and is not called if there are none. Returns those IDs.
+ */
+export async function executeEventHandler(
+  serviceContext: ServiceContext,
+  { scope, ids, timeoutMs, areUnclaimed = false }: EventClaims,
+  handler: (tx: Transaction, newIds: ReadonlySet<string>) => Promise<readonly PendingEvent[]>,
+): Promise<ReadonlySet<string>> {
+  const work = async (tx: Transaction): Promise<ReadonlySet<string>> => {
+    if (areUnclaimed) tx.deferAll(ids.map((id) => insertRecordStatement({ scope, id })))
+    const claimed = areUnclaimed
+      ? new Set(ids)
+      : await whenVisible(
+          serviceContext.database,
+          runClaim(() => claimAll(tx, scope, ids), scope),
+          ({ size }) => size < ids.length,
+        )
+    if (claimed.size === 0) {
+      tx.beforeCommit(lockClaims(scope, ids))
+      return claimed
+    }
+    const prepared = prepareOutboxWrite(serviceContext, await handler(tx, claimed))
+    if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
+    tx.afterCommit(() => prepared.afterCommit())
+    return claimed
+  }
+  const deadline = Deadline.in(serviceContext.world.clock, timeoutMs)
+  try {
+    return await transact(serviceContext, buildTransactionOptions(serviceContext, timeoutMs), work)
+  } catch (error) {
+    const hasLostRace = isHoldfastError(error) && Object(error.data).constraint === 'inbox_pkey'
+    if (!areUnclaimed || !hasLostRace) throw error
+    return executeEventHandler(
+      serviceContext,
+      { scope, ids, timeoutMs: deadline.remainingMs() },
+      handler,
+    )
+  }
+}
+
+/**
+ * Runs background work in one transaction, and writes the events that it emits (O3). Nothing is
+ * claimed in the inbox, so `work` must begin with a statement that prevents it from running twice.
+ */
+export function executeTransaction<T>(
+  serviceContext: ServiceContext,
+  timeoutMs: number,
+  work: (tx: Transaction, context: HandlerScope['context']) => Promise<T>,
+  {
+    storeReceipts,
+    ...options
+  }: Pick<TransactionOptions, 'connectTimeoutMs'> & {
+    /** Returns the statement that keeps the receipts of the transaction's events. */
+    readonly storeReceipts?: (receipts: readonly string[]) => Statement
+  } = {},
+): Promise<T> {
+  return transact(
+    serviceContext,
+    { ...buildTransactionOptions(serviceContext, timeoutMs), ...options },
+    async (tx) => {
+      const scope = openHandlerScope(serviceContext, tx)
+      const value = await work(tx, scope.context)
+      const { events, receipts } = issueReceipts(serviceContext, await scope.collect())
+      if (receipts.length > 0 && storeReceipts) tx.beforeCommit(storeReceipts(receipts))
+      const prepared = prepareOutboxWrite(serviceContext, events)
+      if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
+      tx.afterCommit(() => prepared.afterCommit())
+      return value
+    },
+  )
+}
+
+function buildTransactionOptions(
+  { service }: ServiceContext,
+  timeoutMs: number,
+): TransactionOptions & { readonly lockTimeoutMs: number } {
+  const { isolation = 'read committed' } = service.db
+  return {
+    timeoutMs,
+    isolation,
+    lockTimeoutMs: lockTimeoutFor(timeoutMs),
+    share: currentShareClaim(),
+  }
+}
+
+/**
+ * Reports a lock timeout during the claim as a duplicate in progress. Lock timeouts in the handler
+ * are not converted.
+ */
+async function runClaim<T>(insertClaim: () => Promise<T>, id: string): Promise<T> {
+  try {
+    return await insertClaim()
+  } catch (error) {
+    throw isHoldfastError(error, 'HF_DB_LOCK_TIMEOUT') ? inProgressError(id, error) : error
+  }
+}
+
+/**
+ * Returns the stored response of an earlier run, if any, so that the caller can skip the prepare
+ * step.
+ */
+export async function findStoredResponse(
+  serviceContext: ServiceContext,
+  keyClaim: Claim,
+  timeoutMs: number,
+): Promise<CommandResponse | undefined> {
+  const options = buildTransactionOptions(serviceContext, timeoutMs)
+  const { database } = serviceContext
+  const read = findRecordWithTimeout(database, keyClaim, options)
+  const record = await whenVisible(database, read, Boolean)
+  return record === undefined ? undefined : toStoredResponse(record, keyClaim)
+}
+
+/** Returns true if a request with this key has committed, whatever its input was. */
+export async function isKeyUsed(
+  serviceContext: ServiceContext,
+  keyClaim: Claim,
+  timeoutMs: number,
+): Promise<boolean> {
+  const options = buildTransactionOptions(serviceContext, timeoutMs)
+  return (await findRecordWithTimeout(serviceContext.database, keyClaim, options)) !== undefined
+}
+
+async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse> {
+  const record = await findRecord(tx, keyClaim)
+  if (record === undefined) throw inProgressError(keyClaim.id)
+  return toStoredResponse(record, keyClaim)
+}
+
+/** Returns the response to replay. @throws HF_IDEMPOTENCY_KEY_CANCELLED, HF_IDEMPOTENCY_KEY_MISMATCH */
+export function toStoredResponse(record: InboxRecord, keyClaim: Claim): CommandResponse {
+  // This check comes first, because a tombstone has no fingerprint.
+  if (record.state !== 'done') {
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', {
+      detail: `the key '${keyClaim.id}' is ${record.state}`,
+    })
+  }
+  if (!isSameInput(record.fingerprint, keyClaim.fingerprint)) {
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', {
+      detail: `the key '${keyClaim.id}' was first used with a different input`,
+    })
+  }
+  return { status: record.status ?? 200, body: record.body ?? '', isReplayed: true }
+}
+
+async function runInSavepoint(tx: Transaction, handler: CommandHandler): Promise<HandlerResult> {
+  return tx.savepoint(async () => {
+    const result = await handler(tx)
+    return { keep: !result.isRefused, value: result }
+  })
+}

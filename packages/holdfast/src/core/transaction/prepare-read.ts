@@ -1,0 +1,90 @@
+/**
+ * Implements `read`, with which a prepare phase queries the service's own database.
+ *
+ * Invariants:
+ *   P1. Each `read` is one read-only transaction that ends by the handler's deadline.
+ *   P2. No call starts inside it, so a slow dependency cannot hold a connection.
+ */
+import { awaitQueries, transact } from './own-client.ts'
+import { openExecutor } from './application-executor.ts'
+import { currentPrincipal } from '../telemetry/context.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { currentShareClaim } from '../db/connection-share.ts'
+import { currentTransaction } from '../db/transaction-context.ts'
+import { findDatabaseError } from '../db/sqlstate.ts'
+import type { Transaction } from '../db/database.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import type { Call } from '../model/handler.ts'
+import { DEADLINE_MS_MAX } from '../model/limits.ts'
+import type { Deadline } from '../base/time/deadline.ts'
+
+/** Distinguishes errors of this service's database from those that a callee reports about its own. */
+const readErrors = new WeakSet<HoldfastError>()
+
+/** Returns true if the database failed during a `read`. */
+export function isReadError(error: HoldfastError): boolean {
+  return readErrors.has(error)
+}
+
+/** Runs `work` in a read-only transaction (P1), which is on the primary unless `route` opens it. */
+export async function runRead<T>(
+  serviceContext: ServiceContext,
+  deadline: Pick<Deadline, 'remainingMs'>,
+  work: (tx: unknown) => T | PromiseLike<T>,
+  route?: (run: (tx: Transaction) => Promise<T>) => Promise<T>,
+): Promise<T> {
+  const { db } = serviceContext.service
+  const principal = currentPrincipal()
+  const timeoutMs = Math.min(deadline.remainingMs(), DEADLINE_MS_MAX)
+  if (timeoutMs <= 0)
+    throw new HoldfastError('HF_DEADLINE_EXPIRED', {
+      detail: 'the deadline passed before `read` could begin',
+    })
+  const { isolation = 'read committed' } = db
+  const options = { timeoutMs, readOnly: true, isolation, share: currentShareClaim() }
+  const run = async (tx: Transaction): Promise<T> =>
+    awaitQueries(
+      work(
+        tx.client?.tx ?? db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only')),
+      ),
+    )
+  try {
+    return await (route?.(run) ?? transact(serviceContext, options, run))
+  } catch (cause) {
+    // The replica router rejects a read that would overload the primary.
+    const error = isHoldfastError(cause, 'HF_OVERLOADED') ? cause : findDatabaseError(cause)
+    if (error === undefined) throw cause
+    // This is a bug in the handler. HF_DB_READ_ONLY would be retried as a failover.
+    if (error.code === 'HF_DB_READ_ONLY') {
+      throw new HoldfastError('HF_HANDLER_FAILED', {
+        detail: '`read` tried to write or to lock rows',
+        fix: 'Move the statement to the transaction phase of the handler.',
+        cause,
+      })
+    }
+    readErrors.add(error)
+    throw error
+  }
+}
+
+/** Returns a `call` function that fails inside a transaction (P2). */
+export function refuseInsideRead(call: Call): Call {
+  const outcome: Call['outcome'] = (operation, input, options) =>
+    currentTransaction() === undefined
+      ? call.outcome(operation, input, options)
+      : Promise.resolve({ kind: 'failed', error: callInsideReadError() })
+  const guarded: (...args: Parameters<Call>) => Promise<unknown> = (operation, input, options) =>
+    currentTransaction() === undefined
+      ? call(operation, input, options)
+      : Promise.reject(callInsideReadError())
+  // `guarded` returns the result of `call` unchanged.
+  return Object.assign(guarded, { outcome }) as Call
+}
+
+function callInsideReadError(): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail:
+      '`call` was used inside `read` or another transaction, which holds a database connection',
+    fix: 'Return the data from the transaction, and make the call afterward.',
+  })
+}

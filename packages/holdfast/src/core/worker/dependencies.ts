@@ -1,0 +1,201 @@
+/**
+ * Creates and closes the application dependencies of one running service.
+ *
+ * Invariants:
+ *   D1. Dependencies are created once, in the order of their declaration, and closed in reverse.
+ *   D2. Every instance that was created is closed once, even if startup fails, if the service drains
+ *       while it starts, or if another `close` fails.
+ *   D3. Each `create` and `close` has a timeout.
+ *   D4. The error for an invalid configuration also lists all other invalid configurations.
+ */
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { throwUnlisted } from '../runtime/use.ts'
+import { withTimeout } from '../base/async/with-timeout.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import type {
+  Dependency,
+  DependencyContext,
+  Environment,
+  PgPool,
+  Replacement,
+  Use,
+} from '../model/dependency.ts'
+import { invalidConfiguration } from '../model/configuration.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { System } from '../../services/model/system.ts'
+import type { Timers } from '../base/world/world.ts'
+
+const CREATE_MS_MAX = 30_000
+const CLOSE_MS_MAX = 10_000
+
+/** Supplies the application's configuration and replaces its dependencies. */
+export interface DependencySources {
+  /** The variables that `configuration`, `dependency` and authenticators read. @defaultValue none */
+  readonly environment?: Environment | undefined
+  /** Replacements for dependencies, created by `replace`. @defaultValue none */
+  readonly replacements?: readonly Replacement[] | undefined
+}
+
+interface Instance {
+  readonly value: unknown
+  /** The declaration or override that created the value. */
+  readonly source: Dependency
+}
+
+/** Keeps the service's internals out of the public `DependencyContext`. */
+const creators = new WeakMap<DependencyContext, ServiceContext>()
+
+/** Returns the running service that has passed this context to a dependency's `create`. */
+export function serviceCreating(context: DependencyContext): ServiceContext | undefined {
+  return creators.get(context)
+}
+
+/** The instances of one service's dependencies. */
+export class ServiceDependencies {
+  readonly #service: Service
+  readonly #timers: Timers
+  readonly #sources: DependencySources
+  readonly #pool: PgPool
+  readonly #instances = new Map<Dependency, Instance>()
+  #opening: Promise<void> | undefined
+
+  constructor(service: Service, timers: Timers, sources: DependencySources, pool: PgPool) {
+    this.#pool = pool
+    this.#service = service
+    this.#timers = timers
+    this.#sources = sources
+  }
+
+  /** Returns the instance of a dependency. */
+  readonly use: Use = <T>(dependency: Dependency<T>): T => {
+    const instance = this.#instances.get(dependency)
+    // The value comes from this declaration, or from an override of the same type.
+    if (instance !== undefined) return instance.value as T
+    if (!this.#service.dependencies.includes(dependency)) throwUnlisted(dependency)
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `the dependency '${dependency.name}' is used before it is created or after it is closed`,
+      fix: 'In the `dependencies` of the service, list it before the dependencies that use it.',
+    })
+  }
+
+  /** Creates the instances. @throws HF_CONFIG_INVALID, HF_DEPENDENCY_FAILED (effect none) */
+  open(running?: ServiceContext): Promise<void> {
+    return (this.#opening ??= this.#createAll(running))
+  }
+
+  /** Closes the instances, and returns the names of those that failed to close. Never rejects. */
+  async close(): Promise<readonly string[]> {
+    await this.#opening?.catch(() => {})
+    const failed: string[] = []
+    for (const [dependency, instance] of [...this.#instances].toReversed()) {
+      await this.#closeInstance(instance).catch(() => failed.push(dependency.name))
+      this.#instances.delete(dependency)
+    }
+    return failed
+  }
+
+  async #createAll(running: ServiceContext | undefined): Promise<void> {
+    for (const dependency of this.#service.dependencies) {
+      const source = sourceOf(dependency, this.#sources)
+      this.#instances.set(dependency, await this.#createInstance(source, running))
+    }
+  }
+
+  async #createInstance(
+    source: Dependency,
+    running: ServiceContext | undefined,
+  ): Promise<Instance> {
+    const service = this.#service.name
+    const context = {
+      env: this.#sources.environment ?? {},
+      use: this.use,
+      service,
+      pool: this.#pool,
+    }
+    if (running !== undefined) creators.set(context, running)
+    const creating = (async () => ({ value: await source.create(context), source }))()
+    try {
+      return await withTimeout(this.#timers, CREATE_MS_MAX, creating)
+    } catch (cause) {
+      // An instance that arrives after the timeout is not used, but may hold resources (D2).
+      creating.then(async (late) => this.#closeInstance(late)).catch(() => {})
+      // The configurations that come later may be invalid too (D4).
+      if (source['~check'] !== undefined && isHoldfastError(cause, 'HF_CONFIG_INVALID'))
+        await checkConfigurations([this.#service], this.#timers, this.#sources)
+      if (
+        isHoldfastError(cause, 'HF_CONFIG_INVALID') ||
+        isHoldfastError(cause, 'HF_DECLARATION_INVALID')
+      )
+        throw cause
+      throw new HoldfastError('HF_DEPENDENCY_FAILED', {
+        detail: `service '${service}' could not create '${source.name}'`,
+        cause,
+      })
+    }
+  }
+
+  async #closeInstance({ value, source: { close } }: Instance): Promise<void> {
+    // The same declaration created the value.
+    if (close !== undefined) await withTimeout(this.#timers, CLOSE_MS_MAX, close(value as never))
+  }
+}
+
+/** Returns the override of a dependency, or else the dependency itself. */
+function sourceOf(dependency: Dependency, { replacements = [] }: DependencySources): Dependency {
+  // Overrides match by name, because each simulated process evaluates the declarations again.
+  const sources = replacements.map((each) => each['~replacement'])
+  return sources.find(({ name }) => name === dependency.name) ?? dependency
+}
+
+/**
+ * Checks all configurations of the services, except replaced ones, without creating a dependency.
+ *
+ * @throws HF_CONFIG_INVALID (effect none) with the problems of all of them (D4).
+ */
+export async function checkConfigurations(
+  services: readonly Service[],
+  timers: Timers,
+  sources: DependencySources,
+): Promise<void> {
+  const declared = new Set(services.flatMap(({ dependencies }) => dependencies))
+  const checks = [...declared].map(async (dependency) => {
+    const { name, '~check': check } = sourceOf(dependency, sources)
+    if (check === undefined) return undefined
+    return withTimeout(timers, CREATE_MS_MAX, check(sources.environment ?? {})).catch(
+      () => `configuration '${name}': its schema did not finish in ${CREATE_MS_MAX} ms`,
+    )
+  })
+  const problems = (await Promise.all(checks)).filter((each) => each !== undefined)
+  if (problems.length > 0) throw invalidConfiguration(problems)
+}
+
+/**
+ * Checks that each override replaces exactly one declaration. Otherwise a test could use the real
+ * dependency without noticing.
+ *
+ * @throws HF_CONFIG_INVALID (effect none)
+ */
+export function checkReplacements(
+  { services }: System,
+  replacements: readonly Replacement[] = [],
+): void {
+  const declared = [...new Set(services.flatMap(({ dependencies }) => dependencies))]
+  const seen = new Set<string>()
+  for (const each of replacements) {
+    if (!('~replacement' in each))
+      throw invalidReplacement('each entry must be created by `replace`')
+    const { name } = each['~replacement']
+    const { length } = declared.filter((dependency) => dependency.name === name)
+    if (length === 0) throw invalidReplacement(`no service lists a dependency named '${name}'`)
+    if (length > 1) throw invalidReplacement(`${length} different dependencies are named '${name}'`)
+    if (seen.has(name)) throw invalidReplacement(`'${name}' is replaced twice`)
+    seen.add(name)
+  }
+}
+
+function invalidReplacement(problem: string): HoldfastError {
+  return new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `replacements: ${problem}`,
+    fix: 'Pass one `replace` for each dependency to replace, and give that dependency a name that is unique in the system.',
+  })
+}

@@ -1,0 +1,107 @@
+/**
+ * Checks each new database server (`core/db/restore.ts`), at the start and while the service runs, and
+ * reports a restore. It also notices if the tables are truncated under the service (`core/db/emptied-schema.ts`).
+ *
+ * Holdfast's own transactions do not wait for this worker, because they run the check when they need
+ * it. The application's own transactions cannot do that.
+ */
+import { BackgroundLoop } from '../runtime/background/background-loop.ts'
+import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { IS_CHECK_DUE, recoverFromRestore } from '../db/restore.ts'
+import { IS_UNRECORDED_SQL, markIfTruncated, registerWriter } from '../db/emptied-schema.ts'
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+
+const POLL_INTERVAL_MS = 4_000
+
+/** A check can wait a minute for a lock, which must not delay a shutdown. */
+const ABANDON_MS = 1_000
+
+const RESTORED_AT = `coalesce((select extract(epoch from restored_at)::text from hf.restore), '')`
+
+const SELECT_STATE = `
+  select ${IS_CHECK_DUE} as "isDue", ${RESTORED_AT} as "restoredAt",
+    ${IS_UNRECORDED_SQL} as "isUnrecorded", hf.database_identity() as identity`
+
+interface State {
+  readonly isDue: boolean
+  readonly restoredAt: string
+  readonly isUnrecorded: boolean
+  readonly identity: string
+}
+
+/** Watches one database on a PostgreSQL server. Other databases are never restored from a dump. */
+export class RestoreCheck implements BackgroundWorker {
+  readonly startsInEveryRole = true
+  readonly #context: ServiceContext
+  readonly #loop: BackgroundLoop
+  /** The latest restore that this instance has reported, or that was repaired before it started. */
+  #restoredAt: string | undefined
+  /** The identity of the database at the first check. */
+  #identity = ''
+  #unregister: (() => void) | undefined
+  readonly #reinitialize: () => Promise<void>
+
+  constructor(context: ServiceContext, reinitialize: () => Promise<void>) {
+    this.#reinitialize = reinitialize
+    this.#context = context
+    this.#loop = new BackgroundLoop(context, {
+      name: 'restore',
+      step: () => this.run().then(() => POLL_INTERVAL_MS),
+      idle: {
+        dueAt: (bind) =>
+          `case when ${IS_CHECK_DUE} or ${IS_UNRECORDED_SQL} or ${RESTORED_AT} <> ${bind(this.#restoredAt)} then now() end`,
+      },
+      abandonMs: ABANDON_MS,
+    })
+  }
+
+  /** Checks a migrated database. @throws HF_DB_RESTORE_INCOMPLETE (effect none) */
+  async run(): Promise<void> {
+    const { isDue, restoredAt, isUnrecorded, identity } = await this.#readState()
+    this.#identity ||= identity
+    this.#restoredAt ??= restoredAt
+    // Empty tables with another identity are a copy that the service was switched to, and its rows may still arrive.
+    if (isUnrecorded && identity === this.#identity) await this.#reinitialize()
+    if (isDue) await recoverFromRestore(this.#context.database)
+    const latest = isDue ? (await this.#readState()).restoredAt : restoredAt
+    if (latest === this.#restoredAt) return
+    this.#restoredAt = latest
+    // A truncation has removed the time of an earlier restore.
+    if (latest === '') return
+    const error = new HoldfastError('HF_DB_RESTORED', {
+      detail: 'the database was restored from a backup or moved to another cluster',
+      fix: 'The service continues. If the copy lacks recent commits, reconcile them as docs/operate/backup-and-restore.md describes.',
+    })
+    this.#loop.report(error)
+  }
+
+  start(): void {
+    this.#unregister = registerWriter(this.#identity)
+    this.#loop.start(POLL_INTERVAL_MS)
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([
+      this.#loop.stop(),
+      this.#unregister && this.#markIfTruncated().catch(() => undefined),
+    ])
+    this.#unregister?.()
+    this.#unregister = undefined
+  }
+
+  /** Covers a truncation since the last poll. If it fails, the next start reports the state of the tables. */
+  async #markIfTruncated(): Promise<void> {
+    const { database } = this.#context
+    const options = { timeoutMs: ABANDON_MS }
+    const { rows } = await database.query(`select where ${IS_UNRECORDED_SQL}`, [], options)
+    if (rows.length > 0) await database.transaction(options, markIfTruncated)
+  }
+
+  async #readState(): Promise<State> {
+    const [state] = (await this.#context.database.query<State>(SELECT_STATE)).rows
+    assert(state !== undefined, 'a select without a table returns one row')
+    return state
+  }
+}

@@ -1,0 +1,494 @@
+/**
+ * A step that starts workflows or jobs, and waits for them. It is a series of transactions, each of which looks at the
+ * children, starts or cancels some, and saves the journal. Its entry does not grow with the number of items.
+ *
+ * Invariants:
+ *   D1. A child exists if and only if its step has recorded it.
+ *   D2. A step that waits has marked one unfinished child, whose end wakes the parent. The step then looks at its
+ *       children again. So no end is missed, although most children never touch their parent's row.
+ *   D3. A step is compensated only after all of its children have stopped.
+ *   D4. A step whose descendants have a pivot is neither stopped nor compensated. If it cannot succeed, it lets all
+ *       children end and then waits for an operator, because a `catch` could not know what has taken effect.
+ */
+import { isHoldfastError } from '../base/errors/error.ts'
+import type { Database, Transaction } from '../db/database.ts'
+import { queryByIndex } from '../db/planner-settings.ts'
+import { unqualifyId } from '../runtime/tenant-id.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { usesReceipts } from '../../services/context/receipts.ts'
+import { CANCEL_SQL, setStatusSql } from '../queue/transitions.ts'
+import { describeIssues } from '../model/schema.ts'
+import { capture, captureForKey, writeStored } from '../model/serialization/serialize.ts'
+import { toSchemaInput } from '../model/serialization/validate.ts'
+import { withoutMarks } from '../model/serialization/stored-json.ts'
+import { addReceipts, RECEIPTS_MAX } from '../jobs/receipts.ts'
+import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from '../jobs/enqueue.ts'
+import { mayTakeEffectSql } from '../jobs/changes.ts'
+import { insertRuns, STATUS_SQL, toRunRow } from './client.ts'
+import type { Journal } from './journal.ts'
+import type { Action, StepOutcome } from './outcomes.ts'
+import { type InputOf, reviveChildren } from './repaired-children.ts'
+import type { ChildRequest } from './requests.ts'
+import type { WorkflowRuntime } from './runtime.ts'
+import { type Children, type PivotState, taskOf } from './states.ts'
+import { cancelDescendants, PARENT_REASON, type Query, readDescendants } from './tree.ts'
+import { describeProblem, encodeResult, workflowValues } from './values.ts'
+
+/** The context of one transaction in which a step looks at its children. */
+export interface ChildLook extends Action<ChildRequest> {
+  readonly serviceContext: ServiceContext
+  readonly runtime: WorkflowRuntime
+  readonly tx: Transaction
+  /** The transaction as the application uses it. */
+  readonly executor: unknown
+  readonly parent: Omit<JobParent, 'mayUndo' | 'wakes'>
+  readonly hasPassedPivot: boolean
+  /** The parent's `wakes` before the transaction. */
+  readonly wakes: number
+  /** Receives the error of an item that cannot be started. */
+  onInvalid(error: unknown): void
+}
+
+const PAGE_ITEMS = 500
+
+const { open, canceling, completed, failed } = CHILD_STATES
+const { invalidValue } = workflowValues
+
+/**
+ * Selects the step's children whose `CHILD_STATE_SQL` passes the comparison `states`, newest first within a state.
+ * Unless a statement of this file says otherwise, $1 is the step's key.
+ */
+const childrenSql = (columns: string, states: string, limit: string, key = '$1'): string => `
+  select ${columns}
+  from hf.job
+  where parent->>'key' = ${key}
+    and parent is not null
+    and ${CHILD_STATE_SQL} ${states}
+  order by ${CHILD_STATE_SQL} desc, enqueued_at desc
+  limit ${limit}`
+
+/** Updates a page of the step's children in some states. */
+const changeSql = (assignments: string, states: string, limit = PAGE_ITEMS): string => `
+  update hf.job as job
+  set ${assignments}
+  where (name, tenant, id) in (${childrenSql('name, tenant, id', states, `${limit} for no key update`)})`
+
+/** Marks one unfinished child, so that its end wakes the parent (D2). It changes no row if all have ended. */
+const AWAIT_LAST = changeSql(`parent = parent || '{"wakes": "always"}'`, `<= ${canceling}`, 1)
+
+/** Notes the cancellation in the unfinished jobs, with the reason $2. None of them starts again. */
+const NOTE_CANCELLATION = changeSql('cancel_reason = $2', `= ${open}`)
+
+/**
+ * Also stops them, unless they may take effect in their only attempt, which $3 says that they have. The step waits for
+ * such a job, and an operator settles it if its outcome is unknown (P11 in `planner.ts`).
+ */
+const CANCEL_JOBS = changeSql(
+  `${CANCEL_SQL}, cancel_reason = $2`,
+  `= ${open} and not ${mayTakeEffectSql('$3')}`,
+)
+
+/**
+ * Puts completed runs back on the queue, canceled for the reason $2. None of them has a pivot (D4), so the next
+ * attempt of each replays the function and compensates every step.
+ */
+const UNDO_RUNS = changeSql(
+  `${setStatusSql(`'ready'`)}, cancel_reason = $2, wakes = wakes + 1, result = null`,
+  `= ${completed}`,
+)
+
+/**
+ * Selects the newest failed child, and counts the failed children up to $2. It reads the checkpoint only of a run.
+ * That of a job holds application data, on which JSON operators can fail (T4 in `stored-json.ts`).
+ */
+const FIND_FAILED = `
+  select count(*) over ()::int, coalesce(run_id, id::text) as id, error,
+    case
+      when is_canceled then 'canceled'
+      when run_id is null then case error_code when 'HF_FAIL_REQUESTED' then error else error_code end
+      else coalesce(checkpoint->'failure'->>'code', nullif(checkpoint->'failure'->>'reason', 'failed'))
+    end as code,
+    ${STATUS_SQL} as status
+  from (${childrenSql('*', `= ${failed}`, '$2')}) as child
+  limit 1`
+
+/** Selects a row if a child workflow has undone something. Version 0.2 has not recorded that, so its runs count. */
+const FIND_UNDONE = `
+  select
+  from (${childrenSql('status, checkpoint', `= ${failed}`, 'all')}) as child
+  where status = 'completed'
+    and checkpoint->>'hasUndone' is distinct from 'false'
+  limit 1`
+
+/** Selects those of the step keys in $1 that have no failed child, and whose marked child has not ended (D2). */
+const FIND_QUIET = `
+  select step_key as key
+  from unnest($1::text[]) as step_key
+  where (${childrenSql(`parent->>'wakes'`, `<= ${canceling}`, '1', 'step_key')}) = 'always'
+    and (${childrenSql('true', `= ${failed}`, '1', 'step_key')}) is null`
+
+const READ_RESULT = childrenSql('result::text', `= ${completed}`, '1')
+
+/**
+ * Selects the newest receipts of the children. It reads one more than the parent's row keeps, and `addReceipts`
+ * turns that one into the placeholder for the rest.
+ */
+const READ_RECEIPTS = `
+  select distinct unnest(receipts) collate "C" as receipt
+  from hf.job
+  where parent->>'key' = $1
+    and parent is not null
+  order by 1 desc
+  limit ${RECEIPTS_MAX + 1}`
+
+/**
+ * Returns the keys of the waiting steps that need not look at their children. Without this, the end of each child
+ * would cost a transaction for every other open step.
+ */
+export async function findQuietSteps(
+  database: Database,
+  { entries }: Journal,
+): Promise<ReadonlySet<string>> {
+  const keys = entries.flatMap(
+    (each) => (taskOf(each).state === 'waiting' && each.children?.key) || [],
+  )
+  if (keys.length < 2) return new Set()
+  const { rows } = await queryByIndex<{ key: string }>(database, {
+    text: FIND_QUIET,
+    params: [keys],
+  })
+  return new Set(rows.map(({ key }) => key))
+}
+
+/** Cancels the descendants of the steps with these keys, or else returns the state of their pivots. */
+export async function stopDescendants(
+  { tx, runtime }: Pick<ChildLook, 'tx' | 'runtime'>,
+  keys: readonly string[],
+): Promise<PivotState | undefined> {
+  const { pivot, names } = await cancelDescendants(
+    queryIn(tx),
+    await readDescendants(queryIn(tx), keys),
+  )
+  for (const name of names) tx.afterCommit(() => runtime.jobs.announce(name))
+  return pivot
+}
+
+/** Looks at the step's children, and starts, cancels or compensates the next ones. */
+export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
+  const outcome = await advance(look)
+  if (outcome.kind !== 'waiting' && usesReceipts(look.serviceContext.system)) {
+    const { rows } = await query<{ receipt: string }>(look, READ_RECEIPTS)
+    const receipts = rows.map(({ receipt }) => receipt)
+    if (receipts.length > 0) look.tx.beforeCommit(addReceipts(look.parent, receipts))
+  }
+  return outcome
+}
+
+async function advance(look: ChildLook): Promise<StepOutcome> {
+  const { request, entry, serviceContext, runtime, tx } = look
+  const access = runtime.jobs.open(serviceContext, tx, request.job)
+  const mayUndo = request.workflow !== undefined && !request.keepsCompleted
+  const children = {
+    ...(entry.children ?? {
+      key: look.parent.key,
+      started: 0,
+      invalid: 0,
+      isExhausted: false,
+      mayUndo,
+    }),
+    generation: entry.generation || undefined,
+  }
+  if (look.isCompensation) return undo(look, access, children)
+  // A new generation means that an operator has repaired the step.
+  if (entry.children !== undefined && children.generation !== entry.children.generation) {
+    const hasMore = await reviveChildren(
+      queryIn(tx),
+      children.key,
+      await matchItems(look, access, children),
+    )
+    await access.onChange('enqueued', [])
+    if (hasMore)
+      return { kind: 'waiting', children: { ...children, generation: entry.children?.generation } }
+  }
+  return proceed(look, children.isExhausted ? children : await startMore(look, access, children))
+}
+
+function query<Row>({ tx, parent }: ChildLook, text: string, ...params: unknown[]) {
+  return queryIn(tx)<Row>(text, [parent.key, ...params])
+}
+
+/** Runs statements in a transaction, with plans that use indexes. */
+export function queryIn(tx: Transaction): Query {
+  return (text, params) =>
+    queryByIndex({ queryAll: (all) => tx.frameworkQueryAll(all) }, { text, params })
+}
+
+async function findPivot(
+  { request, tx, parent }: ChildLook,
+  only?: 'failed',
+): Promise<PivotState | undefined> {
+  if (request.workflow === undefined) return undefined
+  return (await readDescendants(queryIn(tx), [parent.key], only)).pivot
+}
+
+interface FailedChild {
+  readonly count: number
+  readonly id: string
+  readonly status: string
+  readonly error: string | null
+  readonly code: string | null
+}
+
+async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
+  const { kind, maxFailures } = look.request
+  const { started, invalid, isExhausted } = known
+  const isDone = isExhausted && (await query(look, AWAIT_LAST)).rowCount === 0
+  const waiting = {
+    kind: 'waiting',
+    children: known,
+    seenWakes: isExhausted ? look.wakes : undefined,
+  } as const
+  if (!isDone && (maxFailures === Infinity || known.pivot === 'passed')) return waiting
+  const [last] = (await query<FailedChild>(look, FIND_FAILED, Math.min(started, maxFailures + 1)))
+    .rows
+  const count = invalid + (last?.count ?? 0)
+  if (!isDone && count <= maxFailures) return waiting
+  const children = { ...known, pivot: await findPivot(look) }
+  if (!isDone && children.pivot !== undefined) return { ...waiting, children }
+  const fail = (advice: string): StepOutcome => {
+    const message = describeFailure(look, children, last) + advice
+    return { kind: 'child-failed', children, message, code: last?.code ?? undefined }
+  }
+  if (children.pivot !== undefined && count > 0 && (await findPivot(look, 'failed')) !== undefined)
+    return fail(
+      '. The pivot of a child that did not complete may have taken effect. ' +
+        'Settle it by hand, and record the result of this step with `--assume succeeded`',
+    )
+  if (count > maxFailures)
+    return fail(
+      children.pivot === undefined
+        ? ''
+        : '. Other children have passed their pivots, so nothing can be undone. ' +
+            'Run the failed ones again with `holdfast workflows retry`, or go on without them with ' +
+            '`--assume succeeded`. To accept failures in later runs, set `maxFailures`',
+    )
+  const output =
+    kind === 'child'
+      ? ((await query<{ result: string | null }>(look, READ_RESULT)).rows[0]?.result ?? '')
+      : encodeResult({ completed: started + invalid - count, failed: count }, 'the counts')
+  return { kind: 'ok', output, children }
+}
+
+function describeFailure(
+  { request }: ChildLook,
+  { invalid }: Children,
+  last: FailedChild | undefined,
+): string {
+  const { name, job } = request
+  if (last === undefined)
+    return `Step '${name}' has ${invalid} items that are invalid, or whose IDs are in use`
+  return (
+    `The child '${job.workflow ?? job.name}' ${unqualifyId(last.id)} of step '${name}' ` +
+    `ended as ${last.status}${last.error ? `: ${last.error}` : ''}`
+  )
+}
+
+async function startMore(
+  look: ChildLook,
+  access: JobAccess,
+  children: Children,
+): Promise<Children> {
+  const { items, job, kind } = look.request
+  const seen = children.started + children.invalid
+  const inputs =
+    typeof items === 'function'
+      ? await readPage(look, items, children)
+      : items.slice(seen, seen + PAGE_ITEMS)
+  const errors = inputs.length === 0 ? [] : await start(look, access, inputs, children)
+  // An item of a `fanOut` that cannot be started only counts as failed. For a `child` it is a mistake,
+  // because the function has computed that one input itself.
+  if (kind === 'child' && errors.length > 0) throw invalidValue(describeProblem(errors[0]))
+  if (errors.length > 0) look.onInvalid(errors[0])
+  const counts = {
+    started: children.started + inputs.length - errors.length,
+    invalid: children.invalid + errors.length,
+  }
+  if (typeof items !== 'function')
+    return { ...children, ...counts, isExhausted: seen + inputs.length >= items.length }
+  const after =
+    inputs.length === 0 ? undefined : { text: textOf(look, inputs.at(-1)), version: job.version }
+  return { ...children, ...counts, after, isExhausted: inputs.length === 0 }
+}
+
+async function readPage(
+  look: ChildLook,
+  items: (page: never) => unknown,
+  { after }: Children,
+): Promise<readonly unknown[]> {
+  const { job } = look.request
+  // The last item is the cursor, and an earlier release may have stored it. It is upcast to the current
+  // version, because `items` could otherwise misread it and start again from the beginning.
+  const json =
+    after && workflowValues.upcastStored(job.input, job, after.text, after.version, 'the last item')
+  const page = {
+    tx: look.executor,
+    after: after && toSchemaInput(job.input, json),
+    limit: PAGE_ITEMS,
+  }
+  // The function was declared for this database and this child.
+  const inputs = await items(page as never)
+  if (!Array.isArray(inputs) || inputs.length > PAGE_ITEMS)
+    throw invalidValue(
+      `\`items\` must return an array of at most \`limit\` inputs, which is ${PAGE_ITEMS}`,
+    )
+  if (
+    after &&
+    inputs.map((each) => withoutMarks(textOf(look, each))).includes(withoutMarks(after.text))
+  )
+    throw invalidValue('`items` has returned `after` again. Return only the inputs that follow it')
+  return inputs
+}
+
+function lenient(_key: string, value: unknown): unknown {
+  return typeof value === 'bigint' ? String(value) : value
+}
+
+/** Returns an item as JSON text. It also accepts an invalid item, which may still have to serve as the cursor. */
+function textOf({ request }: ChildLook, item: unknown, copy = capture): string {
+  const { input } = request.job
+  const captured = copy(input, item, 'stored')
+  if (captured.issues === undefined) return writeStored(input, captured.json, item) ?? 'null'
+  try {
+    return JSON.stringify(item, lenient) ?? 'null'
+  } catch (cause) {
+    throw invalidValue(
+      `an input of its child is invalid: ${describeIssues(captured.issues)}`,
+      cause,
+    )
+  }
+}
+
+/**
+ * Returns a child's idempotency key, which depends on both the position and the content of its item. Two items can be
+ * equal, and after a restore another item can have the same position.
+ */
+function keyOfItem(look: ChildLook, position: number, item: unknown): string {
+  return deriveKey(look.parent.key, position, withoutMarks(textOf(look, item, captureForKey)))
+}
+
+const ITEMS_CHANGED =
+  'its items or their IDs have changed since it started its children, so the repair cannot continue them. ' +
+  'Derive them from values that do not change, or cancel the run and start one with another ID'
+
+/**
+ * Finds the current item of each repaired child. A run is recognized by its ID, and one of several jobs by its key.
+ * Items that do not match the children are a mistake, because new children could repeat the effects of the old ones.
+ */
+async function matchItems(
+  look: ChildLook,
+  access: JobAccess,
+  children: Children,
+): Promise<InputOf> {
+  const { items, kind, job, workflow } = look.request
+  if (typeof items === 'function' || (kind === 'fanOut' && !children.mayHaveNewItems))
+    return () => undefined
+  if (children.isExhausted && items.length !== children.started + children.invalid)
+    throw invalidValue(ITEMS_CHANGED)
+  const runs = workflow && look.runtime.open(look.serviceContext, look.tx, workflow)
+  const inputs = new Map<string, string | undefined>()
+  for (const [position, input] of items.entries()) {
+    const key = keyOfItem(look, position, input)
+    // An invalid item has no child.
+    const row = await (runs ? toRunRow(runs, input, key) : toJobRow(access, { input }, 0)).catch(
+      () => undefined,
+    )
+    if (row !== undefined)
+      inputs.set('run_id' in row ? row.run_id : kind === 'child' ? '' : key, row.input)
+  }
+  return ({ id, idempotencyKey }) => {
+    const name = runs ? id : kind === 'child' ? '' : idempotencyKey
+    if (!inputs.has(name)) throw invalidValue(ITEMS_CHANGED)
+    return { input: inputs.get(name), version: job.version }
+  }
+}
+
+/** Returns the errors of the items that were not started. */
+async function start(
+  look: ChildLook,
+  access: JobAccess,
+  inputs: readonly unknown[],
+  { started, invalid, mayUndo }: Children,
+): Promise<readonly unknown[]> {
+  const { workflow, maxFailures } = look.request
+  const parent: JobParent = {
+    ...look.parent,
+    mayUndo: mayUndo && !look.hasPassedPivot,
+    wakes: maxFailures < Infinity ? 'on-failure' : undefined,
+  }
+  const errors: unknown[] = []
+  const convert = async <Row>(
+    toRow: (input: unknown, key: string) => Promise<Row>,
+  ): Promise<Row[]> => {
+    const rows: Row[] = []
+    for (const [index, input] of inputs.entries()) {
+      const key = keyOfItem(look, started + invalid + index, input)
+      await toRow(input, key).then(
+        (row) => rows.push(row),
+        (error: unknown) => errors.push(error),
+      )
+    }
+    return rows
+  }
+  if (workflow === undefined) {
+    const rows = await convert((input, key) =>
+      toJobRow(access, { input }, 0).then(() => ({ input, key })),
+    )
+    await enqueueJobs(
+      access,
+      rows.map(({ input }) => ({ input })),
+      parent,
+      rows.map(({ key }) => key),
+    )
+    return errors
+  }
+  const runs = look.runtime.open(look.serviceContext, look.tx, workflow)
+  const rows = await convert((input, key) => toRunRow(runs, input, key))
+  const { taken } = await insertRuns(runs, rows, parent)
+  const conflicts = taken.map(({ run_id: id }) =>
+    invalidValue(
+      `'${workflow.name}' was already started for the ID '${unqualifyId(id)}'. Each child needs its own ID`,
+    ),
+  )
+  return [...errors, ...conflicts]
+}
+
+async function undo(look: ChildLook, access: JobAccess, children: Children): Promise<StepOutcome> {
+  const isJob = look.request.workflow === undefined
+  // The first look cancels all runs at once, and none can reach a pivot afterward.
+  if (!isJob && look.entry.undo?.sentAtMs === undefined) {
+    const pivot = await stopDescendants(look, [children.key])
+    if (pivot !== undefined) return { kind: 'irreversible', children: { ...children, pivot } }
+  }
+  if (isJob || children.mayUndo) {
+    const { rowCount } = await (isJob
+      ? query(look, CANCEL_JOBS, PARENT_REASON, access.job.retry.maxAttempts === 1)
+      : query(look, UNDO_RUNS, PARENT_REASON))
+    if (rowCount > 0) {
+      await access.onChange(isJob ? 'canceled' : 'enqueued', [])
+      return { kind: 'waiting', children }
+    }
+  }
+  if (isJob && (await query(look, NOTE_CANCELLATION, PARENT_REASON)).rowCount > 0)
+    return { kind: 'waiting', children }
+  if ((await query(look, AWAIT_LAST)).rowCount > 0)
+    return { kind: 'waiting', children, seenWakes: look.wakes }
+  const undone = !isJob && (await query(look, FIND_UNDONE)).rowCount > 0
+  return { kind: 'ok', output: '', children, undone }
+}
+
+/** True if `lookAtChildren` has failed because of a mistake in the function, or needs another release. */
+export function isChildMistake(error: unknown): boolean {
+  return isHoldfastError(error, 'HF_WORKFLOW_INVALID')
+}

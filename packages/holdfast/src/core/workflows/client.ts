@@ -1,0 +1,547 @@
+/**
+ * Starts, informs and cancels runs in a transaction that the caller has opened.
+ *
+ * Invariants:
+ *   C1. A run exists if and only if the transaction that started it commits.
+ *   C2. An event for a run that has not started creates the run's row as `unmatched`. The event and the start
+ *       therefore lock the same row, and neither can miss the other.
+ *   C3. Every statement names the principal's tenant, so none reaches another's runs.
+ *   C4. An event for a run that may still need it is never dropped. It is kept, or its transaction fails.
+ */
+import { assert } from '../base/errors/assert.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import type { Executor } from '../db/connection.ts'
+import { IN_CURRENT_BUCKET } from '../db/bucket-fence.ts'
+import { inMs } from '../db/sql-times.ts'
+import { PRODUCER_CONDITION } from '../db/producer.ts'
+import { sqlTag } from '../db/statement-tags.ts'
+import { STUCK_AFTER_SQL } from '../db/tables/work.ts'
+import { qualifyId, unqualifyId } from '../runtime/tenant-id.ts'
+import { toStoredText } from '../runtime/background/stored-values.ts'
+import { fingerprint as fastFingerprint, slowFingerprint } from '../transaction/fingerprint.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import type {
+  CancelWorkflowResult,
+  StartedWorkflow,
+  WorkflowStatus,
+} from '../model/workflows/workflow-client.ts'
+import type { Principal } from '../model/principal.ts'
+import type { Schema } from '../model/schema.ts'
+import type { StartOptions } from '../model/jobs/job-client.ts'
+import type { Workflow } from '../model/workflows/workflow.ts'
+import { holdsSecret } from '../model/serialization/secrets.ts'
+import { jsonOf, type SerializedWork } from '../model/serialization/serialize.ts'
+import { STORED_UNDEFINED } from '../model/serialization/stored-json.ts'
+import { accountNameOf, currentContext } from '../telemetry/context.ts'
+import { formatTraceparent } from '../telemetry/trace-context.ts'
+import type { WorkflowChange } from '../telemetry/events.ts'
+import { checkStart, type JobAccess, type JobParent } from '../jobs/enqueue.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
+import { storedPrincipalOf } from '../jobs/actor.ts'
+import { wakeSql } from '../jobs/tables.ts'
+import {
+  type EventKey,
+  findFirstResult,
+  insertKeyedEventSql,
+  type SendResult,
+} from './event-keys.ts'
+import { IS_PARKED_SQL } from './parking.ts'
+import type { PivotState } from './states.ts'
+import type { Checkpoint } from './stored-journal.ts'
+import {
+  cancelDescendants,
+  cancelSql,
+  lockDescendants,
+  type Query,
+  readDescendants,
+  STEP_KEYS_SQL,
+} from './tree.ts'
+import type { StoredEvent } from './value-schemas.ts'
+import { encodeInput, workflowValues } from './values.ts'
+
+/** One declared workflow, as one principal uses it in one transaction. */
+export interface RunAccess extends Pick<JobAccess, 'executor' | 'place' | 'trace'> {
+  readonly workflow: Workflow
+  /**
+   * An executor that caches the plans of its statements, if the transaction has one. It is only for
+   * statements whose best plan does not depend on the data.
+   */
+  readonly plannedOnce?: Executor
+  readonly principal: Partial<Principal> | undefined
+  /** Tells the workers, and reports the change of each of these runs. */
+  onChange(
+    change: WorkflowChange | undefined,
+    runIds: readonly string[],
+    detail?: string,
+  ): Promise<void> | void
+}
+
+const { checkIdentifier, checkKey, invalidValue, serializeBounded } = workflowValues
+
+/** The primary key of a run in `hf.job`. */
+export type RunKey = readonly [name: string, tenant: string, id: string]
+
+/** Returns the key of the run that a tenant knows by this ID. */
+export function keyOf(
+  { workflow, principal }: Pick<RunAccess, 'workflow' | 'principal'>,
+  id: string,
+): RunKey {
+  const { name } = workflow.job
+  return [name, principal?.tenant ?? '', deriveKey(name, qualifyId(principal?.tenant, id))]
+}
+
+/**
+ * The SQL for a `WorkflowStatus`, or for `unmatched`. The first branch also covers ordinary jobs, whose checkpoints
+ * hold application data on which JSON operators can fail (T4 in `stored-json.ts`).
+ */
+export const STATUS_SQL = `(case
+  when status = 'unmatched' or run_id is null then status
+  when is_canceled then 'abandoned'
+  when status = 'completed' then case
+    when error is null then 'completed'
+    when checkpoint->>'hasUndone' = 'false' and checkpoint->'failure'->>'reason' in ('failed', 'refused') then 'failed'
+    else 'compensated'
+  end
+  when checkpoint->'failure' is null then 'running'
+  else 'compensating'
+end)`
+
+/** The SQL for the `stuckReason` of a run. */
+export const STUCK_REASON_SQL: string = `(case
+  when expires_at is null
+    and not is_canceled
+    and (${IS_PARKED_SQL} or setback_at - retrying_since >= ${STUCK_AFTER_SQL})
+  then error
+end)`
+
+/** The SQL condition for a row `job` that is no longer retained. */
+export const IS_EXPIRED = `coalesce(job.expires_at <= now() and hf.is_job_needed(job.parent) is not true, false)`
+const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED}`
+
+/** Matches the run whose `RunKey` is in $1, $2 and $3. */
+const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::text::uuid)'
+
+/** A run to start. */
+export interface NewRun {
+  readonly id: string
+  readonly run_id: string
+  readonly key: string
+  readonly input: string | undefined
+  readonly fingerprint: string | undefined
+  readonly idempotencyKey: string | undefined
+}
+
+/** Validates the input of a run. A child has an `idempotencyKey`. @throws HF_WORKFLOW_INVALID (effect none) */
+export async function toRunRow(
+  access: RunAccess,
+  input: unknown,
+  idempotencyKey?: string,
+): Promise<NewRun> {
+  const { workflow, principal, place } = access
+  const { job, name } = workflow
+  const serialized = await encodeInput(job, input)
+  const { text, parsed } = serialized
+  // Both functions were declared for this workflow's input.
+  const id = checkIdentifier(workflow.id(parsed as never), `the ID of '${name}'`)
+  const key = job.key ? checkKey(job.key(parsed as never), `the key of '${name}'`) : ''
+  place?.(parsed, key)
+  const fingerprint =
+    idempotencyKey === undefined
+      ? await fingerprintOf(job.input, serialized, `${workflow.storedName}\0${id}\0`)
+      : undefined
+  return {
+    id: keyOf(access, id)[2],
+    run_id: qualifyId(principal?.tenant, id),
+    key,
+    input: text,
+    fingerprint,
+    idempotencyKey,
+  }
+}
+
+/** Hashes only what the caller has passed, because defaults can differ between two calls. */
+async function fingerprintOf(
+  schema: Schema,
+  { passedText, parsed }: SerializedWork,
+  salt: string,
+): Promise<string> {
+  const passed = jsonOf({ text: passedText })
+  const hash = holdsSecret(schema, passed, parsed) ? slowFingerprint : fastFingerprint
+  return Buffer.from(await hash(passed, passed, salt)).toString('base64')
+}
+
+const STARTED_COLUMNS =
+  'version, context, parent, retention_ms, account, checkpoint, key, input, status, wake_at, enqueued_at'
+
+/**
+ * Returns the insert of the runs that `given` selects, without its action on a conflict. Each `wake_at` gets
+ * one microsecond for each earlier run, so that a batch starts in order. JSON is passed as text, which no
+ * driver converts.
+ *
+ * - $1, $2, $3: the name of the workflow's job, the tenant and the version of the input.
+ * - $4: the `JobParent` as JSON, or null.
+ * - $5: the retention in milliseconds.
+ * - $6: the account.
+ * - $7: the first `Checkpoint` as JSON.
+ */
+const insertSql = (given: string): string => `
+  insert into hf.job as job (name, tenant, id, run_id, ${STARTED_COLUMNS})
+  select $1::text, $2::text, id, run_id, $3::int, context::jsonb, $4::text::jsonb, $5::float8, $6::text, $7::text::json,
+    key, input::json, 'ready', clock_timestamp() + position * interval '1 microsecond', clock_timestamp()
+  from (${given}) as given(id, run_id, key, input, context, position)
+  where ${PRODUCER_CONDITION}
+  on conflict (name, tenant, id)`
+
+/**
+ * Selects a single run. $8 to $12 are the ID of its row, its own ID, its key, its input and its context. They
+ * are separate parameters, because setting up a scan of JSON would cost as much as inserting the run.
+ */
+const ONE_RUN = 'select $8::text::uuid, $9::text, $10::text, $11::text, $12::text, 0'
+
+/** Selects several runs. $8 is a JSON array that has an array of the values of `ONE_RUN` for each. */
+const MANY_RUNS = `
+  select (run->>0)::uuid, run->>1, run->>2, run->>3, run->>4, ordinality - 1
+  from json_array_elements($8::text::json) with ordinality as runs(run)`
+
+const INSERT_ONE = `${insertSql(ONE_RUN)} do nothing returning id::text`
+const INSERT_MANY = `${insertSql(MANY_RUNS)} do nothing returning id::text`
+
+/**
+ * Like `insertSql` for `MANY_RUNS`, with the options of a start. A delayed run has its start in its checkpoint,
+ * because an event wakes it earlier.
+ *
+ * - $9: the priority.
+ * - $10, $11: the delay in milliseconds, or else the time at which it ends. Both are null without a delay.
+ */
+const INSERT_WITH_OPTIONS = `
+  with start as materialized (
+    select moment,
+      greatest(moment, to_timestamp($11::float8 / 1000), moment + $10::float8 * interval '1 millisecond') as due
+    from clock_timestamp() as moment
+  )
+  insert into hf.job as job (name, tenant, id, run_id, ${STARTED_COLUMNS}, priority)
+  select ${sqlTag('independent-write')}
+    $1::text, $2::text, id, run_id, $3::int, context::jsonb, $4::text::jsonb, $5::float8, $6::text,
+    ($7::text::jsonb || jsonb_build_object('startedAtMs', floor(extract(epoch from due) * 1000)))::json,
+    key, input::json, case when due > moment then 'scheduled' else 'ready' end, due, moment, $9::int
+  from start, (${MANY_RUNS}) as given(id, run_id, key, input, context, position)
+  where ${PRODUCER_CONDITION}
+  on conflict (name, tenant, id)`
+
+/** The action on a conflict that also starts the runs for which early events have created an `unmatched` row (C2). */
+const REPLACE_UNMATCHED = `do update
+  set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
+    priority = excluded.priority,
+    bucket = excluded.bucket,
+    expires_at = null
+  where job.status = 'unmatched'
+    and job.expires_at > now()
+  returning id::text, wakes > 0 as "hasEvents"`
+
+/**
+ * Puts the early events of the run $1 into the current bucket. They may have arrived before the service was
+ * sharded, and must move with their run.
+ */
+const ADOPT_EVENTS = `
+  with keys as (
+    -- Their idempotency keys move too.
+    update hf.workflow_event_key
+    set bucket = default
+    where run = $1::text::uuid
+  )
+  update hf.workflow_event
+  set bucket = default
+  where run = $1::text::uuid`
+
+/**
+ * Deletes runs whose retention has ended, so that their IDs can be used again. $1 is the name of the
+ * workflow's job, $2 is the tenant, and $3 is a JSON array with the IDs of the rows.
+ */
+const DELETE_EXPIRED = `
+  delete from hf.job as job
+  where name = $1
+    and tenant = $2
+    and id in (select json_array_elements_text($3::text::json)::uuid)
+    and ${IS_EXPIRED}
+  returning hf.delete_run(id)::text`
+
+/** Starts runs, and returns those whose IDs are in use. */
+export async function insertRuns(
+  access: RunAccess,
+  rows: readonly NewRun[],
+  parent?: JobParent,
+  start?: ReturnType<typeof checkStart>,
+): Promise<{ readonly taken: readonly NewRun[] }> {
+  const { workflow, principal, executor, plannedOnce = executor } = access
+  const { name, version, retentionMs } = workflow.job
+  const tenant = principal?.tenant ?? ''
+  const trace = access.trace ?? currentContext()?.trace
+  const traceparent = trace && formatTraceparent(trace)
+  const isRemote = workflow.run === undefined
+  // A run keeps the longest time limit that it has met, so the worker's replaces 0.
+  const checkpoint: Checkpoint = { cycle: 0, timeoutMs: isRemote ? 0 : workflow.timeoutMs }
+  const common = {
+    traceparent,
+    principal: storedPrincipalOf(principal),
+    assumedRetentionMs: isRemote ? retentionMs : undefined,
+  }
+  const shared = [
+    name,
+    tenant,
+    version,
+    parent ? JSON.stringify(parent) : null,
+    retentionMs,
+    accountNameOf(principal) ?? '',
+    JSON.stringify(checkpoint),
+  ]
+  const pending = new Map(rows.toReversed().map((row) => [row.id, row]))
+  const started = new Set<NewRun>()
+  const insert = async (text: string): Promise<void> => {
+    const given = [...pending.values()].toReversed().map((row) => {
+      const { idempotencyKey, fingerprint } = row
+      const context = JSON.stringify({ ...common, idempotencyKey, fingerprint })
+      return [row.id, row.run_id, row.key, row.input ?? null, context]
+    })
+    const params = [...shared, ...(text === INSERT_ONE ? given.flat() : [JSON.stringify(given)])]
+    if (start !== undefined)
+      params.push(start.priority, start.due?.inMs ?? null, start.due?.atMs ?? null)
+    const inserted = await plannedOnce.query<{ id: string; hasEvents?: boolean }>(text, params)
+    for (const { id, hasEvents } of inserted.rows) {
+      if (hasEvents === true && access.place !== undefined) await executor.query(ADOPT_EVENTS, [id])
+      const row = pending.get(id)
+      if (row !== undefined) started.add(row)
+      pending.delete(id)
+    }
+  }
+  if (start === undefined) await insert(pending.size === 1 ? INSERT_ONE : INSERT_MANY)
+  else await insert(`${INSERT_WITH_OPTIONS} do nothing returning id::text`)
+  if (pending.size > 0) {
+    await executor.query(DELETE_EXPIRED, [name, tenant, JSON.stringify([...pending.keys()])])
+    await insert(`${start ? INSERT_WITH_OPTIONS : insertSql(MANY_RUNS)} ${REPLACE_UNMATCHED}`)
+  }
+  if (started.size > 0)
+    await access.onChange(
+      'started',
+      [...started].map((row) => row.run_id),
+    )
+  return { taken: rows.filter((row) => !started.has(row)) }
+}
+
+/** Starts a run, unless it exists. One that was erased has no fingerprint, and counts as the same. */
+export async function startRun(
+  access: RunAccess,
+  input: unknown,
+  options: StartOptions,
+): Promise<StartedWorkflow> {
+  assertKnownOptions('workflows.start', options, ['delay', 'priority', 'tenant'])
+  const { priority, due } = checkStart(options, workflowValues)
+  const start = priority === 0 && due === undefined ? undefined : { priority, due }
+  const row = await toRunRow(access, input)
+  const id = unqualifyId(row.run_id)
+  if ((await insertRuns(access, [row], undefined, start)).taken.length === 0)
+    return { id, isNew: true }
+  const same = await access.executor.query(
+    `select 1
+     from hf.job
+     where ${HAS_KEY}
+       and (context->>'fingerprint' = $4 or ${IS_ERASED_SQL})
+       and context->'principal'->>'id' is not distinct from $5`,
+    [...keyOf(access, id), row.fingerprint, access.principal?.id ?? null],
+  )
+  if (same.rowCount === 1) return { id, isNew: false }
+  throw new HoldfastError('HF_WORKFLOW_CONFLICT', {
+    detail:
+      `'${access.workflow.name}' was already started for the ID '${toStoredText(id)}' ` +
+      'with a different input or by another user',
+  })
+}
+
+/** A cancellation leaves a tree with more unfinished runs to the worker, whose transaction may take longer. */
+const DESCENDANTS_CANCELED_MAX = 1_000
+
+/** Selects the keys of the steps that have started the children of the run in $1, $2 and $3. */
+const SELECT_STEP_KEYS = `
+  select step.key
+  from hf.job as job, lateral (${STEP_KEYS_SQL}) as step
+  where ${HAS_KEY}`
+
+/** Requests the compensation of a run and its descendants. `reason` becomes the message of its failure. */
+export async function cancelRun(
+  executor: Executor,
+  key: RunKey,
+  reason: string,
+): Promise<CancelWorkflowResult> {
+  const query: Query = (text, params) => executor.query(text, params)
+  const readTree = async () => {
+    const { rows } = await query<{ key: string }>(SELECT_STEP_KEYS, key)
+    return readDescendants(
+      query,
+      rows.map((each) => each.key),
+    )
+  }
+  // Descendants are locked before the run (T2 in `tree.ts`), which can start more of them until it is locked too.
+  const known = await readTree()
+  const isLeftToWorker = known.unfinished > DESCENDANTS_CANCELED_MAX
+  if (known.pivot === undefined && !isLeftToWorker) await lockDescendants(query, known)
+  const {
+    rows: [run],
+  } = await query<{ status: WorkflowStatus; pivot: PivotState | null }>(
+    `select ${STATUS_SQL} as status, checkpoint->>'pivot' as pivot
+     from hf.job as job
+     where ${HAS_KEY}
+       and ${IS_VISIBLE}
+     for no key update`,
+    key,
+  )
+  if (run === undefined) return 'not-found'
+  if (run.status === 'completed' || run.status === 'abandoned') return 'too-late'
+  // A run that has already failed records the cancellation too, so that a bulk repair does not bring it back.
+  await query(`update hf.job as job set ${cancelSql('$4')} where ${HAS_KEY}`, [
+    ...key,
+    toStoredText(reason),
+  ])
+  if (run.status !== 'running') return 'canceled'
+  if (run.pivot === 'passed' || known.pivot === 'passed') return 'too-late'
+  if (run.pivot === 'sent' || known.pivot === 'sent' || isLeftToWorker) return 'pending'
+  const { pivot } = await cancelDescendants(query, await readTree())
+  if (pivot === undefined) return 'canceled'
+  return pivot === 'sent' ? 'pending' : 'too-late'
+}
+
+/** Validates an event, and keeps it for a run. */
+export async function send(
+  access: RunAccess,
+  id: string,
+  type: string,
+  payload: unknown,
+  options: { readonly idempotencyKey?: string | undefined },
+): Promise<SendResult> {
+  assertKnownOptions('workflows.send', options, ['idempotencyKey', 'tenant'])
+  const { events, name } = access.workflow
+  const schema = Object.hasOwn(events, type) ? events[type] : undefined
+  if (schema === undefined || !('~standard' in schema))
+    throw invalidValue(
+      `'${type}' is not a schema in the \`events\` of '${name}'. Emit a declared event instead of sending it`,
+    )
+  const serialized = await serializeBounded(schema, payload, `the event '${type}'`)
+  const event = { type, payload: serialized.text ?? STORED_UNDEFINED, version: 1 }
+  checkIdentifier(id, `the ID of '${name}'`)
+  if (options.idempotencyKey === undefined) return storeEvent(access, id, event)
+  const key = checkKey(options.idempotencyKey, '`idempotencyKey`')
+  const fingerprint = await fingerprintOf(schema, serialized, `${id}\0${key}\0${type}\0`)
+  return storeEvent(access, id, event, { key, fingerprint })
+}
+
+/**
+ * Locks and wakes the run that an event is for, or creates its row as `unmatched` (C2). The new value of
+ * `wakes` becomes the number of the event.
+ *
+ * - $1, $2, $3: the `RunKey`.
+ * - $4: the ID of the run with its tenant.
+ * - $5: how long an `unmatched` row is kept after its latest event, in milliseconds.
+ */
+const LOCK_FOR_EVENT = `
+  insert into hf.job as job (name, tenant, id, run_id, status, wakes, expires_at)
+  select $1::text, $2::text, $3::text::uuid, $4::text, 'unmatched', 1, ${inMs('$5')}
+  where ${PRODUCER_CONDITION}
+  on conflict (name, tenant, id) do update
+  set ${wakeSql()},
+    expires_at = case
+      when job.status = 'unmatched' and job.expires_at > now() then excluded.expires_at
+      else job.expires_at
+    end
+  returning json_build_object(
+    'status', ${STATUS_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED}
+  )::text as run`
+
+const EVENTS_MAX = { count: 1_000, bytes: 4 * 1024 * 1024 }
+
+/** Selects a new event, unless the run's events have reached `EVENTS_MAX`. $1 to $5 are the inserted columns. */
+const NEW_EVENT = `
+  select $1::text::uuid, $2::int as number, $3::text as type, $4::int as version, $5::text as payload
+  from hf.workflow_event
+  where run = $1::text::uuid
+  having count(*) < ${EVENTS_MAX.count}
+    and coalesce(sum(octet_length(payload)), 0) < ${EVENTS_MAX.bytes}`
+
+const INSERT_EVENT = `
+  insert into hf.workflow_event (run, number, type, version, payload) ${NEW_EVENT}
+  returning number`
+
+const INSERT_KEYED_EVENT = insertKeyedEventSql(NEW_EVENT)
+
+/** Selects a row if the workflow whose job is named $1 has runs with a tenant, and none without one. */
+const HAS_ONLY_TENANTS = `
+  select
+  where exists (select from hf.job where name = $1 and tenant > '')
+    and not exists (select from hf.job where name = $1 and tenant = '' and status <> 'unmatched')`
+
+/**
+ * Keeps an event for a run, and wakes the run.
+ *
+ * @throws HF_WORKFLOW_EVENTS_FULL (C4), HF_WORKFLOW_CONFLICT, HF_WORKFLOW_INVALID
+ */
+export async function storeEvent(
+  access: RunAccess,
+  id: string,
+  event: StoredEvent,
+  eventKey?: EventKey,
+): Promise<SendResult> {
+  const { workflow, executor, principal } = access
+  const { type, version, payload } = event
+  const [key, runId] = [keyOf(access, id), qualifyId(principal?.tenant, id)]
+  const lock = async (): Promise<{
+    status: string
+    number: number
+    isHere: boolean
+    isExpired: boolean
+  }> => {
+    const { rows } = await executor.query<{ run: string }>(LOCK_FOR_EVENT, [
+      ...key,
+      runId,
+      workflow.job.retentionMs,
+    ])
+    assert(rows[0] !== undefined, 'an upsert without a condition returns its row')
+    return JSON.parse(rows[0].run)
+  }
+  let run = await lock()
+  if (run.isExpired) {
+    await executor.query(DELETE_EXPIRED, [key[0], key[1], JSON.stringify([key[2]])])
+    run = await lock()
+  }
+  if (!run.isHere)
+    throw invalidValue(
+      `the shard key of the event '${type}' differs from that of the run of '${workflow.name}' that it is for`,
+    )
+  // Refuse an event without a tenant if every run has one. The event would otherwise wait for a run that
+  // never starts, while the run that it is meant for times out.
+  const mayLackTenant = run.status === 'unmatched' && key[1] === ''
+  if (mayLackTenant && (await executor.query(HAS_ONLY_TENANTS, [key[0]])).rowCount > 0)
+    throw invalidValue(
+      `the event '${type}' has no tenant, but every run of '${workflow.name}' has one. ` +
+        'Pass `tenant` to `on` or to `send`',
+    )
+  const mayBeNeeded = run.status === 'running' || run.status === 'unmatched'
+  const result = run.status === 'running' ? 'sent' : mayBeNeeded ? 'not-started' : 'too-late'
+  const subject = `'${workflow.name}' with the ID '${toStoredText(id)}'`
+  const columns = [key[2], run.number, type, version, payload]
+  const { rowCount } = await (eventKey === undefined
+    ? executor.query(INSERT_EVENT, columns)
+    : executor.query(INSERT_KEYED_EVENT, [...columns, eventKey.key, eventKey.fingerprint, result]))
+  if (rowCount === 0 && eventKey !== undefined) {
+    const first = await findFirstResult(executor, { rowId: key[2], subject }, eventKey)
+    if (first !== undefined) return first
+  }
+  if (rowCount === 0 && mayBeNeeded)
+    throw new HoldfastError('HF_WORKFLOW_EVENTS_FULL', {
+      detail: `${subject} already holds ${EVENTS_MAX.count} events or 4 MiB that no wait has taken`,
+    })
+  if (result === 'sent') {
+    await access.onChange('event-received', [runId], type)
+    return result
+  }
+  const detail = `'${type}' arrived, but the run ${mayBeNeeded ? 'has not started' : `is ${run.status}`}`
+  await access.onChange(rowCount === 0 ? 'event-dropped' : 'event-unmatched', [runId], detail)
+  return result
+}

@@ -1,0 +1,282 @@
+/**
+ * The journal of one cycle of a run: an entry for each step that has begun. It does no I/O.
+ * A cycle is one pass through the workflow's function. A run has one cycle, and another for each call of `w.again`.
+ *
+ * Entries are never modified, so a copy of the journal is a cheap draft that is discarded if it cannot be saved.
+ */
+import { assert } from '../base/errors/assert.ts'
+import type { Code } from '../base/errors/code.ts'
+import type { WorkflowChange } from '../telemetry/events.ts'
+import type { ReceivedRecord } from './received-values.ts'
+import {
+  type Attempts,
+  type Entry,
+  hasEnded,
+  isUnknownPivot,
+  isUnsettled,
+  needsOutcome,
+  type Phase,
+  type Setback,
+  type StoredFailure,
+  taskOf,
+  type TaskState,
+  TRANSITIONS,
+  wasUndone,
+} from './states.ts'
+
+/** The name of the entry for `onCompensated`. */
+export const ON_COMPENSATED = '(onCompensated)'
+
+/** What is known about the cycle as a whole, besides its phase. */
+export interface Header {
+  readonly cycle: number
+  /** When the cycle started. Missing in the first cycle, which starts with the run. */
+  readonly startedAtMs?: number | undefined
+  /** The longest `deadline` of the releases that have started or continued the cycle. */
+  readonly timeoutMs?: number | undefined
+  /** True if an earlier cycle has passed a pivot. */
+  readonly hasEarlierPivot?: boolean | undefined
+  /** What the function has received as its input. */
+  readonly received?: ReceivedRecord | undefined
+  /** The names of the first few steps in progress. */
+  readonly steps?: readonly string[] | undefined
+  /** The number of failed attempts. It is kept here so that a list of runs does not read their archived entries. */
+  readonly failures?: number | undefined
+  readonly lastFailedAtMs?: number | undefined
+  /** Increases when a step replaces its part of the output stream. */
+  readonly outputEpoch?: number | undefined
+  /** The parent of the cycle's spans, if the run was started outside of any span (`reporter.ts`). */
+  readonly traceparent?: string | undefined
+}
+
+/** Something to report once a draft has been saved. */
+export interface Notice {
+  readonly change: WorkflowChange
+  readonly entry?: Entry | undefined
+  readonly detail?: string | undefined
+  readonly code?: Code | undefined
+  /** True if a step has failed for good although its last attempt was only delayed, as when it polls. */
+  readonly hasWaitedTooLong?: boolean
+}
+
+/** An entry, with the setback of its step or its compensation. */
+export interface Failing {
+  readonly entry: Entry
+  readonly setback: Setback
+}
+
+interface Contents {
+  readonly header: Header
+  readonly phase: Phase
+  readonly entries: Iterable<readonly [name: string, entry: Entry]>
+  /** The names of the entries that are stored in the run's row. */
+  readonly recent: Iterable<string>
+  readonly hasArchive: boolean
+}
+
+/** A journal, and what has changed since it was copied. */
+export class Journal {
+  readonly notices: Notice[] = []
+  /** The numbers of the events that waits have taken. */
+  readonly takenEvents: number[] = []
+  /** The steps that run again. The save deletes what their earlier attempts wrote to the output stream. */
+  readonly restartedSteps: string[] = []
+  /** The number of chunks that each step which has just succeeded has written. */
+  readonly writtenChunks: Map<string, number> = new Map()
+  /** The JSON of the recent entries as they were last written, by name. Copies share it, because few entries change. */
+  texts: Map<string, { readonly entry: Entry; readonly text: string }> = new Map()
+  isChanged = false
+  /** True after `rewind`. An earlier execution of the function then no longer matches the journal. */
+  isRewound = false
+  hasArchive: boolean
+  #header: Header
+  #phase: Phase
+  readonly #entries: Map<string, Entry>
+  #list: readonly Entry[] | undefined
+  readonly #recent: Set<string>
+
+  constructor({ header, phase, entries, recent, hasArchive }: Contents) {
+    this.#header = header
+    this.#phase = phase
+    this.#entries = new Map(entries)
+    this.#recent = new Set(recent)
+    this.hasArchive = hasArchive
+  }
+
+  get header(): Header {
+    return this.#header
+  }
+
+  get phase(): Phase {
+    return this.#phase
+  }
+
+  /** Why the run is compensated. Missing while the run goes forward. */
+  get failure(): StoredFailure | undefined {
+    return 'failure' in this.#phase ? this.#phase.failure : undefined
+  }
+
+  get entries(): readonly Entry[] {
+    return (this.#list ??= [...this.#entries.values()])
+  }
+
+  get size(): number {
+    return this.#entries.size
+  }
+
+  get recentEntries(): readonly Entry[] {
+    return this.entries.filter(({ name }) => this.#recent.has(name))
+  }
+
+  /** The entries whose outcomes the function has received, in that order. */
+  get delivered(): readonly Entry[] {
+    return this.entries
+      .filter(({ delivery }) => delivery.state === 'delivered')
+      .toSorted((one, other) => orderOf(one) - orderOf(other))
+  }
+
+  /** The steps and compensations whose attempts have failed or been delayed, and that the run still needs. */
+  get failing(): readonly Failing[] {
+    const failing: Failing[] = []
+    for (const entry of this.entries) {
+      const { setback } = taskOf(entry)
+      if (setback !== undefined && this.#isNeeded(entry)) failing.push({ entry, setback })
+    }
+    return failing
+  }
+
+  #isNeeded(entry: Entry): boolean {
+    if (entry.undo !== undefined) return !hasEnded(entry.undo)
+    if (isUnsettled(entry)) return this.#phase.state !== 'ended'
+    return needsOutcome(entry) && (this.failure === undefined || entry.name === ON_COMPENSATED)
+  }
+
+  /** A `position` that follows all others. */
+  get nextPosition(): number {
+    return 1 + this.entries.reduce((last, { position }) => Math.max(last, position), -1)
+  }
+
+  copy(): Journal {
+    const { header, phase, hasArchive } = this
+    const copy = new Journal({
+      header,
+      phase,
+      entries: this.#entries,
+      recent: this.#recent,
+      hasArchive,
+    })
+    copy.texts = this.texts
+    return copy
+  }
+
+  get(name: string): Entry | undefined {
+    return this.#entries.get(name)
+  }
+
+  /** Adds or replaces an entry, and returns the new one. The phase follows the pivots that the entries record. */
+  set(before: Entry, changes: Partial<Omit<Entry, 'step'>> = {}): Entry {
+    const entry = { ...before, ...changes }
+    this.#entries.set(entry.name, entry)
+    this.#list = undefined
+    this.#recent.add(entry.name)
+    this.isChanged = true
+    if (this.failure !== undefined || this.#phase.state === 'committed') return entry
+    if (entry.isPivot ? entry.step.state === 'succeeded' : entry.children?.pivot === 'passed')
+      this.enter({ state: 'committed' })
+    else if (entry.isPivot)
+      this.enter({ state: this.entries.some(isUnknownPivot) ? 'pivoting' : 'reversible' })
+    return entry
+  }
+
+  /** Moves a task of an entry to its next state, and returns the new entry. By default it is the task in progress. */
+  move(
+    entry: Entry,
+    next: TaskState & Partial<Attempts>,
+    which: 'step' | 'undo' = entry.undo === undefined ? 'step' : 'undo',
+  ): Entry {
+    const task = entry[which]
+    assert(task !== undefined, 'only a compensation that has begun can move')
+    assertTransition(TRANSITIONS.task, task.state, next.state)
+    const { effect, input, sentAtMs, keyExpiresAtMs, setback, history } = task
+    return this.set({
+      ...entry,
+      [which]: { effect, input, sentAtMs, keyExpiresAtMs, setback, history, ...next },
+    })
+  }
+
+  /** Moves the run to its next phase. */
+  enter(phase: Phase): void {
+    assertTransition(TRANSITIONS.run, this.#phase.state, phase.state)
+    this.#phase = phase
+    this.isChanged = true
+  }
+
+  setHeader(changes: Partial<Header>): void {
+    this.#header = { ...this.#header, ...changes }
+    this.isChanged = true
+  }
+
+  /** Decides to compensate the run. */
+  fail(failure: StoredFailure): void {
+    this.enter({ state: 'compensating', failure })
+    this.notices.push({ change: 'compensating', detail: failure.message })
+  }
+
+  /** Notes that a run which has failed has nothing left to compensate. */
+  end(failure: StoredFailure): void {
+    const hasUndone = this.entries.some(wasUndone) || hasEnded(this.get(ON_COMPENSATED)?.step)
+    this.enter({ state: 'ended', failure, hasUndone })
+  }
+
+  /** Lets a run that has ended with a failure go forward again. `onCompensated` then runs for its next failure. */
+  reopen(): void {
+    this.enter({ state: 'reversible' })
+    this.#entries.delete(ON_COMPENSATED)
+    this.#list = undefined
+  }
+
+  /** Notes that the function receives the outcome of a step now, and returns the new entry. */
+  deliver(entry: Entry): Entry {
+    const order = 1 + this.entries.reduce((last, each) => Math.max(last, orderOf(each)), -1)
+    return this.set(entry, { delivery: { state: 'delivered', order } })
+  }
+
+  /**
+   * Takes the function back to where it waited for a step whose outcome it has received, and returns the new entry.
+   *
+   * The function may go another way from there, so all later and all open steps are detached. Each keeps its
+   * outcome, which is delivered if the function asks for the step again. No step therefore runs twice.
+   */
+  rewind(to: Entry): Entry {
+    for (const entry of this.entries) {
+      const { delivery, kind } = entry
+      if (kind === 'since' || delivery.state === 'detached') continue
+      if (delivery.state !== 'delivered') this.set(entry, { delivery: { state: 'detached' } })
+      else if (delivery.order > orderOf(to))
+        this.set(entry, { delivery: { state: 'detached', order: delivery.order } })
+    }
+    this.isRewound = true
+    return this.set(to, { delivery: { state: 'pending' } })
+  }
+
+  /** Notes that the recent entries move to `hf.workflow_step`. They are lost unless this draft is saved. */
+  archive(): void {
+    this.#recent.clear()
+    this.texts.clear()
+    this.hasArchive = true
+    this.isChanged = true
+  }
+}
+
+/** Returns -1 unless the function has received the outcome. */
+function orderOf({ delivery }: Entry): number {
+  return delivery.state === 'delivered' ? delivery.order : -1
+}
+
+function assertTransition<State extends string>(
+  table: Readonly<Record<State, readonly State[]>>,
+  from: State,
+  to: State,
+): void {
+  assert(from === to || table[from].includes(to), `the state '${to}' cannot follow '${from}'`)
+}

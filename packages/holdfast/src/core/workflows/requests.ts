@@ -1,0 +1,249 @@
+/**
+ * Checks the arguments with which a workflow's function asks for a step. Nothing here runs one.
+ */
+import { AsyncResource } from 'node:async_hooks'
+import type { Delay } from '../base/time/delay.ts'
+import type { Duration } from '../base/time/duration.ts'
+import { captureTransaction } from '../db/transaction-context.ts'
+import { copyForAttempt } from '../transaction/copy-for-attempt.ts'
+import { assertKnownOptions, optionMs } from '../model/options.ts'
+import { canStart } from '../../services/model/worker-system.ts'
+import { type EdgeOperation, edgeOperations } from '../../calls/model/edge.ts'
+import type { Job } from '../model/jobs/job.ts'
+import { type QueueOptions, resolveQueueRetry } from '../model/work-queue.ts'
+import type { RetryPolicy } from '../model/retry-policy.ts'
+import type { Schema } from '../model/schema.ts'
+import type { Service } from '../../services/model/service.ts'
+import type { Workflow } from '../model/workflows/workflow.ts'
+import { currentContext, runInContext } from '../telemetry/context.ts'
+import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
+import { workflowValues } from './values.ts'
+
+type Work = (context: never) => unknown
+
+interface Common {
+  readonly name: string
+  readonly retry: RetryPolicy
+  /** This field and the next two are stored in the step's `Entry`. */
+  readonly target?: string | undefined
+  readonly isPivot?: boolean | undefined
+  readonly compensation?: string | undefined
+  readonly input?: unknown
+  /** The async context in which the function has asked for the step. */
+  readonly caller?: AsyncResource
+}
+
+/** A `step` or a `transaction`. */
+export interface FunctionRequest extends Common {
+  readonly kind: 'step' | 'transaction'
+  readonly work: Work
+  readonly compensate?: Work | undefined
+  readonly timeoutMs: number
+  readonly result?: Schema | undefined
+  /** For how long after its first start a `step` may be repeated. Missing if there is no limit. */
+  readonly keyRetentionMs?: number | undefined
+}
+
+/** A `call`. If `compensate` has no `input`, the compensation is the one that the callee declares. */
+export interface CallRequest extends Common {
+  readonly kind: 'call'
+  readonly operation: EdgeOperation
+  readonly compensate: { readonly call: EdgeOperation; readonly input?: Work } | undefined
+}
+
+/** A `wait` for an event of one of the `types`, or a `sleep`, whose `types` are empty. */
+export interface TimerRequest extends Common {
+  readonly kind: 'sleep' | 'wait'
+  readonly until: Delay
+  readonly types: readonly string[]
+  readonly match?: Work | undefined
+}
+
+/** A `fanOut`, or a `child`, which has one item. */
+export interface ChildRequest extends Common {
+  readonly kind: 'child' | 'fanOut'
+  readonly job: Job
+  readonly workflow: Workflow | undefined
+  readonly items: readonly unknown[] | Work
+  readonly maxFailures: number
+  readonly keepsCompleted: boolean
+}
+
+/** A step that the function has asked for. */
+export type Request = FunctionRequest | CallRequest | TimerRequest | ChildRequest
+
+/** True for a sleep or a wait. */
+export function isTimer(request: Request): request is TimerRequest {
+  return request.kind === 'sleep' || request.kind === 'wait'
+}
+
+/** The options of any step, as the function has passed them. */
+export interface Options {
+  readonly retry?: QueueOptions['retry']
+  readonly pivot?: boolean
+  readonly compensate?: Work | EdgeOperation | NonNullable<CallRequest['compensate']> | false
+  readonly timeout?: Duration
+  readonly keyRetention?: Duration
+  readonly result?: Schema
+  readonly match?: Work
+  readonly items?: ChildRequest['items']
+  readonly maxFailures?: number
+}
+
+const STEP_MS = 3_600_000
+
+const PIVOT_KEY_RETENTION = '24h'
+
+const { invalidValue } = workflowValues
+
+/**
+ * Calls the application's code for a step with the stores of every `AsyncLocalStorage` as they were when the function
+ * asked for the step. Holdfast's own stores remain those of the current attempt.
+ */
+export function runAsCaller<T>({ caller }: Request, work: () => T): T {
+  const context = currentContext()
+  if (caller === undefined || context === undefined) return work()
+  const inTransaction = captureTransaction()
+  return caller.runInAsyncScope(() => runInContext(context, () => inTransaction(work)))
+}
+
+/** Builds the requests of one workflow. Each method throws an error whose `detail` says how to fix the arguments. */
+export class RequestBuilder {
+  readonly #service: Service
+  readonly #workflow: Workflow
+
+  constructor(service: Service, workflow: Workflow) {
+    this.#service = service
+    this.#workflow = workflow
+  }
+
+  function(kind: FunctionRequest['kind'], name: string, work: Work, options: Options): Request {
+    const { compensate, timeout, result } = options
+    const common = this.#common(name, options, [
+      'retry',
+      'pivot',
+      'compensate',
+      'timeout',
+      'result',
+      ...(kind === 'step' ? ['keyRetention'] : []),
+    ])
+    if (typeof work !== 'function')
+      throw invalidValue('its second argument must be a function, as in `() => sendMail()`')
+    if (compensate !== undefined && typeof compensate !== 'function')
+      throw invalidValue('`compensate` must be a function')
+    const defaultMs = kind === 'step' ? STEP_MS : TRANSACTION_MS.default
+    const timeoutMs = timeout === undefined ? defaultMs : optionMs('options', 'timeout', timeout)
+    if (kind === 'transaction' && timeoutMs > TRANSACTION_MS.max)
+      throw invalidValue('the `timeout` of a transaction is at most 60 seconds')
+    const compensation = compensate && 'function'
+    const { keyRetention = common.isPivot ? PIVOT_KEY_RETENTION : undefined } = options
+    const keyRetentionMs =
+      keyRetention === undefined ? undefined : optionMs('options', 'keyRetention', keyRetention)
+    return { ...common, kind, work, compensate, compensation, timeoutMs, result, keyRetentionMs }
+  }
+
+  call(name: string, operation: EdgeOperation, input: unknown, options: Options): Request {
+    const target = this.#checkOperation(operation)
+    const isCommand = operation.operation.kind === 'command'
+    const common = this.#common(name, options, [
+      'retry',
+      ...(isCommand ? ['pivot', 'compensate'] : []),
+    ])
+    const { compensate: given } = options
+    if (isCommand && given === undefined && common.isPivot !== true)
+      throw invalidValue(`${target} is a command, so it needs \`compensate\` or \`pivot: true\``)
+    if (typeof given === 'function')
+      throw invalidValue('`compensate` must be an operation, `{ call, input }` or false')
+    const compensate = given ? ('operation' in given ? { call: given } : given) : undefined
+    const compensation = compensate && this.#checkOperation(compensate.call)
+    if (compensate !== undefined) assertUndoes(compensate, operation)
+    const copy = copyForAttempt(input)
+    return { ...common, kind: 'call', target, operation, input: copy, compensate, compensation }
+  }
+
+  sleep(name: string, until: TimerRequest['until']): Request {
+    return { ...this.#common(name, {}, []), kind: 'sleep', until, types: [], input: until }
+  }
+
+  wait(name: string, given: string | readonly string[], options: Options): Request {
+    const { timeout: until, match } = options
+    const common = this.#common(name, options, ['timeout', 'match'])
+    const types = [given].flat()
+    const unknown = types.find((each) => !Object.hasOwn(this.#workflow.events, each))
+    if (unknown !== undefined)
+      throw invalidValue(`'${unknown}' is not in the workflow's \`events\``)
+    if (until === undefined) throw invalidValue('a wait needs a `timeout`')
+    return { ...common, kind: 'wait', until, types, match, input: [types, until] }
+  }
+
+  child(name: string, child: object, input: unknown, options: Options): Request {
+    assertNoPivot(options)
+    assertKnownOptions('options', options, ['compensate'])
+    const items = [copyForAttempt(input)]
+    return { ...this.fanOut(name, child, { ...options, items }), kind: 'child', input: items }
+  }
+
+  fanOut(name: string, child: object, options: Options): ChildRequest {
+    const { items, maxFailures = 0, compensate } = options
+    assertNoPivot(options)
+    const common = this.#common(name, options, ['items', 'maxFailures', 'compensate'])
+    // Only `workflow` and `job` create children, and `canStart` rejects anything else.
+    const workflow = 'job' in Object(child) ? (child as Workflow) : undefined
+    const job = workflow?.job ?? (Object(child) as Job)
+    if (!canStart(this.#service, job))
+      throw invalidValue("its child is not in the service's `workflows` or `jobs`")
+    if (typeof items !== 'function' && !Array.isArray(items))
+      throw invalidValue('`items` must be an array or a function')
+    if (!(maxFailures >= 0)) throw invalidValue('`maxFailures` must be 0 or more')
+    if (compensate !== undefined && compensate !== false)
+      throw invalidValue('`compensate` can only be false. A child has its own compensations')
+    const own = { job, workflow, items, maxFailures, keepsCompleted: compensate === false }
+    return { ...common, ...own, kind: 'fanOut', target: job.name, compensation: 'function' }
+  }
+
+  #common(name: string, options: Options, known: readonly string[]): Common {
+    workflowValues.checkIdentifier(name, 'its name')
+    assertKnownOptions('options', options, known)
+    const { retry, pivot, compensate } = options
+    if (pivot === true && compensate)
+      throw invalidValue('a pivot is never undone. Remove `compensate` or `pivot`')
+    const policy = retry && resolveQueueRetry('options', retry)
+    const caller = new AsyncResource('holdfast.step')
+    return { name, retry: policy ?? this.#workflow.job.retry, isPivot: pivot || undefined, caller }
+  }
+
+  /** Checks that a step may call an operation, and returns the operation's name. */
+  #checkOperation(reference: EdgeOperation): string {
+    if (!this.#service.uses.some((edge) => edgeOperations(edge).includes(reference)))
+      throw invalidValue("it calls an operation whose edge is not in the service's `uses`")
+    const { target, operation } = reference
+    if (operation.kind === 'command' && !operation.keyed)
+      throw invalidValue(
+        `${target}.${operation.name} needs an \`idempotencyKey\`, because it is retried`,
+      )
+    return `${target}.${operation.name}`
+  }
+}
+
+function assertNoPivot({ pivot }: Options): void {
+  if (pivot !== undefined)
+    throw invalidValue(
+      'mark the step inside a child workflow as the `pivot`. It then protects its parents too',
+    )
+}
+
+function assertUndoes(
+  { call, input }: NonNullable<CallRequest['compensate']>,
+  { target, operation }: EdgeOperation,
+): void {
+  const compensates = call.operation.kind === 'command' ? call.operation.compensates : undefined
+  const isValid =
+    input === undefined
+      ? call.target === target && compensates === operation.name
+      : typeof input === 'function' && call.operation.kind === 'command' && !compensates
+  if (isValid) return
+  throw invalidValue(
+    `\`compensate\` must be the declared compensation of '${operation.name}', ` +
+      'or `{ call, input }` with another command',
+  )
+}

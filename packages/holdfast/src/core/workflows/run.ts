@@ -1,0 +1,696 @@
+/**
+ * One attempt of a claimed run. It ends when the run has finished, has to wait, or has had its turn.
+ *
+ * Each round saves the journal, and then begins the actions that the save has recorded. A transaction plans the next
+ * round before its commit, and saves it with its own writes. If it is rolled back, the function is replayed.
+ *
+ * Invariants:
+ *   U1. A step or a call begins only after the save that records it.
+ *   U2. A transaction commits exactly once. If that is in doubt, the next save decides it (S1 in `store.ts`).
+ *   U3. Events cannot keep a transaction from committing. A cancellation rolls it back. So does the run's
+ *       timeout, unless the transaction is the pivot or the last step.
+ *   U4. Once a step has returned, trouble with the database repeats only the save.
+ */
+import { AsyncResource } from 'node:async_hooks'
+import { Wakeup } from '../base/async/wakeup.ts'
+import { assert } from '../base/errors/assert.ts'
+import { devHooks } from '../base/world/dev-hooks.ts'
+import type { FinalStatement, Transaction } from '../db/database.ts'
+import { findDatabaseError } from '../db/sqlstate.ts'
+import { classifyError, isFenced } from '../queue/classify-error.ts'
+import { describeLostLease, leaseMsOf, unconfirmedMsMax } from '../queue/lease-duration.ts'
+import { Endings } from '../queue/endings.ts'
+import { InterruptedError } from '../queue/function-runner.ts'
+import type { Lease, Outcome, WorkAttempt } from '../queue/kind.ts'
+import { originOf, toAttemptRecord } from '../queue/history.ts'
+import { park } from '../queue/retries.ts'
+import { release, type Release, UNTIL_PROCESS_ENDS } from '../queue/transitions.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { awaitQueries } from '../transaction/own-client.ts'
+import type { Workflow } from '../model/workflows/workflow.ts'
+import type { WorkflowScope } from '../telemetry/context.ts'
+import type { AttemptOptions } from '../jobs/attempt.ts'
+import { commitFenced, type FencedTransaction, TRANSACTION_MS } from '../jobs/fenced-commit.ts'
+import type { FenceForm } from '../jobs/lease.ts'
+import { correctRetention } from '../jobs/retention.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import { recordingCalls } from '../jobs/receipts.ts'
+import { withShortLockWaits } from '../jobs/lock-waits.ts'
+import { WriteRetrier } from '../jobs/write-retrier.ts'
+import { findQuietSteps, isChildMistake, lookAtChildren, stopDescendants } from './children.ts'
+import { type Journal, type Notice, ON_COMPENSATED } from './journal.ts'
+import {
+  type Action,
+  type EndedAction,
+  recordInterruptions,
+  recordOutcome,
+  type StepOutcome,
+} from './outcomes.ts'
+import { OutputWriter } from './output-writer.ts'
+import { describeParking, strayAwaitDelayMs } from './parking.ts'
+import { describeLeftOver, type LeftOverEvent, selectLeftOver } from './pending-events.ts'
+import { type Inbox, isTransactional, type Plan } from './plan.ts'
+import { plan } from './planner.ts'
+import { RunProgress } from './progress.ts'
+import { Replay, type ReplaySource } from './replay.ts'
+import { RunReporter } from './reporter.ts'
+import { runAsCaller } from './requests.ts'
+import type { WorkflowRuntime } from './runtime.ts'
+import type { StoredFailure } from './states.ts'
+import { outcomeOfScope, StepAttempt, type StepEnvironment, toErrorOutcome } from './steps.ts'
+import { readInbox, readJournal, type Save, toGroupWrite, toSave, toStatements } from './store.ts'
+import { toJournal } from './stored-journal.ts'
+import { stepKeysOf } from './tree.ts'
+import { describeProblem, encodeResult } from './values.ts'
+
+/** A plan that is ready to be saved. */
+interface Prepared extends Plan {
+  readonly journal: Journal
+  readonly save: Save
+  /** The number of ended actions that the journal has recorded. */
+  readonly recorded: number
+}
+
+/** After this time, a run that should yield gives up its slot when no step is in flight. */
+const TURN_MS = 1_000
+
+/** How often a run with a step in flight plans again, which needs no statement unless something has changed. */
+const REPLAN_MS = 1_000
+
+/** The time limit of a transaction that starts or examines children. */
+const CHILDREN_MS = 30_000
+
+/** A run that waits for the outcome of a descendant's pivot looks again after this share of its age, within bounds. */
+const PIVOT_RECHECK = { ratio: 0.1, msMin: 1_000, msMax: 300_000 }
+
+const NO_REQUESTS: Inbox = { wakes: 0, cancelReason: null, events: [] }
+
+/** Rolls back a transaction that has not failed. */
+class Rollback extends Error {}
+
+/** Ends an attempt that can save nothing more. */
+class LeaseLost extends Error {}
+
+/** Call `run` once. */
+export class WorkflowAttempt implements WorkAttempt {
+  lease: Lease
+  readonly started: Promise<void>
+  hasNewProgress = false
+  readonly #options: AttemptOptions
+  readonly #runtime: WorkflowRuntime
+  readonly #source: ReplaySource
+  readonly #environment: StepEnvironment
+  readonly #reporter: RunReporter
+  readonly #retrier: WriteRetrier
+  readonly #start = Promise.withResolvers<void>()
+  readonly #wakeup = new Wakeup()
+  readonly #progress = new RunProgress((progress) => {
+    this.lease = { ...this.lease, progress }
+    this.hasNewProgress = true
+  })
+  /** A monotonic time after the claim. */
+  readonly #receivedMs: number
+  readonly #inFlight = new Map<StepAttempt, Promise<void>>()
+  readonly #ended: EndedAction[] = []
+  /** The journal as it was last saved, and the function if it is at that point. */
+  #journal = toJournal(null, null)
+  #replay: Replay | undefined
+  #inbox = NO_REQUESTS
+  /** True if the inbox is read again before the next plan outside a transaction. */
+  #isInboxStale = false
+  #quietSteps: ReadonlySet<string> = new Set()
+  #proposeAtMs: number | undefined
+  /** The events that the last save has found, if it has ended the run and read them. */
+  #leftOver: readonly LeftOverEvent[] | undefined
+  #commits: number
+  #stop: 'handover' | 'lost' | undefined
+  /** What `recordInterruptions` has changed, until that has been saved. */
+  #unreported: readonly Notice[] = []
+  #hasActed = false
+  #isUnconfirmed = false
+  #hasAbandonedStep = false
+  #lastResult: 'advanced' | 'failed' | undefined
+
+  constructor(options: AttemptOptions, workflow: Workflow, runtime: WorkflowRuntime) {
+    const { serviceContext, claimed } = options
+    const calls = recordingCalls(options, (write) => this.#retrier.persist(write))
+    const { name, tenant, id, owner, bucket, input, version, context, enqueuedAtMs } = claimed
+    const { service, world } = serviceContext
+    const runId = claimed.runId ?? ''
+    this.#options = options
+    this.#runtime = runtime
+    this.lease = {
+      name,
+      tenant,
+      id,
+      owner,
+      bucket,
+      leaseMs: leaseMsOf(serviceContext),
+      progress: null,
+    }
+    this.started = this.#start.promise
+    this.#commits = claimed.commits
+    this.#receivedMs = world.clock.monotonicMs()
+    const progress = this.#progress
+    this.#source = {
+      service,
+      workflow,
+      runId,
+      principal: context.principal,
+      slotMs: context.slotMs,
+      tenant,
+      input,
+      version,
+      progress,
+    }
+    this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
+    this.#retrier = new WriteRetrier(serviceContext, runId)
+    const output = new OutputWriter({
+      serviceContext,
+      workflow,
+      lease: this.lease,
+      persist: (write) => this.#retrier.persist(write),
+      onSaved: () => runtime.onOutput(id),
+    })
+    // The keys of a run include its start time, so that they differ from those of an earlier run with the same ID.
+    // A child can be started again after a restore, so it uses the key that its parent has given it instead.
+    const start = claimed.parent === null ? enqueuedAtMs : claimed.idempotencyKey
+    const keyOf = (step: string): string =>
+      deriveKey(workflow.storedName, runId, start, this.#journal.header.cycle, step)
+    this.#environment = {
+      serviceContext,
+      calls,
+      workflowName: workflow.storedName,
+      output,
+      progress,
+      keyOf,
+      runId,
+    }
+  }
+
+  interrupt(reason: Parameters<WorkAttempt['interrupt']>[0]): void {
+    if (reason === 'handover') this.#retrier.giveUpSoon()
+    if (reason === 'unconfirmed') this.#isUnconfirmed = true
+    else this.#stop ??= reason === 'handover' ? reason : 'lost'
+    // Reading the inbox ends an attempt that no longer has its run.
+    this.#isInboxStale ||= this.#stop === 'lost'
+    for (const step of this.#inFlight.keys()) step.runner.interrupt(reason)
+    this.#wakeup.signal()
+  }
+
+  onWakes(wakes: number): void {
+    if (wakes === this.#inbox.wakes) return
+    this.#isInboxStale = true
+    this.#wakeup.signal()
+  }
+
+  run(): Promise<Outcome> {
+    return this.#reporter.inRun(async () => {
+      try {
+        return await this.#run()
+      } catch (error) {
+        this.#stop ??= 'lost'
+        for (const step of this.#inFlight.keys()) step.runner.interrupt(this.#stop)
+        await Promise.all(this.#inFlight.values())
+        return await this.#giveUp(error)
+      } finally {
+        this.#retrier.close()
+        this.#start.resolve()
+      }
+    })
+  }
+
+  async #run(): Promise<Outcome> {
+    const { serviceContext, claimed, claimedMs } = this.#options
+    // After a pause, another worker may already have the run.
+    if (this.#receivedMs - claimedMs >= unconfirmedMsMax(serviceContext)) throw new LeaseLost()
+    this.#journal =
+      this.#runtime.journals.take(claimed) ??
+      (await this.#retrier.persist(() =>
+        readJournal(serviceContext.database, claimed.id, claimed.checkpoint),
+      ))
+    const correction = correctRetention(this.#options, this.#retrier)
+    if (correction !== undefined) await correction
+    if (claimed.wakes > 0) await this.#refresh()
+    recordInterruptions(this.#journal, claimed.nowMs, claimed.lastRecord)
+    this.#unreported = this.#journal.notices
+    let saved = await this.#save()
+    const { awaitCommits } = serviceContext.database
+    let committed: Prepared | undefined
+    while (saved.next.kind === 'continue') {
+      // A step can follow from an event or a child's result that has arrived since the claim.
+      if (awaitCommits !== undefined && saved.actions.length > 0)
+        await this.#retrier.persist(awaitCommits)
+      // A key can expire during a slow save or a pause. The next claim then halts its step (P10 in `planner.ts`).
+      if (this.#now().latestMs >= saved.startByMs) throw new LeaseLost()
+      for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
+      this.#interruptUnneeded()
+      this.#hasActed = true
+      this.#start.resolve()
+      const transaction = saved.actions.find(isTransactional)
+      // Each transaction plans the next one, so a series of them has to be interrupted for the run to see an event.
+      const mustRefresh = committed !== undefined && this.#isInboxStale
+      committed = undefined
+      if (saved.proposal !== undefined) committed = await this.#decide(saved.proposal)
+      else if (transaction === undefined) await this.#waitForChange(saved.next.wakeAtMs)
+      else if (!mustRefresh) committed = await this.#transact(transaction)
+      saved = committed ?? (await this.#save())
+    }
+    const { id, checkpoint, next_status: status } = saved.save.row
+    if (saved.next.kind === 'yield')
+      this.#runtime.journals.keep({ id, checkpoint, commits: this.#commits }, this.#journal)
+    if (status === 'completed') {
+      const events = this.#leftOver ?? this.#inbox.events
+      if (events.length > 0)
+        this.#reporter.report({ change: 'event-left-over', detail: describeLeftOver(events) })
+      this.#runtime.onEnded(claimed.id)
+    }
+    return {
+      status,
+      isFailure: this.#lastResult === 'failed',
+      hasAdvanced: this.#lastResult === 'advanced',
+    }
+  }
+
+  /** Aborts the signals of the steps that have been dropped, or whose run is being compensated. */
+  #interruptUnneeded(): void {
+    for (const { action, runner } of this.#inFlight.keys()) {
+      const { name, kind, isPivot } = action.entry
+      const isUnneeded =
+        this.#journal.failure !== undefined || this.#journal.get(name)?.delivery.state === 'dropped'
+      if (isUnneeded && kind === 'step' && !isPivot && !action.isCompensation)
+        runner.interrupt('compensating')
+    }
+  }
+
+  /**
+   * Fails the run in a transaction that also cancels its descendants, unless one of them has a pivot (T1 in
+   * `tree.ts`). Returns the next plan if the transaction has committed.
+   */
+  async #decide(failure: StoredFailure): Promise<Prepared | undefined> {
+    const { serviceContext, claimed } = this.#options
+    const work = async (tx: Transaction): Promise<Prepared> => {
+      const pivot = await stopDescendants({ tx, runtime: this.#runtime }, stepKeysOf(this.#journal))
+      const { latestMs } = this.#now()
+      const { ratio, msMin, msMax } = PIVOT_RECHECK
+      this.#proposeAtMs =
+        latestMs + Math.min(Math.max(msMin, (latestMs - claimed.enqueuedAtMs) * ratio), msMax)
+      return this.#prepare((journal) => {
+        if (pivot === undefined) journal.fail(failure)
+        if (pivot === 'passed') journal.enter({ state: 'committed' })
+      })
+    }
+    try {
+      const prepared = await commitFenced(withoutClient(serviceContext), {
+        lease: { ...this.lease, commits: this.#commits },
+        timeoutMs: TRANSACTION_MS.max,
+        subject: 'the cancellation of its children',
+        advice: 'Cancel them with `holdfast workflows cancel --all`',
+        work,
+        save: ({ save }, form) => this.#statementsOf(save, form),
+      })
+      return this.#accept(prepared, 1)
+    } catch (error) {
+      if (isFenced(error) && (await this.#refresh())) return undefined
+      // The next save finds out whether the transaction has committed (U2). If not, the failure is proposed again.
+      if (classifyError(error, 'write') !== 'waiting') throw error
+      this.#proposeAtMs = this.#now().latestMs + PIVOT_RECHECK.msMin
+      return undefined
+    }
+  }
+
+  /** Releases the run with the journal that is stored, if the lease still exists. */
+  async #giveUp(error: unknown): Promise<Outcome> {
+    const { serviceContext, claimed } = this.#options
+    const isLost = error instanceof LeaseLost
+    if (!isLost) this.#reporter.reportError(undefined, error)
+    const parked = park({ retryingMs: claimed.retryingMs ?? 0, jitter: this.#jitter() }, error)
+    let next: Release = isLost ? { status: 'ready' } : { ...parked, status: 'scheduled' }
+    if (this.#hasAbandonedStep) next = UNTIL_PROCESS_ENDS
+    // The next worker copies this record to the steps that are still in flight.
+    const record = toAttemptRecord(
+      isLost ? new InterruptedError('the run', this.#stop ?? 'lost') : error,
+      {
+        attempt: claimed.attempt,
+        startedAtMs: claimed.nowMs,
+        durationMs: this.#nowMs - this.#receivedMs,
+      },
+      originOf(serviceContext, undefined, undefined),
+    )
+    const status = await this.#retrier.persist(() =>
+      release(withShortLockWaits(serviceContext.database), 'job', this.lease, { ...next, record }),
+    )
+    if (isLost)
+      this.#reporter.report({
+        change: 'lease-lost',
+        detail:
+          status === undefined
+            ? describeLostLease(serviceContext, this.#isUnconfirmed)
+            : record.message,
+      })
+    return { status, isFailure: false }
+  }
+
+  get #nowMs(): number {
+    return this.#options.serviceContext.world.clock.monotonicMs()
+  }
+
+  #now(): { readonly earliestMs: number; readonly latestMs: number } {
+    const { claimed, claimedMs } = this.#options
+    return {
+      earliestMs: Math.floor(claimed.nowMs + this.#nowMs - this.#receivedMs),
+      latestMs: Math.ceil(claimed.nowMs + 1 + this.#nowMs - claimedMs),
+    }
+  }
+
+  #jitter(): number {
+    return (1 + this.#options.serviceContext.world.random.float()) / 2
+  }
+
+  /**
+   * Records the ended actions in a copy of the journal, and plans the next round. Inside a transaction,
+   * `recordTransaction` adds what that transaction has done.
+   */
+  async #prepare(recordTransaction?: (journal: Journal) => void): Promise<Prepared> {
+    const { serviceContext, claimed, job } = this.#options
+    const { workflow } = this.#source
+    this.#progress.beginPlan()
+    const replay = this.#replay ?? (await Replay.of(this.#source, this.#journal))
+    this.#replay = undefined
+    const journal = this.#journal.copy()
+    const recorded = this.#ended.length
+    for (const each of this.#ended) recordOutcome(journal, each)
+    recordTransaction?.(journal)
+    const isTurnOver =
+      this.#hasActed &&
+      this.#inFlight.size === 0 &&
+      this.#nowMs - this.#receivedMs >= TURN_MS &&
+      this.#options.shouldYield()
+    const isStopping = this.#stop !== undefined || serviceContext.shutdown?.deadline !== undefined
+    const now = this.#now()
+    const planned = await plan(journal, replay, {
+      source: this.#source,
+      inbox: this.#inbox,
+      startedAtMs: claimed.enqueuedAtMs,
+      now,
+      mayStart: !isTurnOver && !isStopping,
+      isInTransaction: recordTransaction !== undefined,
+      mayBeUndone: claimed.parent?.mayUndo === true,
+      quietSteps: this.#quietSteps,
+      proposeAtMs: this.#proposeAtMs,
+    })
+    const retryingMs = (this.#lastResult === undefined ? claimed.retryingMs : null) ?? 0
+    const parkMs = planned.next.kind === 'park' ? this.#parkMs(planned.replay, retryingMs) : 0
+    const next =
+      planned.next.kind === 'park'
+        ? { ...planned.next, reason: describeParking(planned.next.reason, retryingMs) }
+        : planned.next
+    const save = toSave(journal, {
+      ...planned,
+      next,
+      startId: planned.replay.problem === undefined ? this.#runtime.startId : undefined,
+      traceparent: this.#reporter.ownTraceparent,
+      lease: { ...this.lease, progress: this.#progress.toSave },
+      commits: this.#commits,
+      job,
+      inbox: this.#inbox,
+      timeoutMs: workflow.timeoutMs,
+      nowMs: now.earliestMs,
+      parked: { sinceMs: now.earliestMs - retryingMs, untilMs: now.latestMs + parkMs },
+    })
+    return { ...planned, next, journal, save, recorded }
+  }
+
+  /** Returns how long a parked run waits. A misfit never waits long, because another release may fit the run. */
+  #parkMs({ hasStrayAwait, misfit }: Replay, retryingMs: number): number {
+    if (hasStrayAwait && misfit === undefined) return strayAwaitDelayMs(retryingMs)
+    return park({ retryingMs, jitter: this.#jitter() }, '').due?.inMs ?? 0
+  }
+
+  /** Plans and saves the next round, again if the run was canceled or woken meanwhile. */
+  async #save(): Promise<Prepared> {
+    if (this.#isInboxStale) await this.#refresh()
+    for (;;) {
+      if (this.#stop !== undefined && this.#hasAbandonedStep) throw new LeaseLost()
+      const prepared = await this.#prepare()
+      // A transaction has no effect unless its own save commits, so it needs none before it.
+      if (!prepared.journal.isChanged && prepared.next.kind === 'continue')
+        return this.#accept(prepared, 0)
+      if (await this.#write(prepared.save)) return this.#accept(prepared, 1)
+      if (!(await this.#refresh())) throw new LeaseLost()
+    }
+  }
+
+  async #write(save: Save): Promise<boolean> {
+    const { serviceContext, claimed } = this.#options
+    // The end of a child can wait for the row of its parent.
+    const isAlone =
+      save.statements.length > 0 ||
+      (claimed.parent !== null && save.row.next_status === 'completed')
+    if (!isAlone && (await this.#runtime.groupCommit.write(toGroupWrite(save)))) return true
+    try {
+      const statements = this.#statementsOf(save)
+      const results = await this.#retrier.persist(() =>
+        withShortLockWaits(serviceContext.database).queryAll(statements, { isAtomic: true }),
+      )
+      statements.at(-1)?.onRows?.(results.at(-1)?.rows ?? [])
+      return true
+    } catch (error) {
+      if (isFenced(error)) return false
+      throw error
+    }
+  }
+
+  /**
+   * Returns the statements of a save. One that ends the run then reads its events, while the row is locked. So an
+   * event is either reported as left over, or its sender learns that it is too late.
+   */
+  #statementsOf(save: Save, form?: FenceForm): readonly FinalStatement[] {
+    const statements = toStatements(save, form)
+    const hasEnded = save.row.next_status === 'completed'
+    if (!hasEnded || Object.keys(this.#source.workflow.events).length === 0) return statements
+    return [...statements, selectLeftOver(this.lease.id, (events) => (this.#leftOver = events))]
+  }
+
+  /** Adopts a plan that has been saved, or that has changed nothing, and reports it. */
+  #accept(prepared: Prepared, commits: number): Prepared {
+    const { journal, replay, recorded } = prepared
+    const { events } = this.#inbox
+    this.#commits += commits
+    this.#progress.acceptPlan(commits > 0)
+    this.#journal = journal
+    this.#replay = replay
+    this.#ended.splice(0, recorded)
+    if (journal.takenEvents.length > 0)
+      this.#inbox = {
+        ...this.#inbox,
+        events: events.filter(({ number }) => !journal.takenEvents.includes(number)),
+      }
+    for (const notice of this.#unreported) this.#reporter.report(notice)
+    this.#unreported = []
+    this.#reporter.reportSaved(journal, prepared)
+    return prepared
+  }
+
+  /** Reads the events and the cancellation. Returns true if they have changed. */
+  async #refresh(): Promise<boolean> {
+    const { database } = this.#options.serviceContext
+    const known = this.#inbox
+    this.#isInboxStale = false
+    const found = await this.#retrier.persist(() =>
+      readInbox(database, this.lease, this.#commits, known),
+    )
+    if (found === undefined) throw new LeaseLost()
+    if (found === known) return false
+    this.#quietSteps = await this.#retrier.persist(() => findQuietSteps(database, this.#journal))
+    this.#inbox = found
+    this.#proposeAtMs = undefined
+    return true
+  }
+
+  /** Waits until an action ends, a timer is due, or the heartbeat reports that the run has been woken. */
+  async #waitForChange(wakeAtMs: number): Promise<void> {
+    const { timers } = this.#options.serviceContext.world
+    const untilMs =
+      this.#nowMs + Math.min(REPLAN_MS, Math.max(1, wakeAtMs - this.#now().earliestMs))
+    while (this.#ended.length === 0 && !this.#isInboxStale && this.#nowMs < untilMs)
+      await this.#wakeup.wait(timers, Math.ceil(untilMs - this.#nowMs))
+    // An event that has arrived since the last heartbeat precedes the timer.
+    this.#isInboxStale ||= wakeAtMs <= this.#now().latestMs
+  }
+
+  #launch(action: Action): void {
+    const step = new StepAttempt(action, this.#environment)
+    const startedMs = this.#nowMs
+    const run = async (): Promise<void> => {
+      const { outcome, traceId } = await this.#reporter.inStep(action, (scope) => step.run(scope))
+      this.#inFlight.delete(step)
+      this.#hasAbandonedStep ||= step.runner.state === 'abandoned'
+      this.#ended.push(this.#toEnded(action, outcome, startedMs, traceId))
+      this.#wakeup.signal()
+    }
+    if (this.#stop !== undefined) step.runner.interrupt(this.#stop)
+    this.#inFlight.set(step, run())
+  }
+
+  #toEnded(action: Action, outcome: StepOutcome, startedMs: number, traceId?: string): EndedAction {
+    const isError = outcome.kind === 'error'
+    if (outcome.kind === 'ok' || (isError && outcome.errorClass === 'failed'))
+      this.#lastResult = isError ? 'failed' : 'advanced'
+    const atMs = this.#now().earliestMs
+    const durationMs = this.#nowMs - startedMs
+    const origin = originOf(
+      this.#options.serviceContext,
+      isError ? outcome.error : undefined,
+      traceId,
+    )
+    return { ...action, atMs, durationMs, outcome, origin, jitter: isError ? this.#jitter() : 0 }
+  }
+
+  /** Runs an action in a transaction. Returns the next plan if it has committed. */
+  async #transact(action: Action): Promise<Prepared | undefined> {
+    const startedMs = this.#nowMs
+    let prepared: Prepared | undefined
+    const { outcome, traceId } = await this.#reporter.inStep(action, async (scope) => {
+      const attempt = { hasStarted: false }
+      try {
+        prepared = await this.#commit(action, scope, attempt)
+        return undefined
+      } catch (error) {
+        return this.#afterRollback(action, error, scope, attempt.hasStarted)
+      }
+    })
+    if (prepared !== undefined) return this.#accept(prepared, 1)
+    if (outcome !== undefined) this.#ended.push(this.#toEnded(action, outcome, startedMs, traceId))
+    return undefined
+  }
+
+  async #commit(
+    action: Action,
+    scope: WorkflowScope,
+    attempt: { hasStarted: boolean },
+  ): Promise<Prepared> {
+    // The workflow's function must not continue in the async context of this step's transaction.
+    const outside = new AsyncResource('holdfast.run')
+    const work = async (tx: Transaction, context: { readonly tx: unknown }): Promise<Prepared> => {
+      attempt.hasStarted = true
+      delete scope.abortCode
+      // After a conflict at the commit, this runs again. The workflow's function has then already continued past the
+      // step, and may have changed the variables that the step reads, so it is replayed.
+      this.#replay ??= await outside.runInAsyncScope(() => Replay.of(this.#source, this.#journal))
+      const current = this.#replay.requests.get(action.request.name) ?? action.request
+      let outcome: StepOutcome
+      try {
+        outcome = await this.#execute({ ...action, request: current }, tx, context)
+      } finally {
+        // The step may abort the run only if none of its statements fails.
+        if (scope.abortCode !== undefined) await tx.sendDeferred()
+      }
+      if (outcomeOfScope(scope) !== undefined) throw new Rollback()
+      const ended = this.#toEnded(action, outcome, this.#nowMs)
+      const next = await outside.runInAsyncScope(() =>
+        this.#prepare((journal) => recordOutcome(journal, ended)),
+      )
+      if (next.isOverdue) throw new Rollback()
+      return next
+    }
+    const { request } = action
+    const hasOption = 'timeoutMs' in request && request.name !== ON_COMPENSATED
+    const { serviceContext } = this.#options
+    const runsApplication = !('items' in request) || typeof request.items === 'function'
+    const transaction: FencedTransaction<Prepared> = {
+      lease: { ...this.lease, commits: this.#commits },
+      timeoutMs: 'timeoutMs' in request ? request.timeoutMs : CHILDREN_MS,
+      subject: `step '${request.name}'`,
+      advice: hasOption
+        ? "Raise it to at most 60 seconds in the step's options"
+        : 'Move the slow work to a job',
+      work,
+      save: ({ save }, form) => this.#statementsOf(save, form),
+    }
+    // `db` opens the transaction in the caller's context, to which it may add its own.
+    return runAsCaller(request, () =>
+      commitFenced(runsApplication ? serviceContext : withoutClient(serviceContext), transaction),
+    )
+  }
+
+  async #execute(
+    action: Action,
+    tx: Transaction,
+    context: { readonly tx: unknown },
+  ): Promise<StepOutcome> {
+    const { request, isCompensation, output } = action
+    const { serviceContext, claimed } = this.#options
+    if ('items' in request) {
+      const { name, tenant, id } = claimed
+      const { cycle } = this.#journal.header
+      const key = this.#environment.keyOf(request.name)
+      return lookAtChildren({
+        ...action,
+        request,
+        serviceContext,
+        runtime: this.#runtime,
+        tx,
+        executor: context.tx,
+        parent: { name, tenant, id, runId: this.#source.runId, cycle, key },
+        hasPassedPivot: this.#journal.phase.state === 'committed',
+        wakes: this.#inbox.wakes,
+        onInvalid: (error) => tx.afterCommit(() => this.#reporter.reportError(request.name, error)),
+      })
+    }
+    assert('work' in request, 'the planner ends timers itself')
+    const endings = new Endings()
+    const progress = this.#progress.reportFromStep
+    // The functions were declared for this workflow's contract and database.
+    const own = {
+      ...context,
+      ...endings.context,
+      progress,
+      ...(isCompensation && { output }),
+    } as never
+    devHooks.beforeStep?.()
+    const returned = endings.accept(
+      await awaitQueries(isCompensation ? request.compensate?.(own) : request.work(own)),
+    )
+    const value = isCompensation ? undefined : returned
+    await devHooks.afterStep?.()
+    try {
+      return { kind: 'ok', output: encodeResult(value, 'its result') }
+    } catch (error) {
+      await this.#parkFor(action, error)
+      throw new Rollback()
+    }
+  }
+
+  /** Nothing has happened, so a corrected release can simply run the step. */
+  async #parkFor({ request }: Action, error: unknown): Promise<undefined> {
+    this.#replay ??= await Replay.of(this.#source, this.#journal)
+    this.#replay.reportMistake(`Step '${request.name}': ${describeProblem(error)}`)
+    return undefined
+  }
+
+  async #afterRollback(
+    action: Action,
+    thrown: unknown,
+    scope: WorkflowScope,
+    hasStarted: boolean,
+  ): Promise<StepOutcome | undefined> {
+    const cause = findDatabaseError(thrown)
+    if (isFenced(thrown)) {
+      if (await this.#refresh()) return undefined
+      return {
+        kind: 'mistake',
+        message: 'a step cannot cancel its own run. Call `w.abort(code)` instead',
+      }
+    }
+    const own = cause === undefined ? outcomeOfScope(scope) : undefined
+    if (own !== undefined || thrown instanceof Rollback) return own
+    if ('items' in action.request && isChildMistake(thrown)) return this.#parkFor(action, thrown)
+    return toErrorOutcome(thrown, { mayHaveEffect: false, hasStarted })
+  }
+}
+
+/** A transaction in which none of the application's code runs needs no connection of the workflow's `db`. */
+function withoutClient(context: ServiceContext): ServiceContext {
+  return context.sqlClient === undefined ? context : { ...context, sqlClient: undefined }
+}

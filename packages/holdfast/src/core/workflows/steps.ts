@@ -1,0 +1,204 @@
+/**
+ * Runs one attempt of a step or a call, or of its compensation. They hold no transaction, and run concurrently.
+ *
+ * Invariants:
+ *   A1. Every attempt has the same idempotency key, and a call the same JSON, in every process.
+ *   A2. A key depends on no position and on no ID that a restore can change.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import { classifyError, unwrapError } from '../queue/classify-error.ts'
+import { Endings } from '../queue/endings.ts'
+import { FunctionRunner } from '../queue/function-runner.ts'
+import { type HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { devHooks } from '../base/world/dev-hooks.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Schema } from '../model/schema.ts'
+import { toSchemaInput, validate } from '../model/serialization/validate.ts'
+import type { CallFactory } from '../../calls/client/client.ts'
+import { createPrepareContext } from '../transaction/prepare-context.ts'
+import { HeldCalls } from '../../calls/client/held-calls.ts'
+import { withInternalOptions } from '../../calls/client/internal-options.ts'
+import type { WorkflowScope } from '../telemetry/context.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import type { Action, StepOutcome } from './outcomes.ts'
+import type { OutputWriter } from './output-writer.ts'
+import type { RunProgress } from './progress.ts'
+import { type CallRequest, type FunctionRequest, runAsCaller } from './requests.ts'
+import { attemptOf } from './states.ts'
+import { decodeResult, describeProblem, encodeResult } from './values.ts'
+
+/** What the steps of one attempt of a run share. */
+export interface StepEnvironment {
+  readonly serviceContext: ServiceContext
+  readonly calls: Pick<CallFactory, 'bind'>
+  readonly workflowName: string
+  readonly runId: string
+  readonly output: OutputWriter
+  readonly progress: RunProgress
+  /** Returns the key of a step in the current cycle (A2). */
+  readonly keyOf: (step: string) => string
+}
+
+const READ_MS = 60_000
+
+/** One attempt. Call `run` once. */
+export class StepAttempt {
+  readonly action: Action
+  /** A call has the deadline of its edge and always follows its signal, so it uses only the runner's signal. */
+  readonly runner: FunctionRunner
+  readonly #environment: StepEnvironment
+
+  constructor(action: Action, environment: StepEnvironment) {
+    this.action = action
+    this.runner = new FunctionRunner(
+      environment.serviceContext,
+      `step '${action.entry.name}'`,
+      environment.runId,
+    )
+    this.#environment = environment
+  }
+
+  /** It never rejects. */
+  async run(scope: WorkflowScope): Promise<StepOutcome> {
+    const { request } = this.action
+    try {
+      if (request.kind === 'call') return await this.#call(request)
+      // Any other kind is a transaction.
+      return await this.#step(request as FunctionRequest, scope)
+    } catch (thrown) {
+      const hasStarted = request.kind === 'call' || this.runner.state !== 'new'
+      return outcomeOfScope(scope) ?? toErrorOutcome(thrown, { mayHaveEffect: true, hasStarted })
+    }
+  }
+
+  async #call(request: CallRequest): Promise<StepOutcome> {
+    const { entry, isCompensation } = this.action
+    const { calls, workflowName, keyOf } = this.#environment
+    const reference = (isCompensation && request.compensate?.call) || request.operation
+    const { operation } = reference
+    // A declared compensation repeats the input and the key of the call that it undoes.
+    const isSeparate = isCompensation && request.compensate?.input !== undefined
+    const text = isSeparate ? entry.undo?.input : entry.step.input
+    const json = (): unknown => (text ? JSON.parse(text) : undefined)
+    const isCommand = operation.kind === 'command'
+    const key = deriveKey(keyOf(entry.name), isSeparate, entry.generation)
+    const takesKey = isCommand && operation.idempotencyKey === 'from-caller'
+    // The callee compares the JSON with that of the first attempt, which may predate this schema.
+    const options = withInternalOptions(
+      takesKey ? { idempotencyKey: `${workflowName}/${key}` } : {},
+      {
+        isKeyGenerated: true,
+        stored: { json: json() },
+      },
+    )
+    const outcome: CallOutcome = await calls
+      .bind(this.runner.abort)
+      .outcome(reference, toSchemaInput(operation.input, json()), options)
+    if ('error' in outcome) {
+      const error = this.runner.interruptions.size > 0 ? this.runner.createError() : outcome.error
+      return toErrorOutcome(error, {
+        mayHaveEffect: isCommand && outcome.kind === 'unknown',
+        hasStarted: true,
+      })
+    }
+    if (outcome.kind === 'ok')
+      return isCompensation
+        ? { kind: 'ok', output: '', undone: outcome.undone }
+        : toCallSuccess(operation.output, outcome.value)
+    // The data is informative. If it cannot be stored, the run must still be compensated.
+    const data = toSuccess(outcome.refusal.data)
+    return {
+      kind: 'refused',
+      code: outcome.refusal.code,
+      data: 'output' in data ? data.output : '',
+    }
+  }
+
+  async #step(request: FunctionRequest, scope: WorkflowScope): Promise<StepOutcome> {
+    const { entry, isCompensation, output } = this.action
+    const { serviceContext, calls, workflowName, keyOf } = this.#environment
+    const stepKey =
+      entry.generation === 0 ? keyOf(entry.name) : deriveKey(keyOf(entry.name), entry.generation)
+    const idempotencyKey = isCompensation ? deriveKey(stepKey, 'compensate') : stepKey
+    const stream = this.#environment.output.open(entry.name)
+    const endings = new Endings()
+    const own = {
+      ...endings.context,
+      idempotencyKey,
+      attempt: attemptOf(entry),
+      write: stream.write,
+      progress: this.#environment.progress.reportFromStep,
+      ...(isCompensation && { output, stepKey }),
+    }
+    const keys = { scope: `workflow:${workflowName}`, id: idempotencyKey }
+    const call = calls.bind(this.runner.abort, undefined, keys, new HeldCalls())
+    const deadline = { remainingMs: () => READ_MS }
+    const context = createPrepareContext(own, call, this.runner.abort, { serviceContext, deadline })
+    const work = (isCompensation && request.compensate) || request.work
+    let value: unknown
+    try {
+      // The function was declared for this workflow's contract and database.
+      const run = (): unknown => runAsCaller(request, () => work(context as never))
+      devHooks.beforeStep?.()
+      value = endings.accept(await this.runner.run(run, request.timeoutMs))
+      await devHooks.afterStep?.()
+    } finally {
+      await stream.close()
+    }
+    const outcome = outcomeOfScope(scope) ?? toSuccess(isCompensation ? undefined : value)
+    return outcome.kind === 'ok' ? { ...outcome, chunks: stream.count() } : outcome
+  }
+}
+
+/** Returns the outcome of an action that has thrown. */
+export function toErrorOutcome(
+  thrown: unknown,
+  facts: { readonly mayHaveEffect: boolean; readonly hasStarted: boolean },
+): StepOutcome {
+  // The function has gone on and may have succeeded, so the run must not be compensated as if it had failed.
+  if (isHoldfastError(thrown, 'HF_ENDING_NOT_RETURNED'))
+    return { kind: 'mistake', message: thrown.detail }
+  return {
+    kind: 'error',
+    error: unwrapError(thrown),
+    thrown,
+    errorClass: classifyError(thrown),
+    ...facts,
+  }
+}
+
+/** The outcome of a call, without the types of its operation. */
+type CallOutcome =
+  | { readonly kind: 'ok'; readonly value: unknown; readonly undone?: boolean }
+  | {
+      readonly kind: 'refused'
+      readonly refusal: { readonly code: string; readonly data: unknown }
+    }
+  | { readonly kind: 'failed' | 'unknown'; readonly error: HoldfastError }
+
+/** Returns the abort or the mistake of a step, which counts even if its function has caught the error. */
+export function outcomeOfScope({ mistake, abortCode }: WorkflowScope): StepOutcome | undefined {
+  if (mistake !== undefined) return { kind: 'mistake', message: mistake }
+  return abortCode === undefined ? undefined : { kind: 'aborted', code: abortCode }
+}
+
+/** The effect has happened, so a result that cannot be stored must not cause a retry. */
+function toSuccess(value: unknown): StepOutcome {
+  try {
+    return { kind: 'ok', output: encodeResult(value, 'its result') }
+  } catch (error) {
+    const message =
+      `${describeProblem(error)}. The step has run, ` +
+      `so record that with \`holdfast workflows retry --assume succeeded --result JSON\``
+    return { kind: 'mistake', message }
+  }
+}
+
+/** The output has been parsed, so a replay can parse it again only if that changes nothing. */
+async function toCallSuccess(schema: Schema, value: unknown): Promise<StepOutcome> {
+  const outcome = toSuccess(value)
+  if (outcome.kind !== 'ok') return outcome
+  const again = await validate(schema, decodeResult(outcome.output))
+  const isSame = !again.issues && isDeepStrictEqual(again.value, decodeResult(outcome.output))
+  return isSame ? outcome : { ...outcome, isTransformed: true }
+}

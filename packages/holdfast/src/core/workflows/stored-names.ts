@@ -1,0 +1,38 @@
+/**
+ * Lets operators use the current name of a renamed workflow, whose runs are stored under its `storedName`.
+ */
+import type { AdminOperations, OperationCall } from '../operate/operation.ts'
+import { Parameters } from '../operate/parameters.ts'
+import type { Service } from '../../services/model/service.ts'
+
+/** Replaces the stored name of a run's workflow with the name by which the service knows it. */
+export function withCurrentName<Run extends { readonly name: string }>(
+  { workflows }: Service,
+  run: Run,
+): Run {
+  return {
+    ...run,
+    name: workflows.find(({ storedName }) => storedName === run.name)?.name ?? run.name,
+  }
+}
+
+/** Returns operations that accept both names of a workflow, and run the given ones with its stored name. */
+export function withStoredNames<Results>(
+  operations: AdminOperations<Results>,
+): AdminOperations<Results> {
+  const wrapped: { -readonly [Name in keyof Results]: AdminOperations<Results>[Name] } = {
+    ...operations,
+  }
+  for (const name in operations) {
+    const operation = operations[name]
+    wrapped[name] = { ...operation, run: (call) => operation.run(toStoredNames(call)) }
+  }
+  return wrapped
+}
+
+function toStoredNames(call: OperationCall): OperationCall {
+  const values = call.parameters.all()
+  const workflow = call.service.workflows.find(({ name }) => name === values['name'])
+  if (workflow !== undefined) values['name'] = workflow.storedName
+  return { ...call, parameters: new Parameters(values, Object.keys(values)) }
+}

@@ -1,0 +1,160 @@
+/**
+ * Turns a journal into the timeline that the command line and the console show.
+ */
+import type { AttemptRecord } from '../queue/history.ts'
+import { withoutMarks } from '../model/serialization/stored-json.ts'
+import type { WaitReason } from '../jobs/wait-reasons.ts'
+import type { WorkflowDetails } from './admin.ts'
+import type { StepChildren } from './child-summaries.ts'
+import { ON_COMPENSATED } from './journal.ts'
+import type { StoredEvent } from './value-schemas.ts'
+import {
+  type Entry,
+  hasEnded,
+  needsOutcome,
+  savedOutputOf,
+  type Setback,
+  taskOf,
+} from './states.ts'
+
+/** A step or its compensation. Times are milliseconds since the Unix epoch. */
+export interface TimelineStep {
+  readonly name: string
+  readonly kind: Entry['kind']
+  readonly isCompensation: boolean
+  readonly isPivot: boolean
+  /** The operation or the child, or else the kind of the step. */
+  readonly action: string
+  /** An `unknown` step has no outcome, and may have had an effect. An `interrupted` one has had none. */
+  readonly status:
+    | 'running'
+    | 'done'
+    | 'failed'
+    | 'unknown'
+    | 'interrupted'
+    | 'compensating'
+    | 'compensated'
+  /** When the step began. Missing for a compensation, because the journal records only its end. */
+  readonly startedAtMs: number | undefined
+  readonly endedAtMs: number | undefined
+  /** When a sleep or a wait in progress ends. */
+  readonly dueAtMs?: number | undefined
+  /** The failed or delayed attempts of a step in progress. */
+  readonly setback: Setback | undefined
+  readonly note: string | undefined
+  /** The saved result, or the payload of the event that a wait has taken, as JSON text. */
+  readonly result?: string | undefined
+  /** The type of that event. */
+  readonly event?: string | undefined
+  /** The unsuccessful attempts. */
+  readonly history: readonly AttemptRecord[]
+  readonly children?: StepChildren | undefined
+}
+
+const REASONS_MAX = 10
+
+/** Returns the steps of the current cycle in the order in which they began, and then the compensations. */
+export function timelineOf(run: WorkflowDetails): readonly TimelineStep[] {
+  const entries = run.entries.filter(({ kind }) => kind !== 'since')
+  const steps = entries.filter(({ name }) => name !== ON_COMPENSATED)
+  const undone = steps.filter(({ undo }) => undo !== undefined).toReversed()
+  const last = entries.filter(({ name }) => name === ON_COMPENSATED)
+  return [
+    ...steps.map((each) => toStep(each, run)),
+    ...[...undone, ...last].map((each) => toCompensation(each, run)),
+  ]
+}
+
+/** Says what the open steps of a run wait for, unless the run is due, running or parked. The texts have no payloads. */
+export function explainSteps(run: WorkflowDetails): WaitReason[] {
+  if (!run.isAsleep) return []
+  const open = timelineOf(run).filter(({ status }) => ['running', 'compensating'].includes(status))
+  const reasons = open.flatMap((step) => explainStep(step) ?? []).slice(0, REASONS_MAX)
+  if (reasons.length > 0) return reasons
+  const text = 'It is scheduled for a later time.'
+  return [{ kind: 'delay', text, untilMs: run.wakeAtMs ?? undefined }]
+}
+
+function explainStep(step: TimelineStep): WaitReason | undefined {
+  const { kind, setback, dueAtMs: untilMs } = step
+  const subject = `The ${step.isCompensation ? 'compensation of' : 'step'} '${step.name}'`
+  if (setback?.retryAtMs !== undefined)
+    return { kind: 'delay', text: `${subject} waits for a retry.`, untilMs: setback.retryAtMs }
+  if (setback !== undefined) return { kind: 'operator', text: `${subject} needs an operator.` }
+  if (kind === 'sleep') return { kind: 'delay', text: `${subject} sleeps.`, untilMs }
+  if (kind === 'wait') return { kind: 'event', text: `${subject} waits for an event.`, untilMs }
+  if (kind !== 'child' && kind !== 'fanOut') return undefined
+  const text = `${subject} waits for its ${kind === 'child' ? 'child' : 'children'}.`
+  return { kind: 'children', text }
+}
+
+function toStep(entry: Entry, run: WorkflowDetails): TimelineStep {
+  const isOpen = run.status === 'running' && needsOutcome(entry)
+  const { name, kind, target = kind, isPivot = false, startedAtMs, step } = entry
+  const setback = isOpen ? step.setback : undefined
+  return {
+    name,
+    kind,
+    isCompensation: false,
+    isPivot,
+    action: target,
+    status: isOpen ? 'running' : statusOf(entry),
+    startedAtMs,
+    endedAtMs: hasEnded(step) ? step.endedAtMs : undefined,
+    dueAtMs: isOpen && step.state === 'sleeping' ? step.dueAtMs : undefined,
+    setback,
+    note: setback === undefined ? noteOf(entry, run) : undefined,
+    ...resultOf(entry),
+    history: step.history ?? [],
+    children: run.children.find((each) => each.step === name),
+  }
+}
+
+function resultOf(entry: Entry): Pick<TimelineStep, 'result' | 'event'> {
+  const output = savedOutputOf(entry)
+  if (!output) return {}
+  if (entry.kind !== 'wait') return { result: withoutMarks(output) }
+  const { type, payload }: StoredEvent = JSON.parse(output)
+  return { event: type, result: withoutMarks(payload) }
+}
+
+function statusOf(entry: Entry): TimelineStep['status'] {
+  const { kind, step } = entry
+  const isUnknown = step.effect === 'possible' || step.state === 'running'
+  if (savedOutputOf(entry) !== undefined) return 'done'
+  if (step.state === 'failed')
+    return kind === 'call' && isUnknown && !step.isAssumed ? 'unknown' : 'failed'
+  return isUnknown ? 'unknown' : 'interrupted'
+}
+
+function noteOf(
+  { kind, step, children, delivery }: Entry,
+  run: WorkflowDetails,
+): string | undefined {
+  if (step.state === 'succeeded' && step.isAssumed) return 'An operator recorded that it succeeded'
+  if (step.state === 'failed') return step.failure.message
+  // Without payloads, the input is null and every output is empty.
+  if (kind === 'wait' && step.state === 'succeeded' && step.output === '' && run.input !== null)
+    return 'It has ended without an event'
+  if (delivery.state === 'dropped') return 'The function has ended without it'
+  return step.setback?.error ?? (children && `Children started: ${children.started}`)
+}
+
+function toCompensation(entry: Entry, { status }: WorkflowDetails): TimelineStep {
+  const { name, kind, target = kind, compensation = 'function' } = entry
+  const task = taskOf(entry)
+  const unfinished = status === 'abandoned' ? 'unknown' : 'compensating'
+  return {
+    name,
+    kind,
+    history: task.history ?? [],
+    isCompensation: true,
+    isPivot: false,
+    action: compensation === 'function' ? target : compensation,
+    status: hasEnded(task) ? 'compensated' : unfinished,
+    startedAtMs: undefined,
+    endedAtMs: hasEnded(task) ? task.endedAtMs : undefined,
+    setback: status === 'abandoned' ? undefined : task.setback,
+    note: hasEnded(task) && task.isAssumed ? 'An operator recorded that it was undone' : undefined,
+  }
+}

@@ -1,0 +1,78 @@
+/**
+ * Converts the values that a run stores to and from text.
+ *
+ * A result is plain data, like any value without a schema. Its text is JSON in which a tag such as `{"~date": …}`
+ * stands for what JSON would change. That differs from `stored-json.ts`, because stored journals already use the tags.
+ */
+import { types } from 'node:util'
+import { isHoldfastError } from '../base/errors/error.ts'
+import { parseDateMs, toDate } from '../base/world/timestamp.ts'
+import { describeError, StoredValues } from '../runtime/background/stored-values.ts'
+import { describeIssues } from '../model/schema.ts'
+import type { Job } from '../model/jobs/job.ts'
+import { unchecked } from '../model/unchecked.ts'
+import { capture, type SerializedWork } from '../model/serialization/serialize.ts'
+import { isPlainObject } from '../model/serialization/shape.ts'
+
+const BYTES_MAX = 1024 * 1024
+const UNTYPED = unchecked()
+
+/** The checks for the values of workflows, which throw HF_WORKFLOW_INVALID. */
+export const workflowValues: StoredValues = new StoredValues('HF_WORKFLOW_INVALID', BYTES_MAX)
+
+const { invalidValue, serializeBounded } = workflowValues
+
+/** Returns a value as JSON text, which is empty for `undefined`. @throws HF_WORKFLOW_INVALID */
+export function encodeResult(value: unknown, what: string): string {
+  if (value === undefined) return ''
+  const data = capture(UNTYPED, value, 'stored')
+  if (data.issues !== undefined)
+    throw invalidValue(`${what} cannot be stored: ${describeIssues(data.issues)}`, data.cause)
+  const text = JSON.stringify(data.json, replace) ?? ''
+  if (Buffer.byteLength(text) <= BYTES_MAX) return text
+  throw invalidValue(`${what} has more than 1 MiB. Save it elsewhere, and return its ID`)
+}
+
+/** Reverses `encodeResult`. Each call returns a new copy. */
+export function decodeResult(text: string | null | undefined): unknown {
+  if (!text) return undefined
+  return text.includes('"~') ? JSON.parse(text, revive) : JSON.parse(text)
+}
+
+function replace(this: unknown, key: string, json: unknown): unknown {
+  const value: unknown = Reflect.get(Object(this), key)
+  if (types.isDate(value))
+    return { '~date': Number.isNaN(value.getTime()) ? null : value.toISOString() }
+  if (typeof value === 'bigint') return { '~bigint': String(value) }
+  if (typeof json === 'number' && !Number.isFinite(json)) return { '~number': String(json) }
+  if (json === undefined && Array.isArray(this)) return { '~undefined': true }
+  if (typeof json !== 'object' || json === null || Array.isArray(json)) return json
+  if (!Object.keys(json).some((name) => name.startsWith('~'))) return json
+  return Object.fromEntries(
+    Object.entries(json).map(([name, each]) => [name.replace(/^~/, '~~'), each]),
+  )
+}
+
+function revive(_key: string, json: unknown): unknown {
+  // Fill the holes that `JSON.parse` leaves for `undefined` items, because `map` would skip them.
+  if (Array.isArray(json)) return Array.from(json)
+  if (!isPlainObject(json)) return json
+  if ('~date' in json) return toDate(parseDateMs(String(json['~date'])) ?? NaN)
+  if ('~bigint' in json) return BigInt(String(json['~bigint']))
+  if ('~number' in json) return Number(json['~number'])
+  if ('~undefined' in json) return undefined
+  return Object.fromEntries(
+    Object.entries(json).map(([name, each]) => [name.replace(/^~~/, '~'), each]),
+  )
+}
+
+/** Validates the input of a cycle. @throws HF_WORKFLOW_INVALID */
+export function encodeInput(job: Job, input: unknown): Promise<SerializedWork> {
+  return serializeBounded(job.input, input, `the input of '${job.workflow}'`)
+}
+
+/** Describes an error of Holdfast's own checks without its code and its general advice. */
+export function describeProblem(error: unknown): string {
+  const isCheck = isHoldfastError(error) && error.code.endsWith('_INVALID')
+  return describeError(isCheck ? error.detail : error)
+}

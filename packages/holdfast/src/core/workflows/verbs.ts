@@ -1,0 +1,305 @@
+/**
+ * Implements the `workflows` object.
+ *
+ * A filter only finds candidates. Each run is then changed by the function that operators use, which checks the filter
+ * again under the run's lock and decides whether the change is safe.
+ */
+import { qualifyId, unqualifyId } from '../runtime/tenant-id.ts'
+import { assertKnownOptions } from '../model/options.ts'
+import type {
+  CancelWorkflowResult,
+  WorkflowFilter,
+  WorkflowReader,
+  WorkflowReference,
+  WorkflowSnapshot,
+  WorkflowWaiter,
+  WorkflowWriter,
+} from '../model/workflows/workflow-client.ts'
+import type {
+  ChangeReport,
+  ListOptions,
+  RepairOptions,
+  TenantOption,
+  WorkPage,
+} from '../model/jobs/work-filter.ts'
+import { type Job, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
+import type { Workflow } from '../model/workflows/workflow.ts'
+import { currentContext } from '../telemetry/context.ts'
+import type { Bind, Selection } from '../jobs/selection.ts'
+import {
+  type Call,
+  checkPage,
+  findDeclared,
+  listDeclarations,
+  readTenant,
+  splitAllowed,
+  toChangeSelection,
+  toSelection,
+} from '../jobs/filter.ts'
+import { ChangeTally, type WithStore } from '../jobs/store.ts'
+import { countRows, findAll, findPage } from '../jobs/search.ts'
+import { deriveKey } from '../jobs/idempotency-key.ts'
+import { forTenant } from '../jobs/actor.ts'
+import { listSchedules } from '../jobs/schedule-list.ts'
+import { type RowKey, type WaitContext, waitFor } from '../jobs/waits.ts'
+import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
+import {
+  cancelSelectedRun,
+  eraseEarlyEvents,
+  eraseRun,
+  isRefusal,
+  retryRun,
+  type RunTarget,
+} from './admin.ts'
+import { cancelRun, type RunAccess, send, startRun } from './client.ts'
+import { listRepeatable } from './repair-request.ts'
+import {
+  hasReachedSql,
+  RUN_COLUMNS,
+  type RunRow,
+  RUNS,
+  RUNS_AND_UNMATCHED,
+  toRunSnapshot,
+  workflowNameOf,
+} from './snapshots.ts'
+import { workflowValues } from './values.ts'
+
+/** Checks that the caller may use a workflow, and runs one operation on it. */
+export type WithWorkflow = <T>(
+  workflow: WorkflowReference,
+  work: (access: RunAccess) => Promise<T>,
+) => Promise<T>
+
+const { invalidValue } = workflowValues
+
+/** Returns the jobs of the workflows that a call names, or none for `'*'`. */
+export function jobsOf(given: unknown): Job[] {
+  return listDeclarations<Workflow>(given, workflowValues).map(({ name, job }) => {
+    if (job === undefined) throw invalidValue(`'${name}' is not a workflow`)
+    return job
+  })
+}
+
+async function withCall<T>(
+  withStore: WithStore,
+  given: unknown,
+  work: (call: Call) => Promise<T>,
+): Promise<T> {
+  const jobs = jobsOf(given)
+  return withStore(jobs, (store) => work({ kind: RUNS, values: workflowValues, store, jobs }))
+}
+
+/** Creates the members of `workflows` that read. */
+export function createWorkflowReader(withStore: WithStore): WorkflowReader {
+  return {
+    get: (workflow, id, options = {}) =>
+      withCall(withStore, workflow, (call) => getRun(call, id, options)),
+    list: (workflows, options = {}) =>
+      withCall(withStore, workflows, (call) => listRuns(call, options)),
+    count: (workflows, { after, ...filter } = {}) =>
+      withCall(withStore, workflows, (call) =>
+        countRows(call.store.executor, toSelection(call, filter), after),
+      ),
+    schedules: (workflows, options = {}) =>
+      withCall(withStore, workflows, (call) => listSchedules(call, options)),
+  }
+}
+
+/** Creates `workflows.wait`. `contextOf` receives the job of the workflow. */
+export function createWorkflowWait(
+  withStore: WithStore,
+  contextOf: (jobs: readonly Job[]) => WaitContext,
+): WorkflowWaiter['wait'] {
+  return async <Result, Input>(
+    workflow: WorkflowReference<Input, Result>,
+    id: string,
+    { timeout, step, ...options }: Parameters<WorkflowWaiter['wait']>[2] = {},
+  ) => {
+    const jobs = jobsOf(workflow)
+    return waitFor<WorkflowSnapshot<Result, Input> & { hasReachedStep?: boolean }>(
+      contextOf(jobs),
+      {
+        timeout,
+        read: () => withCall(withStore, workflow, (call) => getRun(call, id, options, step)),
+        keyOf: ({ tenant = '' }) => toKey(jobs[0]?.name ?? '', tenant, id),
+        isOver: ({ status, hasReachedStep }) =>
+          hasReachedStep === true || (status !== 'running' && status !== 'compensating'),
+        mayEndEarly: step !== undefined,
+      },
+    )
+  }
+}
+
+/** Creates a `workflows` object, whose members that read use `toRead`. */
+export function createWorkflowWriter(
+  withWorkflow: WithWorkflow,
+  withStore: WithStore,
+  toRead: WithStore = withStore,
+): WorkflowWriter {
+  const change =
+    (action: Action) =>
+    (workflows: unknown, target: string | WorkflowFilter, options: TenantOption = {}) =>
+      withCall(withStore, workflows, (call) => changeRuns(call, action, target, options))
+  const cancel = (
+    workflows: unknown,
+    target: string | WorkflowFilter,
+    options: TenantOption = {},
+  ) =>
+    typeof target === 'string'
+      ? withCall(withStore, workflows, (call) => cancelById(call, target, options))
+      : change(CANCEL)(workflows, target, options)
+  return {
+    ...createWorkflowReader(toRead),
+    start: (workflow, input, options = {}) =>
+      withWorkflow(workflow, (access) =>
+        startRun(forTenant(access, options.tenant, workflowValues), input, options),
+      ),
+    schedule: (workflow, id, options) =>
+      withWorkflow(workflow, (access) =>
+        scheduleJob({ ...access, job: access.workflow.job }, id, options, workflowValues),
+      ),
+    unschedule: (workflow, id, options) =>
+      withWorkflow(workflow, (access) =>
+        unscheduleJob({ ...access, job: access.workflow.job }, id, options, workflowValues),
+      ),
+    send: (workflow, id, type, payload, options = {}) =>
+      withWorkflow(workflow, (access) =>
+        send(forTenant(access, options.tenant, workflowValues), id, type, payload, options),
+      ),
+    // The type of `target` decides that of the result, as the overloads say.
+    cancel: cancel as WorkflowWriter['cancel'],
+    retry: (workflows: unknown, target: string | WorkflowFilter, options = {}) =>
+      withCall(withStore, workflows, (call) => {
+        const [allowed, rest] = splitAllowed(call, options)
+        return changeRuns(call, retryAction(allowed), target, rest)
+      }),
+    erase: change(ERASE),
+  }
+}
+
+function toKey(name: string, tenant: string, id: string): RowKey {
+  return [name, tenant, deriveKey(name, qualifyId(tenant || undefined, id))]
+}
+
+/** An ID identifies a run only together with one workflow and one tenant. */
+function locate(call: Call, options: TenantOption): { name: string; tenant: string } {
+  assertKnownOptions('the options', options, ['tenant'])
+  const [job, other] = call.jobs
+  if (job === undefined || other !== undefined)
+    throw invalidValue('an ID needs exactly one workflow. For several, pass the filter `{ id }`')
+  return { name: job.name, tenant: readTenant(call, options) ?? '' }
+}
+
+async function getRun<Result, Input>(
+  call: Call,
+  id: string,
+  options: TenantOption,
+  step?: string,
+): Promise<WorkflowSnapshot<Result, Input> | undefined> {
+  const { tenant } = locate(call, options)
+  if (typeof id !== 'string') return undefined
+  const columns = (bind: Bind): string =>
+    step === undefined
+      ? RUN_COLUMNS
+      : `${RUN_COLUMNS}, ${hasReachedSql(bind(step))} as "hasReachedStep"`
+  const selection = { ...toSelection(call, { id }), tenant }
+  const { items } = await findPage<RunRow>(call.store.executor, selection, { columns, limit: 1 })
+  return items[0] && toRunSnapshot(call.jobs[0], items[0])
+}
+
+async function listRuns<Result, Input>(
+  call: Call,
+  { after, limit, offset, ...filter }: WorkflowFilter & ListOptions,
+): Promise<WorkPage<WorkflowSnapshot<Result, Input>>> {
+  const page = await findPage<RunRow>(call.store.executor, toSelection(call, filter), {
+    ...checkPage(workflowValues, { after, limit, offset }),
+    columns: () => RUN_COLUMNS,
+  })
+  const items = page.items.map((row) =>
+    toRunSnapshot<Result, Input>(findDeclared(call, row.name), row),
+  )
+  return { ...page, items: await Promise.all(items) }
+}
+
+function cancelById(call: Call, id: string, options: TenantOption): Promise<CancelWorkflowResult> {
+  const { name, tenant } = locate(call, options)
+  const reason = `Canceled by ${currentContext()?.operation ?? 'the application'}`
+  return call.store.transact(async (tx) => {
+    const result = await cancelRun(tx.executor, toKey(name, tenant, id), reason)
+    await tx.onChange(name, 'enqueued', [])
+    return result
+  })
+}
+
+interface Action {
+  /** The rows that it applies to. @defaultValue the runs that have started */
+  readonly kind?: Selection['kind']
+  /** What is added to a filter that names neither a status nor an ID. */
+  narrow?(selection: Selection): Partial<Selection>
+  /** Returns the reason if the run counts as skipped. */
+  apply(call: Call, run: RunTarget, isUnmatched: boolean): Promise<string | undefined>
+}
+
+const CANCEL: Action = {
+  narrow: () => ({ statuses: ['unfinished', 'failed', 'compensated'] }),
+  async apply({ store }, run) {
+    const result = await cancelSelectedRun(store, run)
+    if (result === 'canceled') return undefined
+    if (result === 'pending') return 'It is compensated only if the pivot in progress fails.'
+    return result === 'too-late' ? 'It has passed its pivot.' : `It is already ${result}.`
+  },
+}
+
+const retryAction = (allowed: RepairOptions): Action => ({
+  // Every error contains the empty text, so this leaves out the runs that have no problem.
+  narrow: ({ error = '' }) => ({ error }),
+  async apply({ store }, run) {
+    await retryRun(store, { ...run, ...allowed, repeatableJobs: listRepeatable(store.declared) })
+    return undefined
+  },
+})
+
+const ERASE: Action = {
+  kind: RUNS_AND_UNMATCHED,
+  async apply({ store }, run, isUnmatched) {
+    // The run may have started since it was found.
+    if (!(isUnmatched && (await eraseEarlyEvents(store, run)))) await eraseRun(store, run)
+    return undefined
+  },
+}
+
+async function changeRuns(
+  call: Call,
+  action: Action,
+  target: string | WorkflowFilter,
+  options: TenantOption,
+): Promise<ChangeReport> {
+  const isById = typeof target === 'string'
+  const given = toChangeSelection(call, target, options)
+  const selection = {
+    ...given,
+    kind: action.kind ?? given.kind,
+    ...(isById && { tenant: locate(call, options).tenant }),
+    ...((given.statuses ?? given.ids) === undefined && action.narrow?.(given)),
+  }
+  const tally = new ChangeTally()
+  // A parent is older than its children, so it is changed first, and may change them too.
+  const batches = findAll<Pick<RunRow, 'name' | 'tenant' | 'id'> & { isUnmatched: boolean }>(
+    call.store.executor,
+    selection,
+    () => `name, tenant, run_id as id, status = 'unmatched' as "isUnmatched"`,
+  )
+  for await (const batch of batches)
+    for (const { name, tenant, id, isUnmatched } of batch) {
+      const filter = isById ? undefined : selection
+      const run = { name: name.slice(WORKFLOW_JOB_PREFIX.length), id, filter }
+      const reason = await action.apply(call, run, isUnmatched).catch((error: unknown) => {
+        if (!isRefusal(error)) throw error
+        return `T${error.detail.slice(1)}. ${error.fix}`
+      })
+      const known = { name: workflowNameOf(findDeclared(call, name), name), tenant }
+      if (reason === undefined) tally.changed += 1
+      else tally.skip({ ...known, id: unqualifyId(id) }, reason)
+    }
+  return tally.report()
+}

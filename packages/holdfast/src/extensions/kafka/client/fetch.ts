@@ -1,0 +1,183 @@
+/**
+ * Sends a fetch request, and reads its records within fixed limits. The client's own reader decompresses
+ * and parses a whole response, so one hostile record could exhaust the memory.
+ *
+ * Invariants:
+ *   F1. One batch is decompressed at a time, and nothing that is returned refers to it.
+ *   F2. Reading ends after `READ_MAX`. The next fetch continues within that batch.
+ *   F3. A record that is too large is returned without its content, so that it can become a dead letter.
+ *
+ * @see Apache Kafka 4.1, "Protocol" (Fetch, version 13) and "Message Format".
+ */
+import {
+  createAPI,
+  fetchV13,
+  IS_COMPRESSED,
+  IS_CONTROL,
+  IS_TRANSACTIONAL,
+  Reader,
+  ResponseError,
+} from '@platformatic/kafka'
+import type { Position } from '../positions.ts'
+import { BATCH_BYTES_MAX, decompress } from './decompress.ts'
+import type { IncomingRecord } from './records.ts'
+
+/** The result of a fetch. `next` is where to continue. */
+export type Fetched =
+  | {
+      readonly kind: 'records'
+      readonly records: readonly IncomingRecord[]
+      readonly next: Position
+    }
+  | { readonly kind: 'lost'; readonly reason: string; readonly next: Position }
+
+/** What Kafka has returned for one partition. */
+export interface FetchResponse {
+  readonly batches: Buffer
+  readonly aborted: readonly { readonly producerId: bigint; readonly firstOffset: bigint }[]
+  /** Set if the log was truncated before the position. */
+  readonly truncatedAt: bigint | undefined
+}
+
+const RECORD_MAX = { bytes: 8 * 1024 * 1024, headers: 1_000 }
+const READ_MAX = { bytes: 1024 * 1024, records: 10_000 }
+
+const TOO_LARGE = `it exceeds ${RECORD_MAX.bytes} bytes or ${RECORD_MAX.headers} headers`
+const NO_CONTENT = { key: null, value: null, headers: new Map<string, null>() }
+
+/** Fetches from one partition of one topic. */
+export const fetchApi: ReturnType<
+  typeof createAPI<Parameters<typeof fetchV13.createRequest>, FetchResponse>
+> = createAPI(fetchV13.api.key, fetchV13.api.version, fetchV13.createRequest, parseResponse)
+
+function parseResponse(_id: number, key: number, version: number, reader: Reader): FetchResponse {
+  const checkError = (code: number): void => {
+    if (code !== 0) throw new ResponseError(key, version, { '/': [code, null] }, {})
+  }
+  checkError(reader.skip(4).readInt16())
+  // A throttled response has no topic.
+  if (reader.skip(4).readUnsignedVarInt() <= 1 || reader.skip(16).readUnsignedVarInt() <= 1)
+    return { batches: Buffer.alloc(0), aborted: [], truncatedAt: undefined }
+  checkError(reader.skip(4).readInt16())
+  const aborted = reader
+    .skip(3 * 8)
+    .readArray((each) => ({ producerId: each.readInt64(), firstOffset: each.readInt64() }))
+  const batches = reader.skip(4).readBytes()
+  // Tagged fields are sorted, and the first one is the diverging epoch.
+  const hasDiverged = reader.readUnsignedVarInt() > 0 && reader.readUnsignedVarInt() === 0
+  const endOffset = hasDiverged ? reader.skip(1 + 4).readInt64() : -1n
+  return { batches, aborted, truncatedAt: endOffset < 0n ? undefined : endOffset }
+}
+
+/** Returns the committed records that follow a position. @throws if a batch is invalid */
+export function readRecords({ batches, aborted }: FetchResponse, from: Position): Fetched {
+  const records: IncomingRecord[] = []
+  let next = from
+  let bytes = 0
+  for (const batch of withoutAborted(splitBatches(batches), aborted)) {
+    const after = (delta: number): Position => ({
+      partition: from.partition,
+      topicId: from.topicId,
+      epoch: batch.epoch,
+      offset: batch.firstOffset + BigInt(delta + 1),
+    })
+    const end = after(batch.lastOffsetDelta)
+    const data = batch.count === 0 ? Buffer.alloc(0) : decompress(batch.codec, batch.data)
+    if (data === undefined) {
+      if (next !== from) break
+      const reason = `the ${batch.count} messages from offset ${batch.firstOffset} on exceed ${BATCH_BYTES_MAX} bytes when they are decompressed`
+      if (batch.count > 1) return { kind: 'lost', reason, next: end }
+      return {
+        kind: 'records',
+        records: [{ ...NO_CONTENT, problem: TOO_LARGE, next: end }],
+        next: end,
+      }
+    }
+    for (const { delta, content } of splitRecords(data)) {
+      // Kafka returns whole batches, and the first one can begin before the position.
+      if (after(delta).offset <= from.offset) continue
+      next = after(delta)
+      records.push({ ...readContent(content), next })
+      bytes += content.length
+      if (bytes >= READ_MAX.bytes || records.length >= READ_MAX.records)
+        return { kind: 'records', records, next }
+    }
+    next = end
+  }
+  return { kind: 'records', records, next }
+}
+
+interface Batch {
+  readonly firstOffset: bigint
+  readonly epoch: number
+  readonly attributes: number
+  readonly codec: number
+  readonly lastOffsetDelta: number
+  readonly producerId: bigint
+  readonly count: number
+  readonly data: Buffer
+}
+
+/** The last batch of a response can be incomplete. */
+function* splitBatches(all: Buffer): Generator<Batch> {
+  for (let at = 0, end = 0; at + 12 <= all.length; at = end) {
+    end = at + 12 + all.readUInt32BE(at + 8)
+    if (end > all.length) return
+    if (all[at + 16] !== 2) throw new Error('a batch has a message format from before Kafka 0.11')
+    const attributes = all.readInt16BE(at + 21)
+    yield {
+      firstOffset: all.readBigInt64BE(at),
+      epoch: all.readInt32BE(at + 12),
+      attributes,
+      codec: attributes & IS_COMPRESSED,
+      lastOffsetDelta: all.readInt32BE(at + 23),
+      producerId: all.readBigInt64BE(at + 43),
+      count: all.readInt32BE(at + 57),
+      data: all.subarray(at + 61, end),
+    }
+  }
+}
+
+/** Empties transaction markers, and the batches from the start of an aborted transaction until its marker. */
+function* withoutAborted(
+  batches: Iterable<Batch>,
+  aborted: FetchResponse['aborted'],
+): Generator<Batch> {
+  let open = aborted
+  for (const batch of batches) {
+    const { attributes, producerId, firstOffset } = batch
+    const includesBatch = (each: (typeof open)[number]): boolean =>
+      each.producerId === producerId && each.firstOffset <= firstOffset
+    const isMarker = (attributes & IS_CONTROL) !== 0
+    const isAborted = (attributes & IS_TRANSACTIONAL) !== 0 && open.some(includesBatch)
+    if (isMarker) open = open.filter((each) => !includesBatch(each))
+    yield isMarker || isAborted ? { ...batch, count: 0 } : batch
+  }
+}
+
+function* splitRecords(data: Buffer): Generator<{ delta: number; content: Buffer }> {
+  for (const reader = Reader.from(data); reader.remaining > 0;) {
+    const length = reader.readVarInt()
+    const end = reader.position + length
+    if (length <= 0 || end > data.length) throw new Error('a record has an invalid length')
+    reader.skip(1).readVarInt64()
+    const delta = reader.readVarInt()
+    yield { delta, content: data.subarray(reader.position, end) }
+    reader.position = end
+  }
+}
+
+function readContent(content: Buffer): Omit<IncomingRecord, 'next'> {
+  const isTooLarge = content.length > RECORD_MAX.bytes
+  const reader = Reader.from(isTooLarge ? content : Buffer.from(content))
+  const [key, value] = [reader.readVarIntBytes(), reader.readVarIntBytes()]
+  if (isTooLarge || reader.peekVarInt() > RECORD_MAX.headers) {
+    // The key keeps the later messages with that key behind the dead letter.
+    const kept = key === null || key.length > RECORD_MAX.bytes ? null : Buffer.from(key)
+    return { ...NO_CONTENT, key: kept, problem: TOO_LARGE }
+  }
+  const headers = reader.readVarIntArray(
+    (each) => [String(each.readVarIntBytes()), each.readVarIntBytes()] as const,
+  )
+  return { key, value, headers: new Map(headers) }
+}

@@ -1,0 +1,90 @@
+/**
+ * Sends the events of a channel to one client.
+ *
+ * Invariant: each event directly follows the last one that the client received. If that cannot be
+ * proved, the client gets a `reload` event and continues after the channel's newest event.
+ */
+import { OPTIMIZATION_FENCE } from '../../core/db/planner-hints.ts'
+import type { EventStreamRequest } from '../../core/runtime/handler-hooks.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import { RETENTION_MS } from './tables.ts'
+import { EVENT_BYTES_MAX, formatRetry, HEARTBEAT } from './values.ts'
+import type { Lookup, Watcher } from './watcher.ts'
+
+/** The position in a channel that has no events. Any other position is the ID of an event. */
+const EMPTY = '0'
+
+/** A position that no channel has. */
+const UNKNOWN = '-1'
+
+const PAGE_EVENTS = 32
+
+/** The newest position of a channel, and the events after the client's last one, if that still exists. */
+export interface Page {
+  readonly newest: string
+  readonly events: readonly { readonly id: string; readonly data: string }[]
+}
+
+const EVENT_ID = `number || '.' || (extract(epoch from pushed_at) * 1000000)::bigint`
+const SEEN_NUMBER = `split_part(seen, '.', 1)::bigint`
+
+/** Finds the channels whose newest position is not the one that was seen. A page is at most as large as one event can be. */
+export const CHANNEL_LOOKUP: Lookup = {
+  columns: 'seen text',
+  select: `
+    select json_build_object('newest', newest, 'events', array(
+      select json_build_object('id', ${EVENT_ID}, 'data', data) from (
+        select *, sum(octet_length(data)) over (order by number) as bytes from hf.pushed_event
+        where channel = wanted.id and number > ${SEEN_NUMBER} and (seen = '${EMPTY}' or
+          seen = (select ${EVENT_ID} from hf.pushed_event where channel = wanted.id and number = ${SEEN_NUMBER}))
+        order by number limit ${PAGE_EVENTS}) as page
+      where bytes <= ${EVENT_BYTES_MAX} order by number))
+    from (select coalesce((select ${EVENT_ID} from hf.pushed_event where channel = wanted.id order by number desc limit 1),
+      '${EMPTY}') as newest ${OPTIMIZATION_FENCE}) as head
+    where newest <> seen`,
+}
+
+/** Yields the body of a connection to the channel with this ID. */
+export async function* channelEvents(
+  context: ServiceContext,
+  watcher: Watcher<Page>,
+  id: string,
+  { lastEventId = '', ended }: EventStreamRequest,
+): AsyncGenerator<Uint8Array> {
+  const emptyPrefix = `empty.${id.slice(0, 8)}.${context.bucket ?? ''}.`
+  const nowMs = (): number => Math.floor(context.world.clock.wallMs())
+  let seen = parsePosition(lastEventId, emptyPrefix, nowMs())
+  // The ID is repeated because some clients forget it after a block that has none.
+  if (seen !== UNKNOWN) yield Buffer.from(`${formatRetry(context)}id: ${lastEventId}\n\n`)
+  for (let isLikely = true; !ended.aborted;) {
+    const page: Page | undefined = await watcher.wait(context, { id, seen }, ended, { isLikely })
+    const events = page === undefined ? [] : eventsAfter(seen, page)
+    isLikely = page !== undefined
+    seen = events.at(-1)?.id ?? page?.newest ?? seen
+    if (page === undefined) yield Buffer.from(HEARTBEAT)
+    else if (events.length === 0) {
+      const eventId = seen === EMPTY ? emptyPrefix + nowMs() : seen
+      yield Buffer.from(`${formatRetry(context)}event: reload\nid: ${eventId}\ndata: {}\n\n`)
+    }
+    for (const event of events) yield Buffer.from(`id: ${event.id}\ndata: ${event.data}\n\n`)
+  }
+}
+
+/**
+ * An empty channel has no event that could prove the position. Its ID therefore has a time, and is
+ * valid only while no later event can have expired. Half of the retention allows for clock skew.
+ */
+function parsePosition(eventId: string, emptyPrefix: string, nowMs: number): string {
+  if (/^[1-9]\d{0,14}\.\d{1,18}$/.test(eventId)) return eventId
+  const ageMs = nowMs - Number(eventId.slice(emptyPrefix.length))
+  return eventId.startsWith(emptyPrefix) && Math.abs(ageMs) < RETENTION_MS / 2 ? EMPTY : UNKNOWN
+}
+
+/** Returns the events that follow a position, or none if there is a gap. */
+function eventsAfter(seen: string, { events }: Page): Page['events'] {
+  return events.every(({ id }, index) => numberOf(id) === numberOf(seen) + index + 1) ? events : []
+}
+
+function numberOf(position: string): number {
+  return Number(position.split('.', 1)[0])
+}

@@ -1,0 +1,88 @@
+/**
+ * Checks and encodes channels and events.
+ */
+import { createHash } from 'node:crypto'
+import { HoldfastError } from '../../core/base/errors/error.ts'
+import { randomInteger } from '../../core/base/world/random.ts'
+import type { EventRoute } from '../../core/runtime/handler-hooks.ts'
+import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Channel } from '../../calls/model/streamed-output.ts'
+import { describeIssues } from '../../core/model/schema.ts'
+import { parsedAsData, serialize } from '../../core/model/serialization/serialize.ts'
+import { currentPrincipal } from '../../core/telemetry/context.ts'
+
+/** The largest event, as JSON. */
+export const EVENT_BYTES_MAX = 16_384
+
+/** A comment, which keeps proxies from closing an idle connection. */
+export const HEARTBEAT = ':\n\n'
+
+/** Tells a client when to reconnect. The delays differ, because a shutdown ends all connections at once. */
+export function formatRetry({ world }: ServiceContext): string {
+  return `retry: ${100 + randomInteger(world.random, 900)}\n`
+}
+
+/**
+ * Returns the ID of the current tenant's channel.
+ *
+ * @throws HF_HANDLER_FAILED (effect none) if its writers and its readers would not find each other.
+ */
+export function channelId(
+  { service, shards, bucket }: ServiceContext,
+  route: EventRoute,
+  channel: Channel,
+): string {
+  const parts = [channel].flat()
+  const tenant = currentPrincipal()?.tenant
+  if (parts.length === 0 || parts.some((each) => typeof each !== 'string' || each === ''))
+    throw invalidUse(
+      route,
+      'a channel must be a string or an array of strings, and none may be empty',
+    )
+  if (
+    service.tenancy !== undefined &&
+    tenant === undefined &&
+    service.authorize[route.name] !== 'anyone'
+  )
+    throw invalidUse(route, 'channels belong to tenants, but this handler runs for none')
+  if (shards !== undefined) {
+    const placed = shards.place(
+      () => parts[0] ?? '',
+      { input: channel, principal: undefined },
+      `a channel of '${route.name}'`,
+    )
+    if (placed.bucket !== bucket)
+      throw invalidUse(
+        route,
+        "the channel must be the handler's shard key, or an array that starts with it",
+      )
+    parts[0] = placed.key
+  }
+  return createHash('sha256')
+    .update(JSON.stringify([route.name, tenant, parts]))
+    .digest('hex')
+    .slice(0, 32)
+}
+
+/** Returns an event as one line of JSON. @throws HF_HANDLER_FAILED (effect none) if it is invalid. */
+export async function encodeEvent(route: EventRoute, event: unknown): Promise<string> {
+  const serialized = await serialize(route.output, structuredClone(event), 'output')
+  const data = serialized.issues === undefined ? parsedAsData(serialized) : serialized
+  if (data.issues !== undefined)
+    throw invalidUse(route, `the event violates the contract: ${describeIssues(data.issues)}`)
+  const text = JSON.stringify(data.json ?? null)
+  if (Buffer.byteLength(text) <= EVENT_BYTES_MAX) return text
+  throw invalidUse(route, `the event has more than ${EVENT_BYTES_MAX} bytes. Send an ID instead`)
+}
+
+/** Creates the error for a bug in a handler. */
+export function invalidUse({ name }: EventRoute, problem: string): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: `the server-sent events of '${name}': ${problem}`,
+  })
+}
+
+/** Sends the receipts of a job or a run as a comment, which only generated clients read. */
+export function formatReceipts(receipts: string | null | undefined): string {
+  return receipts ? `: receipts ${receipts}\n` : ''
+}

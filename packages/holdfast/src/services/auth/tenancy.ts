@@ -1,0 +1,167 @@
+/**
+ * Runs a handler's statements under the service's tenant role, so that row-level security applies
+ * to them.
+ *
+ * Each statement is sent between one that sets the role and the tenant and one that resets the
+ * role, in the same round trip. Holdfast's own statements can therefore run anywhere in the
+ * transaction, and no rollback to a savepoint can leave a later statement with the wrong role.
+ *
+ * Invariants:
+ *   T1. Every statement of a handler runs as the tenant role, with its principal's tenant.
+ *   T2. Both settings are local to the transaction, so a pooled connection keeps neither.
+ *   T3. A service does not start if its tenant role is exempt from row-level security, or if a cached
+ *       plan could contain one tenant.
+ *   T4. A statement runs without a tenant only for an entry point that is in `withoutTenant`.
+ *   T5. Any other way to other tenants' rows is reported, but does not stop the service: a migration
+ *       that opens one would also keep the previous release from starting.
+ */
+import type { Database, Transaction } from '../../core/db/database.ts'
+import { isRollbackToSavepoint } from '../../core/db/transaction.ts'
+import type { Statement } from '../../core/db/connection.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
+import { entryPointOf } from '../model/tenancy.ts'
+import type { Principal } from '../../core/model/principal.ts'
+import type { HandlerExecutor, RowMode, Rows } from '../../core/model/executor.ts'
+import type { Service } from '../model/service.ts'
+import { currentContext } from '../../core/telemetry/context.ts'
+import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenant-leaks.ts'
+
+/** Precedes each statement of the application. Its parameters are the role and the tenant. */
+export const ENTER_TENANT_SQL = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
+
+/** Follows each statement of the application. */
+export const LEAVE_TENANT: Statement = {
+  text: 'set local role to default',
+  params: [],
+  isPlannedOnce: true,
+}
+
+/** Returns the executor for application code. All of its statements must go through it. */
+export function confineToTenant(
+  { tenancy, workflows = [] }: Partial<Pick<Service, 'tenancy' | 'workflows'>>,
+  tx: Transaction,
+  principal: Principal | undefined,
+): HandlerExecutor {
+  if (tenancy === undefined) return tx.application
+  if (principal?.tenant === undefined) {
+    const entryPoint = entryPointOf(currentContext()?.operation ?? 'unknown', { workflows })
+    if (tenancy.withoutTenant?.includes(entryPoint) !== true) return refuseStatements(entryPoint)
+  }
+  const enter = {
+    text: ENTER_TENANT_SQL,
+    params: [tenancy.role, principal?.tenant ?? ''],
+    isPlannedOnce: true,
+  }
+  const confine = (text: string, params: readonly unknown[] = [], rowMode?: RowMode) => [
+    // The transaction may be aborted, so nothing can be sent before a rollback.
+    ...(isRollbackToSavepoint(text) ? [] : [enter]),
+    { text, params, rowMode, isApplication: true },
+    LEAVE_TENANT,
+  ]
+  return {
+    '~schema': tx.schema,
+    defer: (text, params) => tx.deferAll(confine(text, params)),
+    query: <Row>(text: string, params?: readonly unknown[], rowMode?: RowMode) => {
+      const result = tx
+        .queryAll(confine(text, params, rowMode))
+        // The caller wrote the statement and specifies its row type.
+        .then((results) => results.at(-2) as Rows<Row>)
+      // The commit reports a failed statement that was not awaited.
+      result.catch(() => undefined)
+      return result
+    },
+  }
+}
+
+/** Throws synchronously, so that a statement that is not awaited also fails its handler (T4). */
+function refuseStatements(entryPoint: string): HandlerExecutor {
+  const refuse = (): never => {
+    throw new HoldfastError('HF_HANDLER_FAILED', {
+      detail: `'${entryPoint}' ran a statement without a tenant, which would match no rows`,
+      fix: `Start the work on behalf of a principal that has a tenant. If it needs no tenant's rows, add '${entryPoint}' to tenancy.withoutTenant.`,
+    })
+  }
+  return { query: refuse, defer: refuse }
+}
+
+/**
+ * Selects the IMMUTABLE functions that read the tenant, or that a policy calls and that may do so
+ * through another function. PostgreSQL calls them once, when it plans a prepared statement.
+ */
+const FROZEN_FUNCTIONS = `
+  select f.oid from pg_proc f, coalesce(pg_get_function_sqlbody(f.oid), prosrc) as body
+  where provolatile = 'i' and f.oid >= 16384 and (
+    body ~* 'holdfast[.]tenant' and has_schema_privilege(r.oid, pronamespace, 'usage')
+    or (body ~* 'current_setting' or pronargs = 0 and body ~ '\\w[(]') and exists (
+      select from pg_depend join pg_policy p on p.oid = objid join pg_class c on c.oid = polrelid
+      where classid = 'pg_policy'::regclass and refclassid = 'pg_proc'::regclass and refobjid = f.oid
+        and has_schema_privilege(r.oid, relnamespace, 'usage')))`
+
+const INSPECT_ROLE = `
+  select rolsuper or rolbypassrls as "isExempt", pg_has_role(r.oid, 'member') as "isGranted",
+    (select min(c.oid::regclass::text) from pg_class c
+     where c.relrowsecurity and not c.relforcerowsecurity and pg_has_role(r.oid, c.relowner, 'usage')) as owned,
+    (select min(c.oid::regclass::text) from pg_class c join pg_policy p on p.polrelid = c.oid
+     where not c.relrowsecurity and has_schema_privilege(r.oid, c.relnamespace, 'usage')) as disabled,
+    (select min(oid::regprocedure::text) from (${FROZEN_FUNCTIONS}) as each) as frozen
+  from pg_roles r where rolname = $1`
+
+interface RoleRow {
+  readonly isExempt: boolean
+  readonly isGranted: boolean
+  readonly owned: string | null
+  readonly disabled: string | null
+  readonly frozen: string | null
+}
+
+/** The result of `inspectTenancy`. */
+export interface TenancyReport extends TenantAccess {
+  /** Why the service cannot start with this role (T3). */
+  readonly problem: string | undefined
+}
+
+/** How to correct the `problem` of a `TenancyReport`. */
+export const TENANT_ROLE_FIX =
+  'Set up the role and the policies in a migration, as docs/build/multi-tenancy.md describes.'
+
+/** Checks the tenant role, and everything that it can read. @throws HF_DB_* (effect none) */
+export async function inspectTenancy(database: Database, role: string): Promise<TenancyReport> {
+  const [row] = (await database.query<RoleRow>(INSPECT_ROLE, [role])).rows
+  const problem = describeRoleProblem(row)
+  if (row === undefined || row.isExempt) return { problem, leaks: [], shared: [] }
+  return { problem, ...(await inspectTenantAccess(database, role)) }
+}
+
+/**
+ * Checks that row-level security applies to the tenant role (T3). Returns one error to report for
+ * each other way to the rows of all tenants (T5), because a log line has a limited length.
+ *
+ * @throws HF_CONFIG_INVALID
+ */
+export async function verifyTenancy(
+  { name, tenancy }: Service,
+  database: Database,
+): Promise<readonly HoldfastError[]> {
+  if (tenancy === undefined) return []
+  const { problem, leaks } = await inspectTenancy(database, tenancy.role)
+  const subject = `service '${name}': the tenant role '${tenancy.role}'`
+  if (problem !== undefined) {
+    const detail = [`${subject} ${problem}`, ...leaks].join('; ')
+    throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix: TENANT_ROLE_FIX })
+  }
+  return leaks.map((leak) => {
+    const detail = `${subject} can reach other tenants' rows: ${leak}`
+    return new HoldfastError('HF_CONFIG_INVALID', { detail, fix: TENANT_LEAK_FIX })
+  })
+}
+
+function describeRoleProblem(role: RoleRow | undefined): string | undefined {
+  if (role === undefined) return 'does not exist'
+  if (role.isExempt) return 'is a superuser or has BYPASSRLS'
+  if (!role.isGranted) return "is not granted to the service's database user"
+  if (role.owned !== null) return `owns the table ${role.owned}, so its policies do not apply`
+  if (role.frozen !== null)
+    return `could get another tenant's rows from a cached plan, because ${role.frozen} is IMMUTABLE (run ALTER FUNCTION ${role.frozen} STABLE)`
+  if (role.disabled === null) return undefined
+  return `is not restricted on ${role.disabled}, which has a policy but does not enable row-level security`
+}

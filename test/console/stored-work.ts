@@ -1,0 +1,55 @@
+/** Real workers, and operator actions on their database that know none of their declarations. */
+import assert from 'node:assert/strict'
+import type { TestContext } from 'node:test'
+import { job } from 'holdfast'
+import { startWorker, type WorkerOptions } from 'holdfast/node'
+import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
+import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import { FEATURES, type OperationResults } from '../../packages/holdfast/src/serve/extensions.ts'
+import { registerOperations } from '../../packages/holdfast/src/core/operate/registry.ts'
+import { Parameters } from '../../packages/holdfast/src/core/operate/parameters.ts'
+import { workerSystem } from '../../packages/holdfast/src/services/model/worker-system.ts'
+import { postgres } from '../support/databases.ts'
+
+const REGISTRY = registerOperations(FEATURES)
+
+/** Opens a new database. A function that awaits `held` runs until `release` is called or the test ends. */
+export async function openStoredWork(t: TestContext, knownName = 'unrelated') {
+  const pool = await postgres.fresh('jobs')
+  const environment = { DATABASE_URL: pool.url ?? assert.fail(), HOLDFAST_LOG_OUTPUT: 'none' }
+  const resources = new AsyncDisposableStack()
+  const { promise: held, resolve: release } = Promise.withResolvers<void>()
+  t.after(() => {
+    release()
+    return resources.disposeAsync()
+  })
+  const world = nodeWorld(httpNetwork())
+  const database = openDatabase(pool, world)
+  resources.defer(() => database.close())
+  const system = workerSystem({ jobs: [job({ name: knownName, run() {} })] })
+  const service = system.services[0] ?? assert.fail()
+  const target = { system, service, world, database, databases: [database] }
+
+  async function start(work: WorkerOptions) {
+    const worker = await startWorker({ ...work, environment })
+    resources.defer(() => worker.drain())
+    return worker
+  }
+
+  function operate<Name extends keyof OperationResults>(
+    name: Name,
+    given: object,
+    canReadPayloads = true,
+  ) {
+    const operation = REGISTRY.get(name) ?? assert.fail(name)
+    const operator = { actor: 'ada', reason: 'a test', entryId: crypto.randomUUID() }
+    const parameters = new Parameters(given, operation.parameters)
+    // The name determines the result type.
+    return operation.run({ ...target, parameters, operator, canReadPayloads }) as Promise<
+      OperationResults[Name]
+    >
+  }
+
+  return { environment, database, held, release, start, operate }
+}

@@ -1,0 +1,121 @@
+/** Prisma's `?schema=` in a database URL (`core/db/postgres/url-schema.ts`). */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { runCli } from '../../support/command-line.ts'
+import { freshPostgresUrl } from '../../support/databases.ts'
+import { greet, startGreeter } from '../../support/greeter/jobs.ts'
+import { isFull } from '../../support/level.ts'
+import { open } from '../../support/migrating.ts'
+import { startPgBouncer } from '../../support/pgbouncer.ts'
+import { queryOnce } from '../../support/postgres-cluster.ts'
+import { withPrismaJobs } from '../../support/prisma-transaction.ts'
+import { waitForRow } from '../../support/shop/shop.ts'
+
+const OTHER_PARAMETERS =
+  'connection_limit=1&pool_timeout=0&connect_timeout=5&socket_timeout=5&pgbouncer=true&statement_cache_size=0&sslaccept=strict'
+
+/** Each schema, and `public`, has its own table `greeted`. */
+async function createDatabase(...schemas: readonly string[]): Promise<string> {
+  const url = await freshPostgresUrl()
+  for (const name of new Set(['public', ...schemas]))
+    await queryOnce(
+      url,
+      `create schema if not exists "${name}"; create table "${name}".greeted (name text)`,
+    )
+  return url
+}
+
+const enqueue = (url: string, name: string, schema?: string) =>
+  withPrismaJobs(url, (jobs) => jobs.enqueue(greet, name), schema)
+
+const waitForNames = (url: string, schema: string, names: string) =>
+  waitForRow(
+    url,
+    `select from "${schema}".greeted having string_agg(name, ' ' order by name) = '${names}'`,
+  )
+
+describe('producers and the worker agree, and `tx` finds the tables', { concurrency: 4 }, () => {
+  for (const schema of ['app', 'public', 'My app-1']) {
+    for (const isPooled of [false, true]) {
+      for (const wasIgnored of [false, true]) {
+        // A push checks each schema with and without a pooler, and each pair of the two flags.
+        if (!isFull && (schema === 'app') !== (isPooled === wasIgnored)) continue
+        test(JSON.stringify({ schema, isPooled, wasIgnored }), async () => {
+          const direct = await createDatabase(schema)
+          await using pooler = isPooled ? await startPgBouncer([direct], 'transaction') : undefined
+          const plain = pooler?.through(direct) ?? direct
+          const url = `${plain}?schema=${encodeURIComponent(schema)}&${OTHER_PARAMETERS}`
+          // Version 0.2 connected as if the URL had no schema, and recorded none.
+          const earlier = wasIgnored ? plain : url
+          await (await startGreeter(earlier)).drain()
+          if (wasIgnored) await queryOnce(direct, `update hf.owner set jobs = '{greet}'`)
+          await enqueue(url, 'adapter')
+          await enqueue(url, 'engine', schema)
+
+          await using _ = await startGreeter(url)
+
+          await waitForNames(direct, schema, 'adapter engine')
+          if (schema !== 'public') await assert.rejects(startGreeter(plain), /schema/)
+          assert.deepEqual(await queryOnce(plain, 'show search_path'), [
+            { search_path: '"$user", public' },
+          ])
+        })
+      }
+    }
+  }
+})
+
+test('two schemas of one database have separate work, also for the commands', async () => {
+  const url = await createDatabase('a', 'b')
+  await using _ = await startGreeter(`${url}?schema=a`)
+  await assert.rejects(enqueue(url, 'early', 'b'), /never started/)
+  await using b = await startGreeter(`${url}?schema=b`)
+  await assert.rejects(enqueue(url, 'ambiguous'), /several schemas/)
+  await assert.rejects(startGreeter(url), { fix: /\?schema=a/ })
+
+  await enqueue(url, 'ada', 'a')
+  await enqueue(url, 'bob', 'b')
+  const { id } = await b.jobs.enqueue(greet, 'later', { delay: '1h' })
+
+  await waitForNames(url, 'a', 'ada')
+  await waitForNames(url, 'b', 'bob')
+  for (const schema of ['a', 'b']) {
+    const environment = { DATABASE_URL: `${url}?schema=${schema}` }
+    const { code, out } = await runCli(
+      ['jobs', 'list', '--status', 'scheduled'],
+      environment,
+      'test/support/greeter',
+    )
+    assert.deepEqual([code, out.includes(id)], [0, schema === 'b'])
+  }
+})
+
+test("a second schema does not take over the first one's work, and the error's fix separates them", async () => {
+  const url = await createDatabase('test')
+  await (await startGreeter(url)).drain()
+  await enqueue(url, 'real', 'public')
+
+  await assert.rejects(startGreeter(`${url}?schema=test`), {
+    code: 'HF_DB_SHARED',
+    fix: /create schema hf_test/,
+  })
+  await queryOnce(url, 'create schema hf_test')
+  await using _ = await startGreeter(`${url}?schema=test`)
+  await enqueue(url, 'fake', 'test')
+  await enqueue(url, 'also real', 'public')
+  await assert.rejects(enqueue(`${url}?schema=test`, 'from a driver adapter'), /several schemas/)
+
+  await waitForNames(url, 'test', 'fake')
+})
+
+test("a service with its own schema keeps it, and finds the URL's schema next", async () => {
+  const url = `${await createDatabase('App', 'orders')}?schema=App`
+  await using database = open(connectPostgres({ url, schemaName: 'orders' }))
+
+  const { rows } = await database.query(
+    `select current_schemas(false)::text as path, 'hf.job' as job`,
+  )
+
+  assert.deepEqual(rows, [{ path: '{orders,App,public}', job: 'hf_orders.job' }])
+})

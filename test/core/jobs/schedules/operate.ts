@@ -1,0 +1,41 @@
+/**
+ * Runs the operator actions on schedules and overrides in the first instance of a rig.
+ */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import {
+  SCHEDULE_OPERATIONS,
+  type ScheduleResults,
+} from '../../../../packages/holdfast/src/core/jobs/schedule-operations.ts'
+import type { AdminOperations } from '../../../../packages/holdfast/src/core/operate/operation.ts'
+import { Parameters } from '../../../../packages/holdfast/src/core/operate/parameters.ts'
+import { serviceContextOf } from '../../../../packages/holdfast/src/services/host/host.ts'
+import {
+  overrideOperations,
+  type OverrideResults,
+} from '../../../../packages/holdfast/src/core/operate/overrides/operations.ts'
+import { FEATURES } from '../../../../packages/holdfast/src/serve/extensions.ts'
+import type { JobRig } from '../rig.ts'
+
+type Results = ScheduleResults & OverrideResults
+
+const OPERATIONS: AdminOperations<Results> = {
+  ...SCHEDULE_OPERATIONS,
+  ...overrideOperations(FEATURES),
+}
+
+/** Runs one action. */
+export async function operate<Name extends keyof Results>(
+  rig: JobRig,
+  name: Name,
+  given: Record<string, unknown> = {},
+): Promise<Results[Name]> {
+  const operation = OPERATIONS[name]
+  return operation.run({
+    ...serviceContextOf(rig.hosts[0] ?? assert.fail()),
+    databases: [rig.db],
+    parameters: new Parameters(given, operation.parameters),
+    operator: { actor: 'ann', reason: 'a test', entryId: randomUUID() },
+    canReadPayloads: true,
+  })
+}

@@ -1,0 +1,221 @@
+/**
+ * Tests how runs survive deploys, on PostgreSQL. `deploy-changes.test.ts` tests which changes fit a run.
+ */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { z } from 'zod'
+import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
+import { admitRelease, checkRuns } from '../../../packages/holdfast/src/core/workflows/releases.ts'
+import { serviceContextOf } from '../../../packages/holdfast/src/services/host/host.ts'
+import {
+  workflow,
+  type Workflow,
+} from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { postgres } from '../../support/databases.ts'
+import { database, decisions, defaults, log, type Steps, trips, WorkflowRig } from './rig.ts'
+
+/** Logs its name and the release. */
+const step = (w: Steps, name: string, label: string) =>
+  w.transaction(name, ({ tx }) => log(tx, `${w.id} ${name} ${label}`), { compensate: () => {} })
+const wait = (w: Steps) => w.wait('wait', 'approved', { timeout: '1h' })
+
+function release(run: (w: Steps) => Promise<unknown>, options: object = {}) {
+  return workflow(trips, database, {
+    ...defaults,
+    events: decisions,
+    deadline: '24h',
+    ...options,
+    run,
+  })
+}
+
+const first = release(async (w) => {
+  await step(w, 'a', 'v1')
+  await wait(w)
+  await step(w, 'b', 'v1')
+})
+
+/** It adds `new` and removes `a`. */
+const guarded = release(async (w) => {
+  if (w.since('add-new')) await step(w, 'new', 'v2')
+  if (!w.since('remove-a')) await step(w, 'a', 'v2')
+  await wait(w)
+  await step(w, 'b', 'v2')
+})
+
+/** Opens a rig in which the run `t1` of the first release waits for its event. */
+async function openWaiting(): Promise<WorkflowRig> {
+  const rig = await WorkflowRig.open(postgres, first)
+  await rig.start(first, { id: 't1' })
+  await rig.untilWaiting('t1', 'wait')
+  return rig
+}
+
+async function replaceFirstRelease(rig: WorkflowRig, next: Workflow) {
+  await rig.stop()
+  return rig.addInstance([next])
+}
+
+function untilStuck(rig: WorkflowRig, id: string): Promise<string> {
+  return rig.time.advanceUntil(async () => (await rig.show(id)).stuckReason ?? undefined)
+}
+
+const renamedInput = { input: z.object({ id: z.string(), count: z.number() }) }
+
+describe('releases', () => {
+  test("a release can change a step's body, and add steps ahead of a run", async () => {
+    await using rig = await openWaiting()
+    const next = release(async (w) => {
+      await step(w, 'a', 'v2')
+      await wait(w)
+      await step(w, 'late', 'v2')
+      await step(w, 'b', 'v2')
+    })
+    await rig.deliver('approved', 't1', await replaceFirstRelease(rig, next))
+    await rig.until(next, 't1')
+
+    assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
+  })
+
+  test('V4: the check and a new release name the steps whose saved results have no schema', async () => {
+    const leg = release(async () => 1, { name: 'leg' })
+    const quoting = release(async (w) => {
+      await w.child('child', leg, { id: 'leg1' })
+      await w.step('quote:1', () => ({ cents: 1 }))
+      await w.step('checked', () => 1, { result: z.number() })
+      await w.step('silent', () => {})
+      await wait(w)
+    })
+    await using rig = await WorkflowRig.open(postgres, quoting, leg)
+    await rig.start(quoting, { id: 't1' })
+    await rig.untilWaiting('t1', 'wait')
+    const context = serviceContextOf(rig.firstInstance)
+    const warnings: string[] = []
+    const logs: ServiceContext['logs'] = {
+      level: 'warn',
+      write: ({ message }) => void warnings.push(message),
+    }
+
+    const { uncheckedSteps } = await checkRuns(rig.trips, context.service, [])
+    await rig.trips.query(`update hf.workflow_start set source = 'another'`)
+    await admitRelease({ ...context, logs })
+    await admitRelease({ ...context, logs })
+
+    assert.deepEqual(uncheckedSteps, ['trip.child', 'trip.quote'])
+    assert.equal(warnings.length, 1)
+    assert.match(
+      warnings.join(),
+      /the saved results of trip\.child, trip\.quote\. .*`result` schema/,
+    )
+  })
+
+  test('a release with a shorter timeout does not compensate a run that started before it', async () => {
+    await using rig = await WorkflowRig.open(postgres)
+    await rig.insert(first, { id: 't1' })
+    await rig.trips.query(`update hf.job set enqueued_at = now() - interval '3 hours'`)
+    await rig.deliver('approved', 't1', await rig.addInstance([{ ...first, timeoutMs: 7_200_000 }]))
+
+    assert.equal((await rig.until(first, 't1')).status, 'completed')
+  })
+
+  test('V2: a new release that a run does not fit is refused with the reason, until the run has ended', async () => {
+    await using rig = await openWaiting()
+    const withoutA = release(wait)
+    const same = (w: Steps) => step(w, 'a', 'v2').then(() => wait(w))
+    const result = z.object({ room: z.string() })
+    for (const [next, message] of [
+      [withoutA, /1 of 1 checked runs .* ID 't1'. The run has the step 'a'/],
+      [
+        release((w) => w.transaction('a', () => {}).then(() => wait(w))),
+        /'a' has lost or changed its `compensate`/,
+      ],
+      [
+        release((w) => w.transaction('a', () => ({ room: '' }), { result, compensate() {} })),
+        /does not match `result`/,
+      ],
+      [release(same, renamedInput), /ID 't1'.*does not match its schema/],
+    ] as const)
+      await assert.rejects(rig.addInstance([next]), {
+        code: 'HF_WORKFLOW_RELEASE_REFUSED',
+        message,
+      })
+
+    await rig.deliver('approved', 't1')
+    assert.equal((await rig.until(first, 't1')).status, 'completed')
+    await rig.addInstance([withoutA])
+  })
+
+  test('with `since`, releases run side by side, and each run keeps the steps that it began with', async () => {
+    await using rig = await openWaiting()
+    const second = await rig.addInstance([guarded])
+    const ids = ['t1', 't2', 't3', 't4', 't5']
+    const instanceOf = (index: number) => (index % 2 === 0 ? second : rig.firstInstance)
+    for (const [index, id] of ids.entries()) {
+      if (index > 0) await rig.start(index % 2 === 0 ? guarded : first, { id }, instanceOf(index))
+      await rig.untilWaiting(id, 'wait')
+    }
+    for (const id of ids)
+      await rig.deliver('approved', id, id === 't1' ? second : rig.firstInstance)
+    for (const id of ids) await rig.until(first, id)
+
+    const lines = await rig.lines('trips')
+    for (const id of ids)
+      assert.match(
+        lines
+          .filter((line) => line.startsWith(id))
+          .join()
+          .replaceAll(`${id} `, ''),
+        /^(a v1,b v[12]|new v2,b v2)$/,
+      )
+  })
+
+  test('V1, V3: a rollback that lacks a step starts, and parks a run until a release fits', async () => {
+    await using rig = await WorkflowRig.open(postgres, first)
+    const second = await replaceFirstRelease(rig, guarded)
+    await rig.start(guarded, { id: 't2' }, second)
+    await rig.untilWaiting('t2', 'wait')
+    await rig.stop(second)
+
+    const rollback = await rig.addInstance([first])
+    assert.match(await untilStuck(rig, 't2'), /cannot continue the run. The run has the step 'new'/)
+    await rig.stop(rollback)
+    await rig.stop(await rig.addInstance([first]))
+
+    await rig.deliver('approved', 't2', await rig.addInstance([guarded]))
+    assert.equal((await rig.until(guarded, 't2')).stuckReason, undefined)
+    assert.deepEqual(await rig.lines('trips'), ['t2 new v2', 't2 b v2'])
+  })
+
+  test('an upcaster converts the input of a run', async () => {
+    await using rig = await openWaiting()
+    const next = workflow(trips, database, {
+      ...defaults,
+      ...renamedInput,
+      events: decisions,
+      version: 2,
+      upcast: { 1: (old) => ({ id: 't1', count: defaults.input.parse(old).n + 10 }) },
+      async run(w, { count }) {
+        await w.transaction('a', () => {}, { compensate: () => {} })
+        await w.wait('wait', 'approved', { timeout: '1h' })
+        return count
+      },
+    })
+    await rig.deliver('approved', 't1', await replaceFirstRelease(rig, next))
+
+    assert.equal((await rig.until(next, 't1')).result, 10)
+  })
+
+  test('a stored input that does not fit is kept, and the run says why it is stuck', async () => {
+    await using rig = await openWaiting()
+    const store = (n: unknown) =>
+      rig.trips.query('update hf.job set input = $1::text::json', [JSON.stringify({ id: 't1', n })])
+    await store('seven')
+    await rig.deliver('approved', 't1')
+
+    assert.match(await untilStuck(rig, 't1'), /stored input does not match its schema: .*n/)
+    const { input, events, status } = await rig.show('t1')
+    assert.deepEqual([input, events, status], ['{"id":"t1","n":"seven"}', 1, 'running'])
+    await store(7)
+    assert.equal((await rig.until(first, 't1')).status, 'completed')
+  })
+})
