@@ -37,10 +37,10 @@ export default {
     },
     'packages/holdfast': {
       entry: [
-        'src/adapters/node-version-check.ts',
-        'src/adapters/pglite/worker.ts',
-        'src/adapters/kafka/history.ts',
-        'src/adapters/kafka/topic-admin.ts',
+        'src/core/base/modules/node-version-check.ts',
+        'src/core/db/pglite/worker.ts',
+        'src/extensions/kafka/client/history.ts',
+        'src/extensions/kafka/client/topic-admin.ts',
         'src/**/*.test.ts',
       ],
       project: ['src/**/*.ts'],

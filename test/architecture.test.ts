@@ -67,20 +67,20 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
   'the core imports no feature': {
     rule: imports.coreImportsNoFeature,
     rejects: [
-      runtime('host/a.ts', "import { FEATURES } from '../features/index.ts'"),
+      runtime('host/a.ts', "import { ALL_TABLES } from '../features/index.ts'"),
       runtime('rpc/server/a.ts', "import type { X } from '../../features/workflows/index.ts'"),
       runtime('host/a.ts', "await import('../adapters/index.ts')"),
     ],
     accepts: [
       runtime('host/a.ts', "import type { Workflow } from '../model/index.ts'"),
-      runtime('adapters/a.ts', "import { FEATURES } from '../features/index.ts'"),
+      runtime('adapters/a.ts', "import { ALL_TABLES } from '../features/index.ts'"),
     ],
   },
   'a feature imports only the features listed before it': {
     rule: imports.subfoldersFollowLayers(`${RUNTIME}/features`, layers),
     rejects: [
       runtime('features/leaders/a.ts', "import { x } from '../reconciliation/index.ts'"),
-      runtime('features/workflows/a.ts', "import { FEATURES } from '../index.ts'"),
+      runtime('features/workflows/a.ts', "import { ALL_TABLES } from '../index.ts'"),
       runtime('features/a.ts'),
     ],
     accepts: [
@@ -138,10 +138,14 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
       runtime('cli/a.ts', "import type { X } from 'holdfast-dev/sim'"),
       runtime('cli/a.ts', "import { x } from '../../../dev/src/sim/index.ts'"),
       dev('sim/a.ts', "import { x } from '../../../holdfast/src/model/index.ts'"),
-      dev('sim/a.ts', "import { serve } from 'holdfast/node'"),
+      dev('sim/a.ts', "import { serve } from 'holdfast/services'"),
     ],
     accepts: [
-      dev('sim/a.ts', "import { edge } from 'holdfast'", "import { x } from 'holdfast/internal'"),
+      dev(
+        'sim/a.ts',
+        "import { edge } from 'holdfast/services'",
+        "import { x } from 'holdfast/internal'",
+      ),
       runtime('rpc/a.test.ts', "import { simulate } from 'holdfast-dev/sim'"),
     ],
   },

@@ -16,15 +16,15 @@ const RUNTIME: PackageModules = {
   folder: 'packages/holdfast',
   privateEntryPoints: [
     'cli/main',
-    'adapters/kafka/history',
-    'adapters/kafka/topic-admin',
-    'adapters/node-version-check',
-    'adapters/pglite/worker',
+    'extensions/kafka/client/history',
+    'extensions/kafka/client/topic-admin',
+    'core/base/modules/node-version-check',
+    'core/db/pglite/worker',
   ],
   dualEntryPoints: [
-    'adapters/frameworks/nestjs',
-    'adapters/sql-clients/drizzle',
-    'adapters/sql-clients/kysely',
+    'serve/frameworks/nestjs',
+    'services/sql-clients/drizzle',
+    'services/sql-clients/kysely',
   ],
   importMeta: {
     // An application may bundle the runtime into an ES module, which has no `__filename`. Its main file is the best guess.
@@ -34,8 +34,8 @@ const RUNTIME: PackageModules = {
     chunkFileNames: 'chunks/[name]-[hash].js',
     // `holdfast/clocks` also runs in browsers.
     intro: ({ name, isEntry }) =>
-      isEntry && ['index', 'node', 'internal'].includes(name)
-        ? 'require("./adapters/node-version-check.js");'
+      isEntry && ['index', 'services', 'calls', 'internal'].includes(name)
+        ? 'require("./core/base/modules/node-version-check.js");'
         : '',
   },
 }

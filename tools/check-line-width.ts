@@ -7,11 +7,11 @@ import { globSync, readFileSync } from 'node:fs'
 
 const COLUMNS_MAX = 120
 const FOLDERS = [
-  'db/queue',
-  'execution/work',
-  'execution/outbox',
-  'features/jobs',
-  'features/workflows',
+  'core/db/queue',
+  'core/queue',
+  'core/transaction/outbox',
+  'core/jobs',
+  'core/workflows',
 ]
 
 for (const folder of FOLDERS) {

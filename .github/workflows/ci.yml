@@ -39,7 +39,7 @@ jobs:
       matrix:
         arguments: >-
           ${{ fromJSON((inputs.full || github.event_name == 'schedule')
-          && '["--full core", "--full adapters", "--full features", "--full failures", "--full chaos",
+          && '["--full core", "--full conformance", "--full extensions", "--full failures", "--full chaos",
           "--full simulator", "--full tools", "--full cluster", "--full searches", "--full mutants",
           "--full packages"]'
           || '["slow", "integration", "package"]') }}

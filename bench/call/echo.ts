@@ -5,10 +5,9 @@
  */
 import { join } from 'node:path'
 import { z } from 'zod'
-import { mutualTlsNetwork } from '../../packages/holdfast/src/node.ts'
+import { mutualTlsNetwork } from '../../packages/holdfast/src/calls/tls/tls-network.ts'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
-import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
+import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
 import { client } from '../../packages/holdfast/src/services/model/client.ts'
 import { contract, query } from '../../packages/holdfast/src/calls/model/contract.ts'
@@ -19,6 +18,8 @@ import type { Network } from '../../packages/holdfast/src/core/base/world/world.
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
 import { OperatorOverrides } from '../../packages/holdfast/src/core/runtime/active-overrides.ts'
+import { createServiceServer } from '../../test/support/service-server.ts'
+import { withWork } from '../../test/support/service-server.ts'
 
 /** The contract of the echo service. */
 export const echo = contract('echo', {
@@ -36,19 +37,21 @@ export async function startEchoServer(certs?: string): Promise<number> {
     },
   })
   const world = nodeWorld(await openNetwork('echo', certs))
-  const { handle } = createServiceServer({
-    service: echoService,
-    system: system('bench', {
-      services: [echoService],
-      clients: [client('bench', { uses: [edge(echo, { deadline: '5s' })] })],
+  const { handle } = createServiceServer(
+    withWork({
+      service: echoService,
+      system: system('bench', {
+        services: [echoService],
+        clients: [client('bench', { uses: [edge(echo, { deadline: '5s' })] })],
+      }),
+      world,
+      database: noopDatabase,
+      operatorOverrides: new OperatorOverrides(),
+      resolve: () => '',
+      onTelemetry: () => {},
+      wake: () => {},
     }),
-    world,
-    database: noopDatabase,
-    operatorOverrides: new OperatorOverrides(),
-    resolve: () => '',
-    onTelemetry: () => {},
-    wake: () => {},
-  })
+  )
   const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, handle)
   return Number(new URL(origin).port)
 }

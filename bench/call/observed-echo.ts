@@ -2,8 +2,7 @@
  * The echo operation with traces, metrics and logs. The caller is a service too, so that it has metrics.
  */
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
-import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
+import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { contract } from '../../packages/holdfast/src/calls/model/contract.ts'
 import { edge } from '../../packages/holdfast/src/calls/model/edge.ts'
 import { service } from '../../packages/holdfast/src/services/model/service.ts'
@@ -14,6 +13,8 @@ import { echo } from './echo.ts'
 import { request } from './request.ts'
 import { openTelemetry } from './telemetry.ts'
 import { OperatorOverrides } from '../../packages/holdfast/src/core/runtime/active-overrides.ts'
+import { createServiceServer } from '../../test/support/service-server.ts'
+import { withWork } from '../../test/support/service-server.ts'
 
 const toEcho = edge(echo, {
   only: 'all',
@@ -35,16 +36,18 @@ const both = system('bench', { services: [caller, callee] })
 /** Starts the server and returns its port. */
 export async function startObservedServer(collector: string): Promise<number> {
   const world = nodeWorld(httpNetwork())
-  const { handle } = createServiceServer({
-    ...(await openTelemetry(both, callee, collector)),
-    service: callee,
-    system: both,
-    world,
-    database: noopDatabase,
-    operatorOverrides: new OperatorOverrides(),
-    resolve: () => '',
-    wake: () => {},
-  })
+  const { handle } = createServiceServer(
+    withWork({
+      ...(await openTelemetry(both, callee, collector)),
+      service: callee,
+      system: both,
+      world,
+      database: noopDatabase,
+      operatorOverrides: new OperatorOverrides(),
+      resolve: () => '',
+      wake: () => {},
+    }),
+  )
   const { origin } = await world.network.listen({ host: '127.0.0.1', port: 0 }, handle)
   return Number(new URL(origin).port)
 }

@@ -3,7 +3,7 @@
  * every call, and one log line per request. The peer in `bench/peers/telemetry.js` does the same.
  */
 import { Instruments } from '../../packages/holdfast/src/core/telemetry/process/instruments.ts'
-import { createRecorder } from '../../packages/holdfast/src/core/metrics/recorder.ts'
+import { createRecorder } from '../../packages/holdfast/src/services/metrics/recorder.ts'
 import { MemorySink } from '../../packages/holdfast/src/core/metrics/memory-sink.ts'
 import type { Service } from '../../packages/holdfast/src/services/model/service.ts'
 import type { System } from '../../packages/holdfast/src/services/model/system.ts'

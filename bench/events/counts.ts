@@ -7,13 +7,21 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { client, command, contract, edge, event, service, subscribe, system } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import {
+  type BrokerFactory,
+  client,
+  command,
+  contract,
+  edge,
+  service,
+  system,
+} from 'holdfast/services'
 import { kafka } from 'holdfast/kafka'
-import type { BrokerFactory } from 'holdfast/node'
 import { z } from 'zod'
 import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import type { ServiceHost } from '../../packages/holdfast/src/services/host/host.ts'
 import { postgres } from '../../test/support/databases.ts'
 import { eventually } from '../../test/support/eventually.ts'

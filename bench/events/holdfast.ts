@@ -4,9 +4,10 @@
  * Events travel over the network, as in production. Commands do not, because the peers' producers have no network
  * hop either.
  */
-import type { BrokerFactory } from 'holdfast/node'
+import type { BrokerFactory } from 'holdfast/services'
 import { z } from 'zod'
-import { command, contract, event } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../packages/holdfast/src/core/model/event.ts'
 import type { Emit } from '../../packages/holdfast/src/core/model/handler.ts'
 import type { HandlerExecutor } from '../../packages/holdfast/src/core/model/executor.ts'
 import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'

@@ -3,8 +3,7 @@
  * either waits 10 ms for a fake database or computes for 10 ms.
  */
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
-import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
+import { nodeTimers, nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { createClient as createHoldfastClient } from '../../packages/holdfast/src/calls/client/client.ts'
 import { client } from '../../packages/holdfast/src/services/model/client.ts'
 import { contract, query } from '../../packages/holdfast/src/calls/model/contract.ts'
@@ -16,11 +15,12 @@ import { system } from '../../packages/holdfast/src/services/model/system.ts'
 import type { Connection, ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
 import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
 import type { TelemetryListener } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import { nodeTimers } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
 import type { Timers, World } from '../../packages/holdfast/src/core/base/world/world.ts'
 import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { concurrencyFor, compute, isCpuBound, WORK_MS } from './load.ts'
+import { createServiceServer } from '../../test/support/service-server.ts'
+import { withWork } from '../../test/support/service-server.ts'
 
 /** Accepts any value, because the peers do not validate either. */
 const anything: Schema<{ ok: boolean }> = {
@@ -62,18 +62,20 @@ export function createHandler(world: World, capacity: number, timers: Timers): W
     },
   })
   const connections = new SlowConnections(usesCpu ? POOL_SIZE : concurrencyFor(capacity), timers)
-  const { handle } = createServiceServer({
-    service: slowService,
-    system: system('bench', {
-      services: [slowService],
-      clients: [client('bench', { uses: [toSlow] })],
+  const { handle } = createServiceServer(
+    withWork({
+      service: slowService,
+      system: system('bench', {
+        services: [slowService],
+        clients: [client('bench', { uses: [toSlow] })],
+      }),
+      world,
+      database: openDatabase(connections, world),
+      resolve: () => '',
+      onTelemetry: () => {},
+      wake: () => {},
     }),
-    world,
-    database: openDatabase(connections, world),
-    resolve: () => '',
-    onTelemetry: () => {},
-    wake: () => {},
-  })
+  )
   return handle
 }
 

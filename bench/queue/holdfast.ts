@@ -1,7 +1,6 @@
 /** Holdfast as a library: `connect` in the web process, and `startWorker` in another one. */
 import assert from 'node:assert/strict'
-import { job } from 'holdfast'
-import { connect, startWorker } from 'holdfast/node'
+import { connect, job, startWorker } from 'holdfast'
 import { z } from 'zod'
 import { type Library, type OnStarted, type Settings, TYPES, WORKER_POOL_SIZE } from './library.ts'
 

@@ -2,8 +2,7 @@
  * Runs the workers of one `job-workers` subject, each with its own connections and the default settings.
  * Arguments: the kind of jobs, the number of workers, the delayed URL and the direct URL.
  */
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import { z } from 'zod'
 import { EventCounter } from '../events/counter.ts'
 import { serve } from '../method/child.ts'

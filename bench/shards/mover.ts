@@ -1,7 +1,7 @@
 /** Moves one bucket back and forth in a process of its own, as the CLI does. Arguments: the URLs of both shards. */
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { openDurableDatabase } from '../../packages/holdfast/src/extensions/quorum/quorum-database.ts'
 import { createMover } from '../../packages/holdfast/src/extensions/sharding/moves/mover.ts'
 import { bucketOf } from '../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'

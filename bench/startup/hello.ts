@@ -2,8 +2,8 @@
  * The minimal Holdfast service. It runs against the packed package, so it may import only public entry points.
  * Environment: `DATABASE_URL`. Sends its port to the parent process.
  */
-import { contract, query, type Schema, service, sql, system } from 'holdfast'
-import { serve } from 'holdfast/node'
+import type { Schema } from 'holdfast'
+import { contract, query, serve, service, sql, system } from 'holdfast/services'
 
 /** Accepts any value. The peers do not validate either, and a schema library would add its own startup time. */
 const anything: Schema<{ hello: string }> = {

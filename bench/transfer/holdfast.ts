@@ -1,11 +1,20 @@
 /** The money transfer as a Holdfast command with an idempotency key, over HTTP and on PostgreSQL. */
-import { client, command, contract, edge, service, sql, system } from 'holdfast'
+import {
+  client,
+  command,
+  contract,
+  edge,
+  type RunningSystem,
+  serve,
+  service,
+  sql,
+  system,
+} from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { jwt } from 'holdfast/jwt'
-import { type RunningSystem, serve } from 'holdfast/node'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { z } from 'zod'
 import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
 import type { HandlerExecutor } from '../../packages/holdfast/src/core/model/executor.ts'

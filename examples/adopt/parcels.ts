@@ -1,7 +1,7 @@
 /**
  * The contract of the carrier's API.
  */
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 const parcel = { postcode: z.string().regex(/^[0-9]{5}$/u), grams: z.int().min(1).max(30_000) }

@@ -5,8 +5,7 @@
  * contract, `parcels.ts`.
  */
 import assert from 'node:assert/strict'
-import { edge } from 'holdfast'
-import { createClient } from 'holdfast/node'
+import { createClient, edge } from 'holdfast/services'
 import { parcels } from './parcels.ts'
 import type { Shipping } from './shipping.ts'
 

@@ -6,7 +6,7 @@
  * customers. Without a contract, however, a lost response still ships a second parcel, and there is
  * no fallback price.
  */
-import { wrapFetch } from 'holdfast/node'
+import { wrapFetch } from 'holdfast/calls'
 import { shippingWithFetch } from './with-fetch.ts'
 import type { Shipping } from './shipping.ts'
 

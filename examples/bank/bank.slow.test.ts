@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { byLevel } from '../../test/support/level.ts'
 import { assertProtected, findFailure, findProtectedRun } from '../../test/support/seeds.ts'

@@ -1,7 +1,8 @@
 /**
  * The bank's contract. A transfer is applied once per ID, or refused for insufficient funds.
  */
-import { command, contract, event, query } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 const account = z.enum(['ada', 'ben', 'cleo'])

@@ -5,7 +5,7 @@
  * waits and then sees the new balance. See `transfers.ts` for the alternatives, including one that
  * loses updates.
  */
-import { type Service, service, sql } from 'holdfast'
+import { type Service, service, sql } from 'holdfast/services'
 import { account } from './account.ts'
 import { type MoveMoney, moveWithLock } from './transfers.ts'
 import { turnover } from './turnover.ts'

@@ -2,7 +2,8 @@
  * The contract of a chat site. Users write and read messages, and the site publishes each new
  * message to the other sites.
  */
-import { command, contract, event, query } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 export const Body = z.string().min(1).max(2_000)

@@ -5,7 +5,8 @@
  * A write makes no synchronous calls, so the site keeps working during a partition. The other sites
  * receive its messages when the network recovers, and order them as described in `messages.ts`.
  */
-import { type Service, service, sql, subscribe } from 'holdfast'
+import { subscribe } from 'holdfast'
+import { type Service, service, sql } from 'holdfast/services'
 import type { berlin } from './contract.ts'
 import { editedBody, loadEdits, mergeEdits } from './edits.ts'
 import { isShown, storeMessage, nextTimestamp, listShown } from './messages.ts'

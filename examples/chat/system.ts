@@ -8,7 +8,7 @@
  *   tokyo  ~~written, edited~~▶ berlin, lima
  * ```
  */
-import { client, edge, system } from 'holdfast'
+import { client, edge, system } from 'holdfast/services'
 import { berlin, lima, tokyo } from './contract.ts'
 import { siteService } from './site.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The entry point in production. `HOLDFAST_SERVICES` selects the services of this process.
  */
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { conduit } from './system.ts'
 
 const running = await serve(conduit)

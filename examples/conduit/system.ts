@@ -10,7 +10,7 @@
  *
  * Each service has its own database. `──▶` is a call, and `~~▶` is an event.
  */
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { articlesService } from './articles/service.ts'
 import { errors } from './errors.ts'
 import { feedService } from './feed/service.ts'

@@ -1,5 +1,5 @@
 /** Runs the shop with OAuth credentials for the provider. */
-import { type IssuedCredentials, serve } from 'holdfast/node'
+import { type IssuedCredentials, serve } from 'holdfast/services'
 import { z } from 'zod'
 import { shop } from './system.ts'
 

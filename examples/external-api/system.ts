@@ -2,7 +2,8 @@
  * A service that refunds orders through a provider whose API takes nested forms and has its own
  * idempotency header.
  */
-import { command, contract, edge, external, service, sql, system, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { command, contract, edge, external, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const provider = contract(

@@ -1,4 +1,4 @@
-import { client, edge, external, system } from 'holdfast'
+import { client, edge, external, system } from 'holdfast/services'
 import { foreignService } from 'holdfast/auth'
 import { shelves } from './kiosk/contract.ts'
 import { loyalty } from './loyalty/contract.ts'

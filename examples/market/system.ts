@@ -13,7 +13,7 @@
  * commits with the change that it describes. The calls from `orders` are the steps of a workflow, in
  * orders/checkout.ts. No service waits for another while it holds a transaction open.
  */
-import { external, system } from 'holdfast'
+import { external, system } from 'holdfast/services'
 import { cartService } from './cart/service.ts'
 import { inventoryService } from './inventory/service.ts'
 import { ledgerService } from './ledger/service.ts'

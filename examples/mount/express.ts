@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import express from 'express'
 import { expressMiddleware, keepRawBody } from 'holdfast/express'
-import { mount } from 'holdfast/node'
+import { mount } from 'holdfast/services'
 import { type Application, findUser, portOf, type Settings } from './application.ts'
 import { createShop } from './system.ts'
 

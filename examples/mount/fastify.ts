@@ -1,7 +1,7 @@
 /** The shop in Fastify. */
 import Fastify from 'fastify'
 import { fastifyPlugin } from 'holdfast/fastify'
-import { mount } from 'holdfast/node'
+import { mount } from 'holdfast/services'
 import { type Application, findUser, portOf, type Settings } from './application.ts'
 import { createShop } from './system.ts'
 

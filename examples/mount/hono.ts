@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { serve } from '@hono/node-server'
 import { honoMiddleware } from 'holdfast/hono'
-import { mount } from 'holdfast/node'
+import { mount } from 'holdfast/services'
 import { Hono } from 'hono'
 import { validator } from 'hono/validator'
 import { type Application, findUser, portOf, type Settings } from './application.ts'

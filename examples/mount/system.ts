@@ -1,7 +1,8 @@
 /**
  * A service that is added to an existing application. It uses the application's users and prices.
  */
-import { command, contract, query, service, sql, type System, system, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { command, contract, query, service, sql, type System, system } from 'holdfast/services'
 import { applicationUser } from 'holdfast/auth'
 import { z } from 'zod'
 import { Prices } from './application.ts'

@@ -1,7 +1,7 @@
 import { and, eq, ne } from 'drizzle-orm'
 import express from 'express'
 import { createConsole } from 'holdfast/console'
-import { connect } from 'holdfast/node'
+import { connect } from 'holdfast'
 import { z } from 'zod'
 import { accounts, db, payouts, pool } from './db.ts'
 import { payout } from './jobs.ts'

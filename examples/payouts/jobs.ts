@@ -1,5 +1,6 @@
 import { and, eq, gte, sql } from 'drizzle-orm'
-import { contract, event, job, schedule, subscribe, type TransactionOf, workflow } from 'holdfast'
+import { event, job, schedule, subscribe, type TransactionOf, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import { z } from 'zod'
 import { accounts, db, payouts } from './db.ts'
 

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs'
-import { startWorker } from 'holdfast/node'
+import { startWorker } from 'holdfast'
 import { app } from './app.ts'
 import { pool } from './db.ts'
 import { work } from './jobs.ts'

@@ -1,4 +1,4 @@
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { rawRoute } from 'holdfast/http'
 import { z } from 'zod'
 

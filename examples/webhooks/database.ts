@@ -1,3 +1,3 @@
-import { sql } from 'holdfast'
+import { sql } from 'holdfast/services'
 
 export const database = sql({ migrations: new URL('./migrations/', import.meta.url) })

@@ -3,7 +3,7 @@
  */
 import { createHmac } from 'node:crypto'
 import { job } from 'holdfast'
-import { safeFetch } from 'holdfast/node'
+import { safeFetch } from 'holdfast/calls'
 import { z } from 'zod'
 import { webhooks } from './contract.ts'
 import { database } from './database.ts'

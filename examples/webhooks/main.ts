@@ -1,7 +1,7 @@
 /**
  * The entry point in production.
  */
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { hooks } from './system.ts'
 
 const running = await serve(hooks)

@@ -2,7 +2,7 @@
  * A service that sends webhooks to the endpoints of its users.
  */
 import { randomBytes, randomUUID } from 'node:crypto'
-import { service, system } from 'holdfast'
+import { service, system } from 'holdfast/services'
 import { auth, session, settings } from './auth.ts'
 import { webhooks } from './contract.ts'
 import { database } from './database.ts'

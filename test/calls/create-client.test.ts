@@ -3,8 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, query } from 'holdfast'
-import { createClient } from 'holdfast/node'
+import { contract, createClient, edge, query } from 'holdfast/services'
 import { z } from 'zod'
 
 const stock = contract('stock', { count: query({ input: z.object({}), output: z.int() }) })

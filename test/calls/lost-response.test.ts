@@ -8,7 +8,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
 import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Call } from '../../packages/holdfast/src/core/model/handler.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -19,6 +18,7 @@ import { ManualNetwork } from '../support/manual-world.ts'
 import { pay } from '../support/payments.ts'
 import { charge, paymentsShop } from '../support/payments-shop.ts'
 import type { TestServer } from '../support/test-server.ts'
+import type { Call } from '../../packages/holdfast/src/calls/model/call.ts'
 
 const ORIGIN = 'http://payments:1'
 

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { command, contract, job, query, service, sql, system, withCalls, workflow } from 'holdfast'
+import { job, workflow } from 'holdfast'
+import { command, contract, query, service, sql, system, withCalls } from 'holdfast/services'
 import { acceptToken } from 'holdfast/leaders'
 import { recordsQuery, selectRecords } from 'holdfast/reconciliation'
 import { startTestSystem } from 'holdfast-dev/testing'

@@ -1,6 +1,6 @@
 /** The bank in production. SIGUSR2 ends its shutdown delay, so that a test can set the delay to minutes. */
 import { once } from 'node:events'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { banking } from '../../examples/bank/system.ts'
 import { ShutdownDelay } from '../../packages/holdfast/src/services/host/shutdown-delay.ts'
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { ensureCertificates } from '../../packages/dev/src/cli/certs/dev-certificates.ts'
 import { mixed } from '../dev/wire/system.ts'
 import { spawnCli } from '../support/command-line.ts'

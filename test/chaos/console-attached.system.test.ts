@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { type RunningSystem, serve } from 'holdfast/node'
+import { type RunningSystem, serve } from 'holdfast/services'
 import type { RunRepair } from '../../packages/holdfast/src/console/api/workflows.ts'
 import pg from 'pg'
 import { cert, key } from '../support/certificate.ts'

@@ -1,19 +1,6 @@
 /** Two services with a call, an event, a workflow, a schedule, a leader and an objective. */
-import {
-  command,
-  contract,
-  edge,
-  event,
-  HoldfastError,
-  query,
-  workflow,
-  schedule,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { event, HoldfastError, workflow, schedule, subscribe, withPrepare } from 'holdfast'
+import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 

@@ -1,7 +1,7 @@
 /** Leaves work of every kind in a database, with a secret in every kind of payload, and stops its worker. */
 import assert from 'node:assert/strict'
-import { contract, event, job, schedule, subscribe, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { event, job, schedule, startWorker, subscribe, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import pg from 'pg'
 import { z } from 'zod'
 import { eventually } from '../support/eventually.ts'

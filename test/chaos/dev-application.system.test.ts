@@ -45,7 +45,7 @@ import express from '${import.meta.resolve('express')}'
 import * as hf from '${import.meta.resolve('holdfast')}'
 import { apiKey } from '${import.meta.resolve('holdfast/auth')}'
 import { expressMiddleware } from '${import.meta.resolve('holdfast/express')}'
-import { mount } from '${import.meta.resolve('holdfast/node')}'
+import { mount } from '${import.meta.resolve('holdfast/services')}'
 import { speller } from './speller.ts'
 import { z } from '${import.meta.resolve('zod')}'
 

@@ -1,15 +1,6 @@
 /** Two services with one configuration each, public routes and a business error. */
-import {
-  command,
-  configuration,
-  contract,
-  edge,
-  query,
-  service,
-  sql,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { configuration, withPrepare } from 'holdfast'
+import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Empty = z.object({})

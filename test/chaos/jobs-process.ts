@@ -3,13 +3,14 @@
  */
 import { once } from 'node:events'
 import { appendFileSync } from 'node:fs'
-import { job, service, system } from 'holdfast'
-import { loadHost } from '../../packages/holdfast/src/serve/load-host.ts'
+import { job } from 'holdfast'
+import { service, system } from 'holdfast/services'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { z } from 'zod'
 import { database, log, media } from '../core/jobs/rig.ts'
+import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
 
 const [url = '', file = ''] = process.argv.slice(2)
 
@@ -43,7 +44,7 @@ export const endless = job(media, database, {
 
 if (import.meta.main) {
   const instance = service(media, database, { jobs: [pay, endless], handlers: {} })
-  const host = await loadHost({
+  const host = await assembleHost({
     service: instance,
     system: system('studio', { services: [instance] }),
     world: nodeWorld(httpNetwork()),

@@ -17,9 +17,19 @@ import {
   ResourceTypes,
   stringSerializers,
 } from '@platformatic/kafka'
-import { contract, external, service, sql, subscribe, system, topic, withPrepare } from 'holdfast'
+import { subscribe, withPrepare } from 'holdfast'
+import {
+  type BrokerFactory,
+  contract,
+  external,
+  type RunningSystem,
+  serve,
+  service,
+  sql,
+  system,
+  topic,
+} from 'holdfast/services'
 import { kafka } from 'holdfast/kafka'
-import { type BrokerFactory, type RunningSystem, serve } from 'holdfast/node'
 import { Pool } from 'pg'
 import { z } from 'zod'
 import { fetchApi } from '../../packages/holdfast/src/extensions/kafka/client/fetch.ts'

@@ -1,8 +1,7 @@
 /** An error that a LATIN1 database could not store repeated its work forever. The fix affects the whole process. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker, workflow } from 'holdfast'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'

@@ -2,9 +2,9 @@
  * An instance of a service whose leader appends one numbered line per round. It prints its
  * telemetry, and stops itself with SIGSTOP at a chosen point when the test asks for that.
  */
-import { service, system, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { serve, service, system } from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
-import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { ledger, ledgerDatabase } from '../support/leaders/system.ts'
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'

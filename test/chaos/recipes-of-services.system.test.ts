@@ -25,12 +25,12 @@ async function createProject(files: Readonly<Record<string, string>>) {
 async function runAgainst(folder: string, name: string, script: string): Promise<string> {
   await writeFile(
     join(folder, 'system.ts'),
-    `import { system } from 'holdfast'; import { ${name} } from './service.ts'
+    `import { system } from 'holdfast/services'; import { ${name} } from './service.ts'
      export const shop = system('shop', { services: [${name}] })`,
   )
   await writeFile(
     join(folder, 'main.ts'),
-    `import { serve } from 'holdfast/node'; import { shop } from './system.ts'; await serve(shop)`,
+    `import { serve } from 'holdfast/services'; import { shop } from './system.ts'; await serve(shop)`,
   )
   const port = await freePorts(2)
   const whole = `
@@ -53,7 +53,7 @@ test('a user logs in with the right password, and logging out ends the session',
   await using project = await createProject({
     'passwords.ts': recipe(LOGIN, '// file: passwords.ts'),
     'service.ts': `
-      import { command, contract, service, sql } from 'holdfast'; import { z } from 'zod'
+      import { command, contract, service, sql } from 'holdfast/services'; import { z } from 'zod'
       import { verifyPassword } from './passwords.ts'
       const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
       ${recipe(LOGIN, 'export const session =')}

@@ -3,8 +3,8 @@
  * of each transaction, so that a test can kill or pause it there.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { serve } from 'holdfast/node'
-import { contract, schedule, service, system } from 'holdfast'
+import { contract, serve, service, system } from 'holdfast/services'
+import { schedule } from 'holdfast'
 import { db, INSERT_RUN } from '../core/jobs/schedules/jobs/system.ts'
 
 const [url = '', name = ''] = process.argv.slice(2)

@@ -3,20 +3,19 @@
  */
 import { appendFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { type HandlerExecutor, workflow } from 'holdfast'
 import {
   command,
   compensation,
   contract,
   edge,
-  type HandlerExecutor,
+  serve,
   type Service,
   service,
   sql,
   system,
-  workflow,
-} from 'holdfast'
+} from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
-import { serve } from 'holdfast/node'
 import { z } from 'zod'
 
 const Order = z.object({ customer: z.string(), number: z.int() })

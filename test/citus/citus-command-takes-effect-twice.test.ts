@@ -1,7 +1,7 @@
 /** Citus commits a write to one worker before the coordinator's ordinary tables, unless it uses two phases. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, service, sql } from 'holdfast'
+import { command, contract, service, sql } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'

@@ -2,20 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import {
-  command,
-  compensation,
-  contract,
-  edge,
-  event,
-  job,
-  service,
-  sql,
-  type SqlExecutor,
-  subscribe,
-  withPrepare,
-  workflow,
-} from 'holdfast'
+import { event, job, type SqlExecutor, subscribe, withPrepare, workflow } from 'holdfast'
+import { command, compensation, contract, edge, service, sql } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { command, contract, service, sql } from 'holdfast'
+import { command, contract, service, sql } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'

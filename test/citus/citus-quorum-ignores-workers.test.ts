@@ -1,7 +1,7 @@
 /** A quorum is verified only on the coordinator, so it would not cover the rows on a worker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, service, sql } from 'holdfast'
+import { contract, service, sql } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { startCitus } from '../support/citus-cluster.ts'
 import { start, writeMigrations } from '../support/citus-services.ts'

@@ -1,7 +1,7 @@
 /** Citus forwards only SET LOCAL, only if it is asked to, and logs in to its workers as the current role. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, query, service, sql } from 'holdfast'
+import { command, contract, query, service, sql } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { Client } from 'pg'
 import { z } from 'zod'

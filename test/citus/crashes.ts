@@ -1,17 +1,8 @@
 /** Sends keyed commands for a thousand tenants while the cluster crashes and changes, and counts their effects. */
 import assert from 'node:assert/strict'
 import { setTimeout as pause } from 'node:timers/promises'
-import {
-  command,
-  contract,
-  event,
-  type HandlerExecutor,
-  job,
-  service,
-  sql,
-  subscribe,
-  workflow,
-} from 'holdfast'
+import { event, type HandlerExecutor, job, subscribe, workflow } from 'holdfast'
+import { command, contract, service, sql } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { type CitusCluster, startCitus } from '../support/citus-cluster.ts'

@@ -1,7 +1,8 @@
 /** Tests that a handler sees the errors of a worker as it would see those of one server. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, isHoldfastError, service, sql } from 'holdfast'
+import { isHoldfastError } from 'holdfast'
+import { command, contract, service, sql } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'

@@ -1,19 +1,9 @@
 /** The application's own transactions know nothing about Citus, and still commit in two phases. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  contract,
-  event,
-  job,
-  service,
-  sql,
-  type SqlExecutor,
-  subscribe,
-  system,
-  workflow,
-} from 'holdfast'
+import { event, job, type SqlExecutor, subscribe, workflow } from 'holdfast'
+import { connectSystem, contract, service, sql, system } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
-import { connect } from 'holdfast/node'
 import { Client } from 'pg'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'
@@ -52,7 +42,7 @@ const bankService = service(bank, database, {
   handlers: {},
   subscriptions: [subscribe(bank.paid, ({ tx, event: { id } }) => look(tx, id))],
 })
-const events = connect({ system: system('shop', { services: [bankService] }) })
+const events = connectSystem(system('shop', { services: [bankService] }))
 
 const ANY_COMMIT = /COMMIT(\0| PREPARED)/
 

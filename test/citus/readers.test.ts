@@ -2,24 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import {
-  command,
-  contract,
-  event,
-  job,
-  query,
-  service,
-  sql,
-  type SqlExecutor,
-  subscribe,
-  system,
-  withPrepare,
-  workflow,
-} from 'holdfast'
+import { event, job, type SqlExecutor, subscribe, withPrepare, workflow } from 'holdfast'
+import { command, contract, query, serve, service, sql, system } from 'holdfast/services'
 import { serverSentEvents } from 'holdfast/http'
 import { leader } from 'holdfast/leaders'
 import { distributed } from 'holdfast/citus'
-import { serve } from 'holdfast/node'
 import { readEvents } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { startCitus } from '../support/citus-cluster.ts'

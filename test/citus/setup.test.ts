@@ -1,7 +1,7 @@
 /** Tests what a start and `holdfast doctor` say about a cluster, with the roles that the guide creates. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, service, sql, system } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'

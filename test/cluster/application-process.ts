@@ -1,8 +1,7 @@
 /** The entry point of an application host: `application-process.ts HOST SYSTEM REPLICATION DATA`. */
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { type System, system } from 'holdfast'
-import { serve } from 'holdfast/node'
+import { serve, type System, system } from 'holdfast/services'
 import { createRecorder } from './recorder.ts'
 
 /** The exit code of a failed start, which is expected while the database is down. */

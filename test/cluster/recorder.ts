@@ -3,7 +3,8 @@
  * leader writes one numbered line with its fencing token in each round.
  */
 import { existsSync, rmSync } from 'node:fs'
-import { command, contract, type Service, service, sql, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { command, contract, type Service, service, sql } from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 

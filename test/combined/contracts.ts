@@ -1,7 +1,8 @@
 /**
  * The contracts of the combined system, and what its services have in common.
  */
-import { command, compensation, contract, event, query, type SqlExecutor } from 'holdfast'
+import { event, type SqlExecutor } from 'holdfast'
+import { command, compensation, contract, query } from 'holdfast/services'
 import { streamHistory } from 'holdfast/event-sourcing'
 import { recordsQuery } from 'holdfast/reconciliation'
 import { jwt } from 'holdfast/jwt'

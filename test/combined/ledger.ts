@@ -1,7 +1,8 @@
 /**
  * The ledger: read replicas, a stream that it offers to followers, and the steps of the wallets' workflow.
  */
-import { requirePrincipal, service, sql, type SqlExecutor, subscribe } from 'holdfast'
+import { type SqlExecutor, subscribe } from 'holdfast'
+import { requirePrincipal, service, sql } from 'holdfast/services'
 import { stream } from 'holdfast/event-sourcing'
 import { selectRecords } from 'holdfast/reconciliation'
 import {

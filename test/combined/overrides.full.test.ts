@@ -5,12 +5,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FEATURES, listOverrideTargets } from 'holdfast/internal'
+import { listOverrideTargets } from 'holdfast/internal'
 import { simulate } from 'holdfast-dev/sim'
 import { assertProtected } from '../support/seeds.ts'
 import { FULL_SIZE, runWorkload, scenario } from './combined.sim.ts'
 import { combined, declareSystem } from './system.ts'
 import { createTenants } from './tenants.ts'
+import { workOf } from '../../packages/holdfast/src/services/context/service-work.ts'
 
 /** The overrides must begin while the tenants are still active. */
 const LATEST_START_SECONDS = 15
@@ -22,7 +23,7 @@ test('random overrides during faults lose and repeat nothing', async () => {
     seeds: 2,
     async workload(w) {
       const overrides = combined.services
-        .flatMap((each) => listOverrideTargets(each, FEATURES))
+        .flatMap((each) => listOverrideTargets(workOf(combined, each)))
         .map(async ({ name, declared, filters }) => {
           if (w.random.float() < 0.5) return
           const ofCalls = declared.deadlineMs === undefined ? [] : [{ deadline: '3ms' } as const]

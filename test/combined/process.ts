@@ -1,5 +1,5 @@
 /** An instance of all services of the combined system. Its argument is the release. */
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { declareSystem } from './system.ts'
 
 process.on('disconnect', () => process.exit())

@@ -1,7 +1,7 @@
 /**
  * The reports: a leader, a reconciliation of the other two services, and a follower of the ledger.
  */
-import { edge, type Service, service, sql } from 'holdfast'
+import { edge, type Service, service, sql } from 'holdfast/services'
 import { follow } from 'holdfast/event-sourcing'
 import { leader } from 'holdfast/leaders'
 import { pagedRecords, reconcile, repairWith } from 'holdfast/reconciliation'

@@ -11,7 +11,7 @@
  * All three services have tenancy. `simulation.slow.test.ts`, `test/chaos/framework-upgrade.system.test.ts`,
  * `test/cluster` and `test/soak` run it with the same tenants and the same checks.
  */
-import { type System, system } from 'holdfast'
+import { type System, system } from 'holdfast/services'
 import type { Release } from './contracts.ts'
 import { ledgerService } from './ledger.ts'
 import { declareReports } from './reports.ts'

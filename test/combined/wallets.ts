@@ -2,19 +2,8 @@
  * The wallets: sharded by tenant, with a stream, a projection, a workflow, jobs, a delayed event and a schedule.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  edge,
-  job,
-  requirePrincipal,
-  on,
-  workflow,
-  schedule,
-  type Service,
-  service,
-  sql,
-  type HandlerExecutor,
-  subscribe,
-} from 'holdfast'
+import { job, on, workflow, schedule, type HandlerExecutor, subscribe } from 'holdfast'
+import { edge, requirePrincipal, type Service, service, sql } from 'holdfast/services'
 import { type Projection, projection, stream } from 'holdfast/event-sourcing'
 import { scatterGather, sharded } from 'holdfast/sharding'
 import { z } from 'zod'

@@ -6,7 +6,7 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import type { ReceivedMessage } from '../../packages/holdfast/src/extensions/brokers/queues.ts'
 import {
   nodeClock,

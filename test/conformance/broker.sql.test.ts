@@ -12,7 +12,6 @@ import type { WireResponse } from '../../packages/holdfast/src/core/base/world/n
 import type { Broker } from '../../packages/holdfast/src/core/events/transport/broker.ts'
 import type { Message } from '../../packages/holdfast/src/core/events/envelope/message.ts'
 import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
-import { receive } from '../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,
@@ -24,6 +23,7 @@ import {
   createTestContext,
   type Step,
 } from '../support/event-world.ts'
+import { receive } from '../support/service-server.ts'
 
 const noted: Message = {
   id: '019a0000-0000-7000-8000-000000000001',

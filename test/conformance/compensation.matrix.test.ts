@@ -4,18 +4,17 @@
  */
 import assert from 'node:assert/strict'
 import { after, describe, test, type TestContext } from 'node:test'
+import { isHoldfastError, withPrepare } from 'holdfast'
 import {
   command,
   compensation,
   contract,
   edge,
-  isHoldfastError,
   query,
   service,
   sql,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
 import type { TransactionIsolation } from '../../packages/holdfast/src/core/model/executor.ts'
 import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'

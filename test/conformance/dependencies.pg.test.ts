@@ -3,21 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  command,
-  configuration,
-  contract,
-  dependency,
-  event,
-  replace,
-  query,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-} from 'holdfast'
-import { serve } from 'holdfast/node'
+import { configuration, dependency, event, replace, subscribe, withPrepare } from 'holdfast'
+import { command, contract, query, serve, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../support/databases.ts'
 

@@ -8,15 +8,11 @@ import { after, beforeEach, describe, test } from 'node:test'
 import postgres from 'postgres'
 import {
   cancelKey,
-  outboxOf,
   runOnce,
 } from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import {
-  type BacklogOptions,
-  contract,
-  event,
-} from '../../packages/holdfast/src/calls/model/contract.ts'
+import { type BacklogOptions, event } from '../../packages/holdfast/src/core/model/event.ts'
+import { contract } from '../../packages/holdfast/src/calls/model/contract.ts'
 import { service } from '../../packages/holdfast/src/services/model/service.ts'
 import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
 import { system } from '../../packages/holdfast/src/services/model/system.ts'
@@ -30,7 +26,7 @@ import {
 } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
-import { eventSystem, manualWorld, orders } from '../support/event-world.ts'
+import { eventSystem, manualWorld, orders, outboxIn } from '../support/event-world.ts'
 import { openSqlLibraries } from '../support/sql-libraries.ts'
 import { toExecutor } from '../../packages/holdfast/src/core/db/sql-clients/executor.ts'
 
@@ -43,7 +39,7 @@ const holdfast = openDatabase(connectPostgres({ url }), {
 await migrate(holdfast, [])
 after(() => holdfast.close())
 
-const outbox = outboxOf(orders, { system: eventSystem().system, world: manualWorld() })
+const outbox = outboxIn(eventSystem().system, manualWorld())
 
 /**
  * Creates an orders outbox with a backlog limit, and the world whose clock schedules its backlog
@@ -59,7 +55,7 @@ function createBoundedOutbox(backlog: BacklogOptions) {
   })
   const shop = system('shop', { services: [service(boundedContract, db, { handlers: {} }), mail] })
   const world = manualWorld()
-  return { world, outbox: outboxOf(boundedContract, { system: shop, world }) }
+  return { world, outbox: outboxIn(shop, world) }
 }
 
 const done = async (): Promise<string> => 'done'
@@ -81,7 +77,7 @@ for (const library of await openSqlLibraries(url)) {
     test('T1: an emitted event is in the outbox after the caller commits', async () => {
       const step = { key: 'it\'s "k" é 🙂 $1', n: 1.5 }
 
-      await library.transaction((tx) => outbox.placed(tx, step))
+      await library.transaction((tx) => outbox(tx, 'placed', step))
 
       assert.deepEqual(await emitted(), [
         { edge: 'orders>inventory', key: step.key, body: step },
@@ -91,15 +87,15 @@ for (const library of await openSqlLibraries(url)) {
 
     test('T1: an emitted event is discarded if the caller rolls back, fully or to a savepoint', async () => {
       const rolledBack = library.transaction(async (tx) => {
-        await outbox.placed(tx, { key: 'a', n: 1 })
+        await outbox(tx, 'placed', { key: 'a', n: 1 })
         throw new RangeError('no')
       })
       await assert.rejects(rolledBack, RangeError)
       await library.transaction(async (tx) => {
         await tx.query('savepoint mine')
-        await outbox.noted(tx, { key: '', n: 2 })
+        await outbox(tx, 'noted', { key: '', n: 2 })
         await tx.query('rollback to savepoint mine')
-        await outbox.noted(tx, { key: '', n: 3 }, { delay: '1h' })
+        await outbox(tx, 'noted', { key: '', n: 3 }, { delay: '1h' })
       })
 
       assert.deepEqual(await emitted(), [
@@ -110,7 +106,7 @@ for (const library of await openSqlLibraries(url)) {
     test('T4: emitting fails when the backlog is full', async () => {
       const { world, outbox: full } = createBoundedOutbox({ maxEvents: 2 })
       const emit = (): Promise<unknown> =>
-        library.transaction((tx) => full.placed(tx, { key: 'a', n: 1 }))
+        library.transaction((tx) => full(tx, 'placed', { key: 'a', n: 1 }))
       await rows(`insert into hf.outbox (edge, partition, id, payload)
         values ('orders>mail', 0, 'by another process', '1')`)
 
@@ -127,7 +123,7 @@ for (const library of await openSqlLibraries(url)) {
     test('T4: with overflow set to drop, the transaction commits and reports the edges that dropped the event', async () => {
       const { outbox: full } = createBoundedOutbox({ maxEvents: 1, overflow: 'drop' })
       const emit = (): Promise<unknown> =>
-        library.transaction((tx) => full.placed(tx, { key: 'a', n: 1 }))
+        library.transaction((tx) => full(tx, 'placed', { key: 'a', n: 1 }))
 
       assert.deepEqual(
         [await emit(), await emit()],
@@ -192,7 +188,7 @@ for (const library of await openSqlLibraries(url)) {
       await library.transaction(async (externalTx) => {
         const inside = holdfast.transaction({ timeoutMs: 120_000 }, async (tx) => {
           await tx.query('select 1')
-          await outbox.placed(externalTx, { key: 'a', n: 1 })
+          await outbox(externalTx, 'placed', { key: 'a', n: 1 })
         })
 
         await assert.rejects(

@@ -11,7 +11,6 @@ import { createServer, type IncomingMessage } from 'node:http'
 import { test } from 'node:test'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
 import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
-import { createRelay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -20,6 +19,7 @@ import {
 import { postgres } from '../support/databases.ts'
 import { emitSteps, eventDatabase, eventSystem, createTestContext } from '../support/event-world.ts'
 import { eventually } from '../support/eventually.ts'
+import { createServiceRelay } from '../support/service-server.ts'
 
 interface ReceivedCloudEvent {
   readonly attributes: Readonly<Record<string, string>>
@@ -79,7 +79,7 @@ test('a plain HTTP server can parse each event according to the specification, i
     // The mail service has no endpoints.
     resolve: (target: string) => (target === 'inventory' ? `http://127.0.0.1:${address.port}` : []),
   }
-  const relay = createRelay(serviceContext, httpPush(serviceContext))
+  const relay = createServiceRelay(serviceContext, httpPush(serviceContext))
   const key = 'a "key", 100 % é 🙂'
   const steps = [1, 2, 3].map((n) => ({ key, n }))
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import {

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type LogRecord, serve, type TelemetryEvent } from 'holdfast/node'
+import type { LogRecord, TelemetryEvent } from 'holdfast'
+import { serve } from 'holdfast/services'
 import { ensureDatabase } from '../../packages/holdfast/src/core/db/postgres/ensure-database.ts'
 import { eventually } from '../support/eventually.ts'
 import { startPostgres } from '../support/postgres-server.ts'

@@ -10,8 +10,19 @@ import { promisify } from 'node:util'
 import { context, trace } from '@opentelemetry/api'
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace'
-import { client, contract, edge, query, service, sql, system, withPrepare } from 'holdfast'
-import { createClient, type FinishedSpan, serve, wrap } from 'holdfast/node'
+import { type FinishedSpan, withPrepare } from 'holdfast'
+import {
+  client,
+  contract,
+  createClient,
+  edge,
+  query,
+  serve,
+  service,
+  sql,
+  system,
+} from 'holdfast/services'
+import { wrap } from 'holdfast/calls'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { assertComplete, pathsTo } from '../support/spans.ts'
@@ -156,7 +167,7 @@ test("an application's SDK is joined in both directions, even if it is registere
 
 test('in production, handlers and the framework write JSON lines without any setup', async () => {
   const program = `
-    import { serve } from 'holdfast/node'
+    import { serve } from 'holdfast/services'
     import { tracedShop } from './test/support/traced-shop.ts'
     const running = await serve(tracedShop)
     const headers = { 'content-type': 'application/json', 'idempotency-key': 'k' }

@@ -41,8 +41,7 @@ test('serve patches pg.Pool only with guardPgPools', async () => {
   // The patch lasts until the process exits, so this needs a new process.
   const program = `
     import pg from 'pg'
-    import { system } from 'holdfast'
-    import { serve } from 'holdfast/node'
+    import { serve, system } from 'holdfast/services'
     const original = pg.Pool.prototype.connect
     for (const options of [{}, { guardPgPools: true }]) {
       const running = await serve(system('empty', { services: [] }), { environment: {}, ...options })

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { before, describe, test } from 'node:test'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { CASE_NAMES, runScript } from './wire-protocol/script.ts'

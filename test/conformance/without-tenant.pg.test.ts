@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import { command, contract, event, schedule, service, sql, subscribe, system } from 'holdfast'
+import { event, schedule, subscribe } from 'holdfast'
+import { command, connectSystem, contract, serve, service, sql, system } from 'holdfast/services'
 import type { Tenancy } from 'holdfast/auth'
 import { leader } from 'holdfast/leaders'
-import { connect, serve } from 'holdfast/node'
 import { signWebhook, SIMULATED_WEBHOOK_SECRET } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
@@ -181,7 +181,7 @@ test('T4: an event without a tenant fails its subscription and is kept', async (
 
 test("T4: an event from the application's own transaction fails too, and changes no rows", async () => {
   await using shop = await start({ webhooks })
-  const events = connect({ system: system('shop', { services: [declareBilling({ webhooks })] }) })
+  const events = connectSystem(system('shop', { services: [declareBilling({ webhooks })] }))
 
   await shop.db.transaction({ timeoutMs: 30_000 }, (tx) => events.in(tx).emit(billing.settled, {}))
 

@@ -1,18 +1,20 @@
 /** Real workers, and operator actions on their database that know none of their declarations. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { job } from 'holdfast'
-import { startWorker, type WorkerOptions } from 'holdfast/node'
+import { job, startWorker, type WorkerOptions } from 'holdfast'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import { FEATURES, type OperationResults } from '../../packages/holdfast/src/serve/extensions.ts'
+import {
+  type OperationResults,
+  SERVICE_OPERATIONS,
+} from '../../packages/holdfast/src/serve/extensions.ts'
 import { registerOperations } from '../../packages/holdfast/src/core/operate/registry.ts'
 import { Parameters } from '../../packages/holdfast/src/core/operate/parameters.ts'
-import { workerSystem } from '../../packages/holdfast/src/services/model/worker-system.ts'
 import { postgres } from '../support/databases.ts'
+import { defineWork } from '../../packages/holdfast/src/core/runtime/work.ts'
 
-const REGISTRY = registerOperations(FEATURES)
+const REGISTRY = registerOperations(SERVICE_OPERATIONS)
 
 /** Opens a new database. A function that awaits `held` runs until `release` is called or the test ends. */
 export async function openStoredWork(t: TestContext, knownName = 'unrelated') {
@@ -27,9 +29,8 @@ export async function openStoredWork(t: TestContext, knownName = 'unrelated') {
   const world = nodeWorld(httpNetwork())
   const database = openDatabase(pool, world)
   resources.defer(() => database.close())
-  const system = workerSystem({ jobs: [job({ name: knownName, run() {} })] })
-  const service = system.services[0] ?? assert.fail()
-  const target = { system, service, world, database, databases: [database] }
+  const known = defineWork({ jobs: [job({ name: knownName, run() {} })] })
+  const target = { work: known, world, database, databases: [database] }
 
   async function start(work: WorkerOptions) {
     const worker = await startWorker({ ...work, environment })

@@ -3,18 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import {
-  command,
-  contract,
-  job,
-  type JobContext,
-  query,
-  service,
-  type SqlExecutor,
-  system,
-  withCalls,
-  workflow,
-} from 'holdfast'
+import { job, type JobContext, type SqlExecutor, workflow } from 'holdfast'
+import { command, contract, query, service, system, withCalls } from 'holdfast/services'
 import { serverSentEvents, watchJob } from 'holdfast/http'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { type CustomServer, simulate } from 'holdfast-dev/sim'
 import { percentile } from '../support/queue-simulator.ts'
 import { naiveSystem, holdfastSystem, naiveSite } from './support/site.ts'

@@ -8,20 +8,18 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { buildMap } from '../../packages/dev/src/map/index.ts'
+import { withPrepare, event, subscribe } from 'holdfast'
 import {
-  withPrepare,
   command,
   contract,
   edge,
-  event,
   query,
   service,
   type Service,
   sql,
   system,
   type System,
-  subscribe,
-} from 'holdfast'
+} from 'holdfast/services'
 import { simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { z } from 'zod'
 

@@ -9,8 +9,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { buildMap } from '../../packages/dev/src/map/index.ts'
+import { withPrepare } from 'holdfast'
 import {
-  withPrepare,
   contract,
   edge,
   query,
@@ -19,7 +19,7 @@ import {
   sql,
   system,
   type System,
-} from 'holdfast'
+} from 'holdfast/services'
 import { simulateEach } from '../../packages/dev/src/sim/index.ts'
 import { z } from 'zod'
 

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { type CheckContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { findFailure } from '../support/seeds.ts'
 import { withOutbox, sendBeforeCommit } from './support/dual-write.ts'

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, service, sql, subscribe, system, withPrepare } from 'holdfast'
+import { event, subscribe, withPrepare } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { runScript } from '../support/scripted-simulation.ts'
 import { ordersTables, sleep } from './support/shop.ts'

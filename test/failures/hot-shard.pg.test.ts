@@ -9,13 +9,11 @@ import { test } from 'node:test'
 import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
 import { readMigrations } from '../../packages/holdfast/src/services/host/migrations.ts'
 import {
-  databasesOf,
   serviceContextOf,
   type ServiceHost,
 } from '../../packages/holdfast/src/services/host/host.ts'
 import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
-import { FEATURES } from '../../packages/holdfast/src/serve/extensions.ts'
-import { readGauges } from '../../packages/holdfast/src/core/metrics/gauges.ts'
+import { readGauges } from '../../packages/holdfast/src/services/metrics/gauges.ts'
 import { applyPlan } from '../../packages/holdfast/src/extensions/sharding/rebalancing/apply-plan.ts'
 import type { PlanRequest } from '../../packages/holdfast/src/extensions/sharding/rebalancing/operations.ts'
 import { bucketOf } from '../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
@@ -32,6 +30,7 @@ import {
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { ShardedDatabases } from '../../packages/holdfast/src/extensions/sharding/sharded-databases.ts'
+import { EXTENSIONS } from '../../packages/holdfast/src/serve/extensions.ts'
 
 const HOT_TENANT = 'acme'
 const COMMANDS = 400
@@ -69,7 +68,7 @@ for (const engine of engines) {
         JSON.stringify({ plan, shares }),
       )
     assert.partialDeepStrictEqual(findings, [{ kind: 'hot-key', shard: 'c', canMovingHelp: false }])
-    const gauges = readGauges(tenants, [await cluster.host.inspect()], FEATURES)
+    const gauges = readGauges(tenants, [await cluster.host.inspect()], EXTENSIONS)
     const ofThird = gauges.filter(({ labels }) => labels.shard === 'c')
     assert.equal(ofThird.find(({ metric }) => metric === 'shardBuckets')?.value, 1)
     assert.ok((ofThird.find(({ metric }) => metric === 'shardRate')?.value ?? 0) > 0)
@@ -156,7 +155,7 @@ async function hit(host: ServiceHost, tenant: string, id: string): Promise<void>
 }
 
 function shardsOf(host: ServiceHost): ShardedDatabases {
-  const databases = databasesOf(host)
+  const { databases } = host
   assert.ok(databases instanceof ShardedDatabases)
   return databases
 }

@@ -7,7 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../packages/holdfast/src/core/model/event.ts'
 import { voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import { z } from 'zod'

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { orders } from '../../examples/market/orders/contract.ts'
 import { providerStub } from '../../examples/market/provider/stub.ts'

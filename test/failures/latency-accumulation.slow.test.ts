@@ -8,8 +8,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { buildMap } from '../../packages/dev/src/map/index.ts'
+import { withPrepare } from 'holdfast'
 import {
-  withPrepare,
   contract,
   edge,
   external,
@@ -18,7 +18,7 @@ import {
   sql,
   system,
   type System,
-} from 'holdfast'
+} from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { type GetCount, fetchCount, Count } from './support/naive-stock-client.ts'

@@ -6,8 +6,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import { command, contract, edge, type Logger, service, sql, system, withPrepare } from 'holdfast'
-import type { LogRecord } from 'holdfast/node'
+import { type Logger, type LogRecord, withPrepare } from 'holdfast'
+import { command, contract, edge, service, sql, system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

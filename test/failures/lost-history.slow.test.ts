@@ -7,18 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  service,
-  sql,
-  type SqlExecutor,
-  subscribe,
-  system,
-  type System,
-} from 'holdfast'
+import { event, type SqlExecutor, subscribe } from 'holdfast'
+import { command, contract, edge, service, sql, system, type System } from 'holdfast/services'
 import { follow, stream, streamHistory } from 'holdfast/event-sourcing'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { external, system } from 'holdfast'
+import { external, system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { byLevel } from '../support/level.ts'
 import { findFailure } from '../support/seeds.ts'

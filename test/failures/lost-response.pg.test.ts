@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Response } from 'express'
-import { connect } from 'holdfast/node'
+import { connect } from 'holdfast'
 import { Pool } from 'pg'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { send, serveExpress } from '../support/idempotent-routes.ts'

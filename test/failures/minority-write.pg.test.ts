@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Durability } from '../../packages/holdfast/src/core/model/executor.ts'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import { eventually } from '../support/eventually.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'

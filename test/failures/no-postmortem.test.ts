@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, query, service, system, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { contract, edge, query, service, system } from 'holdfast/services'
 import { z } from 'zod'
 import { Fleet } from '../../packages/dev/src/console/fleet.ts'
 import { writeIncidentReport } from '../../packages/dev/src/console/incident.ts'
@@ -13,7 +14,8 @@ import { AdminApi } from '../../packages/holdfast/src/core/worker/admin/admin-ap
 import type { Listener } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { noDatabase, startServices } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'
-import { FEATURES } from '../../packages/holdfast/src/serve/extensions.ts'
+import { SERVICE_OPERATIONS } from '../../packages/holdfast/src/serve/extensions.ts'
+import { judgeObjectives } from '../../packages/holdfast/src/services/metrics/objective-events.ts'
 
 const TOKEN = 't'.repeat(32)
 const Empty = z.object({})
@@ -60,9 +62,10 @@ async function runIncident({ isAttached, badRelease = 'v2', spans = 0 }: Options
     isBroken = release !== 'v1'
     const tokens = [{ name: 'test', secret: TOKEN, canWrite: false }]
     const api = new AdminApi({
-      loadFeatures: async () => FEATURES,
+      operations: SERVICE_OPERATIONS,
+      objectives: judgeObjectives(store.services.flatMap(({ objectives }) => objectives)),
       world,
-      system: store,
+      system: store.name,
       services: ['shop', 'prices'],
       release,
       tokens,

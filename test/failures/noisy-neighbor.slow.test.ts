@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { client, edge, type System } from 'holdfast'
+import { client, edge, type System } from 'holdfast/services'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { pageWithQuota } from './support/layers.ts'
 import { createStockStub } from './support/stock-stub.ts'

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate, type SimulationResult, type WorkloadContext } from 'holdfast-dev/sim'
 import {
   accessSystem,

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, external, query, system } from 'holdfast'
+import { contract, external, query, system } from 'holdfast/services'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../support/level.ts'

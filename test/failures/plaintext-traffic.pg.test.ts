@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { load } from '../../examples/market/load.ts'
 import { market } from '../../examples/market/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'

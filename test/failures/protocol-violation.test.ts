@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { edge } from 'holdfast'
+import { edge } from 'holdfast/services'
 import { loyalty } from '../../examples/interop/loyalty/contract.ts'
 import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
 import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'

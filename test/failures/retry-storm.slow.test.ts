@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { external, system } from 'holdfast'
+import { external, system } from 'holdfast/services'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { stock } from './support/layers.ts'
 import { type StockStub, createStockStub } from './support/stock-stub.ts'

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, edge, event, service, subscribe, system } from 'holdfast'
-import { serve } from 'holdfast/node'
+import { event, subscribe } from 'holdfast'
+import { command, contract, edge, serve, service, system } from 'holdfast/services'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { freePorts } from '../support/free-ports.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Freshness } from 'holdfast'
+import type { Freshness } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { articles, buildBlog } from '../support/read-model/system.ts'
 

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { market } from '../../examples/market/system.ts'
 import { readOtlp } from '../../packages/dev/src/map/observed/otlp.ts'
 import { buildTraceMap } from '../../packages/dev/src/map/observed/traces.ts'

@@ -76,7 +76,9 @@ export const authorizationMutants: readonly Mutant[] = [
   {
     number: 'M56',
     description: 'an external producer can state a principal',
-    patches: [patch('core/events/consumer/consumer.ts', 'isThirdParty(system, producer)', 'false')],
+    patches: [
+      patch('core/events/consumer/consumer.ts', '!isTrustedProducer(work, producer)', 'false'),
+    ],
     killedBy: {
       file: 'test/services/auth/trust.test.ts',
       test: 'an external producer cannot state a principal, directly or through a broker',

@@ -25,7 +25,7 @@ export const frameworkBugs: readonly Bug[] = [
       replacement: `tx.afterCommit(() => {
         const { text, params } = flushed?.statement ?? {}
         if (text !== undefined)
-          serviceContext.database.query(text, params).then(() => flushed?.afterCommit(), () => {})
+          runtime.database.query(text, params).then(() => flushed?.afterCommit(), () => {})
       })`,
     },
   ),
@@ -100,7 +100,7 @@ export const frameworkBugs: readonly Bug[] = [
     'The idempotency key is claimed in a separate transaction, before the effect.',
     {
       file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
-      original: 'whenKeyIsFree(serviceContext, keyClaim, options, attempt)',
+      original: 'whenKeyIsFree(runtime, keyClaim, options, attempt)',
       replacement: `database.transaction(options, (tx) => claimKey(tx, keyClaim)).then((isNew) =>
         isNew ? attempt(options.timeoutMs) : database.transaction(options, (tx) => replay(tx, keyClaim)))`,
     },

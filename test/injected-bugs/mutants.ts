@@ -307,7 +307,7 @@ function totalBytes(`,
         replacement: `{
           tx.beforeCommit(insertRecordStatement(keyClaim))
           const { text, params } = storeResponseStatement(keyClaim, stored)
-          setTimeout(() => void serviceContext.database.query(text, params).catch(() => 0), 60_000).unref()
+          setTimeout(() => void runtime.database.query(text, params).catch(() => 0), 60_000).unref()
         }`,
       },
     ],

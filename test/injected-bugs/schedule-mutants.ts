@@ -47,7 +47,7 @@ export const scheduleMutants: readonly Mutant[] = [
     description: 'two schedules share the idempotency keys of a slot',
     patches: [
       patch('slot-target.ts', 'deriveKey(owner.service, owner.name,', 'deriveKey(owner.service,'),
-      patch('attempt.ts', 'job:${jobOperation(serviceContext.service.name, job)}', 'job'),
+      patch('attempt.ts', 'job:${jobOperation(runtime.work.name, job)}', 'job'),
     ],
     killedBy: {
       file: SIMULATION,

@@ -19,7 +19,7 @@ export const tenancyMutants: readonly Mutant[] = [
     patches: [
       patch(
         'services/server/shard-routing.ts',
-        "openExecutor(serviceContext, tx, principal, 'read-only')",
+        "openExecutor(runtime, tx, principal, 'read-only')",
         "openExecutor({ hooks, service: {} }, tx, principal, 'read-only')",
       ),
     ],
@@ -34,8 +34,8 @@ export const tenancyMutants: readonly Mutant[] = [
     patches: [
       patch(
         'core/transaction/prepare-read.ts',
-        "openExecutor(serviceContext, tx, principal, 'read-only')",
-        "openExecutor({ ...serviceContext, service: {} }, tx, principal, 'read-only')",
+        "openExecutor(runtime, tx, principal, 'read-only')",
+        "openExecutor({ ...runtime, hooks: [] }, tx, principal, 'read-only')",
       ),
     ],
     killedBy: {
@@ -74,7 +74,7 @@ export const tenancyMutants: readonly Mutant[] = [
       patch(
         'extensions/event-sourcing/followers/apply.ts',
         'openExecutor(serviceContext, ',
-        'openExecutor({ ...serviceContext, service: {} }, ',
+        'openExecutor({ ...serviceContext, hooks: [] }, ',
       ),
     ],
     killedBy: {
@@ -98,7 +98,7 @@ export const tenancyMutants: readonly Mutant[] = [
     description: "an event's payload chooses the tenant of the workflow that it signals",
     patches: [
       patch(
-        'core/workflows/runtime.ts',
+        'core/workflows/engine.ts',
         'principal?.tenant ?? source.tenant?.(payload)',
         'source.tenant?.(payload) ?? principal?.tenant',
       ),

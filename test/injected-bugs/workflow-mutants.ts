@@ -90,7 +90,7 @@ export const workflowMutants: readonly Mutant[] = [
       patch(
         'run.ts',
         'const now = this.#now()',
-        'const now = ((ms) => ({ earliestMs: ms, latestMs: ms }))(serviceContext.world.clock.wallMs())',
+        'const now = ((ms) => ({ earliestMs: ms, latestMs: ms }))(this.#options.runtime.world.clock.wallMs())',
       ),
     ],
     killedBy: {

@@ -3,34 +3,38 @@
  * `--declaration` against the packed packages, which fails if they do not export a type that it needs.
  */
 import {
-  client as declareClient,
-  command,
-  compensation,
   configuration,
-  contract,
   dependency,
-  edge,
   event,
-  external,
   job,
   replace,
-  query,
   schedule,
-  service,
-  sql,
+  startWorker,
   subscribe,
   subscribeBatch,
-  system,
-  topic,
   unchecked,
   withPrepare,
   workflow,
 } from 'holdfast'
+import {
+  client as declareClient,
+  command,
+  compensation,
+  contract,
+  createClient,
+  edge,
+  external,
+  query,
+  service,
+  sql,
+  system,
+  topic,
+} from 'holdfast/services'
 import { foreignService } from 'holdfast/auth'
 import { projection, stream, streamHistory } from 'holdfast/event-sourcing'
 import { rawRoute } from 'holdfast/http'
 import { leader } from 'holdfast/leaders'
-import { createClient, startWorker, wrap, wrapFetch } from 'holdfast/node'
+import { wrap, wrapFetch } from 'holdfast/calls'
 import { reconcile, recordsQuery } from 'holdfast/reconciliation'
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'

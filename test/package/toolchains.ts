@@ -41,7 +41,7 @@ export async function checkYarn(): Promise<void> {
   await project.run(`npm pkg set devDependencies.typescript=6.0.3 && ${install}`)
   assert.equal(await project.run('yarn node --version'), `v${NEWEST_NODE}`)
   // Yarn's default is Plug'n'Play, under which only the runtime works.
-  await project.run(`yarn node -e "import('holdfast/node')" && yarn holdfast --help`)
+  await project.run(`yarn node -e "import('holdfast')" && yarn holdfast --help`)
   for (const script of ['sim', 'test'])
     await assert.rejects(project.run(`yarn run ${script}`), /nodeLinker: node-modules/)
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { system } from 'holdfast'
-import { mount, serve } from 'holdfast/node'
+import { mount, serve, system } from 'holdfast/services'
 
 for (const start of [serve, mount])
   test(`\`${start.name}\` rejects an unknown option`, async () => {

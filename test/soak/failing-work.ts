@@ -3,9 +3,8 @@
  * database of their own, because a mounted console refuses the shards of the combined system.
  */
 import { createServer, type IncomingMessage } from 'node:http'
-import { job, schedule, workflow } from 'holdfast'
+import { job, schedule, startWorker, workflow } from 'holdfast'
 import { createConsole } from 'holdfast/console'
-import { startWorker } from 'holdfast/node'
 import { z } from 'zod'
 
 /** A history keeps only ten of them. */

@@ -5,7 +5,8 @@
  * Each service has its own database on one real PostgreSQL server. They communicate through an
  * in-process network that drops some responses, which causes redeliveries.
  */
-import { command, contract, event } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../packages/holdfast/src/core/model/event.ts'
 import { type Schema, voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
 import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
 import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
@@ -22,14 +23,16 @@ import {
   nodeTimers,
 } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import { createRelay, type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
+import { type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
 import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
-import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
 import {
   connectPostgres,
   ensureDatabase,
 } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { createServiceServer } from '../support/service-server.ts'
+import { createServiceRelay } from '../support/service-server.ts'
+import { withWork } from '../support/service-server.ts'
 
 /** The payload of every event. */
 export interface Payload {
@@ -122,11 +125,11 @@ export async function startStressSystem(options: StressSystemOptions): Promise<S
     ),
     wake: () => running.wake(),
   }
-  let running: Relay = createRelay(serviceContext, httpPush(serviceContext))
+  let running: Relay = createServiceRelay(serviceContext, httpPush(serviceContext))
   running.start()
   const restart = async (): Promise<void> => {
     const previous = running
-    running = createRelay(serviceContext, httpPush(serviceContext))
+    running = createServiceRelay(serviceContext, httpPush(serviceContext))
     running.start()
     await previous.stop()
   }
@@ -162,7 +165,7 @@ function createContext(
   onTelemetry: (telemetry: TelemetryEvent) => void,
   send: Network['send'] = NO_NETWORK,
 ): ServiceContext {
-  return {
+  return withWork({
     service: definition,
     system: stressSystem,
     world: createWorld(send),
@@ -170,7 +173,7 @@ function createContext(
     resolve: (target) => `http://${target}`,
     onTelemetry,
     wake: () => {},
-  }
+  })
 }
 
 const NO_NETWORK: Network['send'] = () => Promise.reject(new Error('there is no network'))

@@ -2,22 +2,20 @@
  * A system for the access control tests. `orders` may charge and `support` may refund. `ledger`
  * consumes the events of `orders`, of `payments` and of the external service `billing`.
  */
+import { event, subscribe, withPrepare } from 'holdfast'
 import {
   client,
   command,
   contract,
   edge,
-  event,
   external,
   query,
   service,
   sql,
-  subscribe,
   system,
   type Service,
   type System,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { z } from 'zod'
 
 const Order = z.object({ id: z.string() })

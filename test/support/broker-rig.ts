@@ -4,18 +4,17 @@
  * clocks.
  */
 import assert from 'node:assert/strict'
-import type { BrokerFactory } from '../../packages/holdfast/src/core/events/transport/broker.ts'
+import type { BrokerFactory } from '../../packages/holdfast/src/services/context/broker-factory.ts'
 import { listDeadLetters } from '../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { createRelay, type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
+import { type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
 import type { Message } from '../../packages/holdfast/src/core/events/envelope/message.ts'
-import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
 import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import type { SubscriptionOptions } from '../../packages/holdfast/src/core/model/subscription.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
 import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
 import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { kafkaFeature } from '../../packages/holdfast/src/extensions/kafka/feature.ts'
+import { kafkaExtension } from '../../packages/holdfast/src/extensions/kafka/extension.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -32,6 +31,8 @@ import {
   createTestContext,
   type Step,
 } from './event-world.ts'
+import { createServiceServer } from './service-server.ts'
+import { createServiceRelay } from './service-server.ts'
 
 /** The broker under test. */
 export interface TestBroker {
@@ -93,7 +94,7 @@ export class Rig {
     ])
     const rig = new Rig({ emitter, consumer }, options, createTestBroker)
     if (rig.testBroker.createBroker.isKafka === true) {
-      const features = [{ ...kafkaFeature, isUsed: true }]
+      const features = [{ ...kafkaExtension, isUsed: true }]
       for (const each of [emitter, consumer]) await migrate(each, EVENT_MIGRATIONS, { features })
     }
     await rig.startConsumer()
@@ -112,7 +113,7 @@ export class Rig {
     const context = { ...serviceContext, wake: () => relay?.wake() }
     const inbox = createServiceServer(context)
     const broker = this.testBroker.createBroker(context)
-    const running = createRelay(context, broker)
+    const running = createServiceRelay(context, broker)
     relay = running
     if (serviceContext.service.name === 'inventory') this.#inbox = inbox
     else this.#wake = () => running.wake()

@@ -1,7 +1,7 @@
 /**
  * Repeats one seed with a planned fault at each of its injection points, for tests that need a fault at an exact place.
  */
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import type { SimulateOptions, SimulationResult } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
 import { simulateEach, summarize } from '../../packages/dev/src/sim/index.ts'

@@ -25,7 +25,7 @@ import {
 import { deleteAndFetch } from '../../packages/holdfast/src/core/transaction/outbox/reader.ts'
 import type { StoredEvent } from '../../packages/holdfast/src/core/transaction/outbox/stored-event.ts'
 import type { Release } from '../../packages/holdfast/src/core/queue/transitions.ts'
-import { type Relay, createRelay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
+import { type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
 import {
   eventSystem,
@@ -35,6 +35,7 @@ import {
   type Step,
   until,
 } from './event-world.ts'
+import { createServiceRelay } from './service-server.ts'
 
 /** The edge that most tests inspect. */
 export const EDGE = 'orders>inventory'
@@ -59,7 +60,7 @@ export class Relays {
     let started: Relay | undefined
     const wake: ServiceContext['wake'] = () => started?.wake()
     const serviceContext = { ...createTestContext({ system, service }, { world, database }), wake }
-    started = createRelay(serviceContext, broker)
+    started = createServiceRelay(serviceContext, broker)
     this.#running.push({ relay: started, world })
     started.start()
     return { serviceContext, relay: started }
@@ -102,7 +103,7 @@ export class Relays {
       return new Promise(() => {})
     })
     // The relay is never stopped, because its process has crashed.
-    createRelay(serviceContext, broker).start()
+    createServiceRelay(serviceContext, broker).start()
     await until(world, hasCrashed)
   }
 

@@ -12,7 +12,8 @@ import type { EmitOptions } from '../../packages/holdfast/src/core/model/handler
 import { type Schema, voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
 import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
 import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
-import { command, contract, event } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../packages/holdfast/src/core/model/event.ts'
 import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
 import {
   subscribe,
@@ -33,6 +34,11 @@ import {
 import { createEmitter } from '../../packages/holdfast/src/core/transaction/outbox/emit-buffer.ts'
 import { executeCommand } from '../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
+import {
+  outboxOf,
+  type OwnOutbox,
+} from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
+import { workOf } from '../../packages/holdfast/src/services/context/service-work.ts'
 
 /** A world whose clock moves only when the test advances it. */
 export interface ManualWorld extends World {
@@ -246,6 +252,7 @@ export function createTestContext(
   const telemetry: TelemetryEvent[] = []
   return {
     ...running,
+    work: workOf(running.system, running.service),
     world,
     database,
     resolve: (target) => `http://${target}`,
@@ -297,4 +304,10 @@ export async function outboxSize(database: Database): Promise<number> {
     'select ((select count(*) from hf.outbox) + (select count(*) from hf.waiting_event))::int as n',
   )
   return rows[0]?.n ?? 0
+}
+
+/** Creates the outbox of a system's `orders` service, for transactions of the test. */
+export function outboxIn(declared: System, world: World): OwnOutbox {
+  const producer = declared.services.find(({ name }) => name === 'orders') ?? assert.fail()
+  return outboxOf(workOf(declared, producer), { world })
 }

@@ -1,7 +1,7 @@
 /**
  * An external service with scripted responses, on an in-memory network with a manual clock.
  */
-import { command, contract, edge, query } from 'holdfast'
+import { command, contract, edge, query } from 'holdfast/services'
 import {
   type ClientOptions,
   createClient,

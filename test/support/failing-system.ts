@@ -1,22 +1,18 @@
 /**
  * A system in which each operation causes one ordinary failure.
  */
+import { event, job, schedule, subscribe, workflow } from 'holdfast'
 import {
   command,
   contract,
   edge,
-  event,
   external,
-  job,
   query,
-  schedule,
   service,
   sql,
-  subscribe,
   system,
   withCalls,
-  workflow,
-} from 'holdfast'
+} from 'holdfast/services'
 import { z } from 'zod'
 
 const None = z.object({})

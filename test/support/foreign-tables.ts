@@ -4,8 +4,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import type { System } from 'holdfast'
-import { serve } from 'holdfast/node'
+import { serve, type System } from 'holdfast/services'
 
 /** Creates `payment`, and `remote_payment`, which reaches it over a second connection. */
 export function foreignTableSql(url: string): string {

@@ -1,5 +1,5 @@
 /** A client without a database of its own, for `holdfast.in(tx)`. */
-import { connect, type Holdfast } from 'holdfast/node'
+import { connect, type Holdfast } from 'holdfast'
 import type { Client } from 'pg'
 
 export const holdfast: Holdfast = connect({ environment: {} })

@@ -5,7 +5,6 @@
  */
 import type { PublicOptions } from '../../packages/holdfast/src/services/context/service-context.ts'
 import type { Server } from '../../packages/holdfast/src/services/server/server.ts'
-import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
 import {
   type DatabaseDeclaration,
   sql,
@@ -20,6 +19,8 @@ import { openDatabase } from '../../packages/holdfast/src/core/db/create-databas
 import type { IncomingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { pglite } from './databases.ts'
 import type { ManualWorld } from './manual-world.ts'
+import { createServiceServer } from './service-server.ts'
+import { withWork } from './service-server.ts'
 
 /** The database declaration for these services. Its migrations are never read. */
 export const noDatabase: DatabaseDeclaration<SqlExecutor> = sql({
@@ -55,18 +56,20 @@ export async function startServices(
 ): Promise<ManualServices> {
   const telemetry: TelemetryEvent[] = []
   const start = (service: Service): Server =>
-    createServiceServer({
-      service,
-      system: system('test', { services, external: options.external ?? [] }),
-      world,
-      database: options.database ?? database,
-      public: options.public,
-      // Tests send requests under any name. Access control has its own tests.
-      access: 'audit',
-      resolve: (target) => `http://${target}:1`,
-      onTelemetry: (event) => telemetry.push(event),
-      wake: () => {},
-    })
+    createServiceServer(
+      withWork({
+        service,
+        system: system('test', { services, external: options.external ?? [] }),
+        world,
+        database: options.database ?? database,
+        public: options.public,
+        // Tests send requests under any name. Access control has its own tests.
+        access: 'audit',
+        resolve: (target) => `http://${target}:1`,
+        onTelemetry: (event) => telemetry.push(event),
+        wake: () => {},
+      }),
+    )
   const [first, ...others] = services
   await Promise.all(
     others.map((service) =>

@@ -3,7 +3,8 @@
  * subscriptions.
  */
 import { withPrepare } from '../../packages/holdfast/src/core/model/handler.ts'
-import { contract, event, query } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { contract, query } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../packages/holdfast/src/core/model/event.ts'
 import type { Criticality } from '../../packages/holdfast/src/core/model/criticality.ts'
 import { edge, type Edge } from '../../packages/holdfast/src/calls/model/edge.ts'
 import { voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'

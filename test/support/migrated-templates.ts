@@ -28,7 +28,7 @@ export async function fillTemplate(pool: ConnectionPool, template: Template): Pr
   // Every test process imports this module, and many never need the features.
   const { openDatabase } = await import('../../packages/holdfast/src/core/db/create-database.ts')
   const { migrate } = await import('../../packages/holdfast/src/core/db/migrations/migrate.ts')
-  const { FEATURES } = await import('../../packages/holdfast/src/serve/extensions.ts')
+  const { ALL_TABLES } = await import('../../packages/holdfast/src/serve/extensions.ts')
   const { VirtualTime } = await import('../conformance/work-queue/virtual-time.ts')
 
   const time = new VirtualTime(pool)
@@ -36,8 +36,8 @@ export async function fillTemplate(pool: ConnectionPool, template: Template): Pr
   if (isVirtual) await time.install()
   // No timer of this world fires, so a slow machine cannot make the migration time out.
   const { connections, world } = time.createProcess()
-  const wanted = FEATURES.find(({ name }) => name === template.replace('virtual ', ''))
-  const features = FEATURES.map((each) => ({
+  const wanted = ALL_TABLES.find(({ name }) => name === template.replace('virtual ', ''))
+  const features = ALL_TABLES.map((each) => ({
     ...each,
     isUsed: each === wanted || wanted?.requires?.includes(each) === true,
   }))

@@ -1,5 +1,12 @@
 /** Helpers for tests of migrations. */
-import { contract, type DatabaseOptions, service, sql, type System, system } from 'holdfast'
+import {
+  contract,
+  type DatabaseOptions,
+  service,
+  sql,
+  type System,
+  system,
+} from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
 import type { Database } from '../../packages/holdfast/src/core/db/database.ts'

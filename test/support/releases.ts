@@ -7,7 +7,8 @@ import { z } from 'zod'
 import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import type { ServiceHost } from '../../packages/holdfast/src/services/host/host.ts'
 import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
-import { contract, event } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { contract } from '../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../packages/holdfast/src/core/model/event.ts'
 import { service } from '../../packages/holdfast/src/services/model/service.ts'
 import { sql, type SqlExecutor } from '../../packages/holdfast/src/core/model/executor.ts'
 import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
@@ -21,10 +22,11 @@ import {
   nodeTimers,
 } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { outboxOf } from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
 import { eventually } from './eventually.ts'
 import { freshPostgresUrl } from './databases.ts'
 import { incomingRequest } from './event-world.ts'
+import type { OwnOutbox } from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
+import { outboxIn } from './event-world.ts'
 
 const Step = z.object({ key: z.string(), n: z.int() })
 
@@ -117,14 +119,14 @@ export class Deployment implements AsyncDisposable {
   }
 
   /** The outbox of a release, for transactions of the test. */
-  outbox(version: System): ReturnType<typeof outboxOf<typeof orders>> {
-    return outboxOf(orders, { system: version, world: this.#world })
+  outbox(version: System): OwnOutbox {
+    return outboxIn(version, this.#world)
   }
 
   /** Commits one event as a release would. */
   async emit(version: System, name: EventName, n: number, key = 'k'): Promise<readonly string[]> {
     const { dropped } = await this.orders.transaction({ timeoutMs: 60_000 }, (tx) =>
-      this.outbox(version)[name](tx, { key, n }),
+      this.outbox(version)(tx, name, { key, n }),
     )
     return dropped
   }

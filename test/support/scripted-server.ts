@@ -3,13 +3,13 @@
  */
 import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
 import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Call } from '../../packages/holdfast/src/core/model/handler.ts'
 import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
 import type {
   WireHandler,
   WireResponse,
 } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { ManualWorld } from './manual-world.ts'
+import type { Call } from '../../packages/holdfast/src/calls/model/call.ts'
 
 /** The origin at which the server listens. */
 export const ORIGIN = 'http://payments:1'

@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { HoldfastError, type System } from 'holdfast'
+import { HoldfastError } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { createServiceHost, type ServiceSnapshot, type TelemetryEvent } from 'holdfast/internal'
 import type { SimulateOptions, WorkloadContext } from 'holdfast-dev/sim'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/index.ts'
@@ -18,10 +19,8 @@ import type { RunControls } from '../../packages/dev/src/sim/run/driver.ts'
 import { simulateEach } from '../../packages/dev/src/sim/run/simulate.ts'
 import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
 import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  type WorkerDeclarations,
-  workerSystem,
-} from '../../packages/holdfast/src/services/model/worker-system.ts'
+import type { WorkerDeclarations } from '../../packages/holdfast/src/core/runtime/work.ts'
+import { workerSystem } from '../../packages/holdfast/src/services/model/worker-system.ts'
 import { toEventRecord } from '../../packages/holdfast/src/core/telemetry/event-log.ts'
 
 /** What a script can do. Node's timers use virtual time in it. */

@@ -2,7 +2,7 @@
  * Runs a small program in the simulator, to see what it responds.
  */
 import assert from 'node:assert/strict'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { type Program, simulate, type SimulationResult } from 'holdfast-dev/sim'
 
 /** Sends `GET /` to the program, with no faults, and returns the result and the JSON response. */

@@ -2,7 +2,7 @@
  * Scenarios in which clients send SQL to a program that runs it.
  */
 import type { TestContext } from 'node:test'
-import { system, type System } from 'holdfast'
+import { system, type System } from 'holdfast/services'
 import type { Check, Scenario } from 'holdfast-dev/sim'
 import { project } from './sim-project.ts'
 

@@ -2,7 +2,7 @@
  * Helpers for tests that inspect traces.
  */
 import assert from 'node:assert/strict'
-import type { FinishedSpan } from 'holdfast/node'
+import type { FinishedSpan } from 'holdfast'
 
 /** Checks that each span was reported once, and that its parent and links were reported too. */
 export function assertComplete(spans: readonly FinishedSpan[]): void {

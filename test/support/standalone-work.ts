@@ -3,13 +3,13 @@ import { createHoldfast, type Holdfast } from '../../packages/holdfast/src/core/
 import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
 import { frameworkExecutor } from '../../packages/holdfast/src/core/db/framework-schema.ts'
 import {
+  defineWork,
   type WorkerDeclarations,
-  workerSystem,
-} from '../../packages/holdfast/src/services/model/worker-system.ts'
+} from '../../packages/holdfast/src/core/runtime/work.ts'
 
 export function workOn(db: Database, declarations: WorkerDeclarations): Holdfast {
   return createHoldfast({
-    system: workerSystem(declarations),
+    application: { name: 'worker', works: [defineWork(declarations)] },
     transact: (_subject, run) =>
       db.transaction({ timeoutMs: 30_000 }, (tx) => run(frameworkExecutor(tx))),
   })

@@ -1,7 +1,6 @@
 /**
  * Runs one service on a real database without a network, for tests of the server pipeline.
  */
-import { createServiceServer } from '../../packages/holdfast/src/services/host/service-server.ts'
 import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
 import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import type { Service } from '../../packages/holdfast/src/services/model/service.ts'
@@ -22,6 +21,8 @@ import type {
 import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
+import { createServiceServer } from './service-server.ts'
+import { withWork } from './service-server.ts'
 
 /** The parts of a request that a test chooses. The rest are those of a well-behaved caller. */
 export interface RequestOptions {
@@ -63,7 +64,7 @@ export function createTestServer(
 ): TestServer {
   const network = new ManualNetwork()
   const telemetry: TelemetryEvent[] = []
-  const serviceContext: ServiceContext = {
+  const serviceContext: ServiceContext = withWork({
     // Tests send requests under any name. Access control has its own tests.
     access: 'audit',
     ...options,
@@ -72,7 +73,7 @@ export function createTestServer(
     resolve: (target) => `http://${target}:1`,
     onTelemetry: (event) => event.type !== 'access.denied' && telemetry.push(event),
     wake: () => {},
-  }
+  })
   const { handle, ...server } = createServiceServer(serviceContext)
   return {
     database,

@@ -1,22 +1,17 @@
 /**
  * A system with every kind of handler. Each one logs a line that names its kind.
  */
+import { event, workflow, schedule, subscribe, subscribeBatch, withPrepare } from 'holdfast'
 import {
   command,
   compensation,
   contract,
   edge,
-  event,
   query,
-  workflow,
-  schedule,
   service,
   sql,
-  subscribe,
-  subscribeBatch,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 

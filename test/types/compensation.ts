@@ -1,15 +1,6 @@
 /** Compile-time rules of `compensation`. The type checker runs this file; nothing imports it. */
-import {
-  command,
-  compensation,
-  contract,
-  edge,
-  event,
-  query,
-  service,
-  sql,
-  withPrepare,
-} from 'holdfast'
+import { event, withPrepare } from 'holdfast'
+import { command, compensation, contract, edge, query, service, sql } from 'holdfast/services'
 import { z } from 'zod'
 
 const input = z.object({ orderId: z.string() })

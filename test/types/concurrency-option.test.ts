@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, event, job, query, subscribe, workflow } from 'holdfast'
+import { event, job, subscribe, workflow } from 'holdfast'
+import { contract, edge, query } from 'holdfast/services'
 import { z } from 'zod'
 
 const stock = contract('stock', {

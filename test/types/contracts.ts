@@ -1,7 +1,8 @@
 /**
  * Two contracts for the type tests, which together contain every kind of operation.
  */
-import { command, contract, event, query } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 const Order = z.object({ orderId: z.string(), cents: z.int() })

@@ -9,12 +9,11 @@ import { findCompileErrors } from '../support/compile.ts'
 const SHOWN_LENGTH = 200
 
 const VALID = `
-import { command, contract, event, job, query, requirePrincipal, schedule, service, sql, subscribe, withPrepare, workflow } from 'holdfast'
-import type { Contract, HandlerExecutor, JobOptions, Schema } from 'holdfast'
+import { event, type HandlerExecutor, job, type JobOptions, schedule, type Schema, startWorker, subscribe, withPrepare, workflow } from 'holdfast'
+import { command, contract, type Contract, query, requirePrincipal, service, sql } from 'holdfast/services'
 import { stream } from 'holdfast/event-sourcing'
 import { serverSentEvents, watchJob, watchWorkflow } from 'holdfast/http'
 import { jwt } from 'holdfast/jwt'
-import { startWorker } from 'holdfast/node'
 import { z } from 'zod'
 
 const Id = z.object({ orderId: z.string() })

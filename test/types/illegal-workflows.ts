@@ -1,7 +1,8 @@
 /**
  * Workflows that must not compile, in the format of `illegal.ts`. None of this code runs.
  */
-import { command, compensation, contract, edge, event, on, query, sql, workflow } from 'holdfast'
+import { event, on, workflow } from 'holdfast'
+import { command, compensation, contract, edge, query, sql } from 'holdfast/services'
 import { z } from 'zod'
 
 const Item = z.object({ item: z.string() })

@@ -5,18 +5,8 @@
  * compiles. `illegal.slow.test.ts` also looks for the text in the compiler's message, so that a typo in
  * a case is not mistaken for the rule. None of this code runs.
  */
-import {
-  type Duration,
-  withPrepare,
-  command,
-  contract,
-  edge,
-  event,
-  query,
-  service,
-  sql,
-  subscribe,
-} from 'holdfast'
+import { type Duration, withPrepare, event, subscribe } from 'holdfast'
+import { command, contract, edge, query, service, sql } from 'holdfast/services'
 import { z } from 'zod'
 import { orders, payments } from './contracts.ts'
 

@@ -4,19 +4,17 @@
  * Running `tsc` is the test. The counterpart is `illegal.ts`, and both use the contracts in
  * `contracts.ts`.
  */
+import { type Duration, withPrepare, subscribe } from 'holdfast'
 import {
   type Contract,
-  type Duration,
   type Outcome,
   type Service,
-  withPrepare,
   edge,
   external,
   service,
   sql,
   system,
-  subscribe,
-} from 'holdfast'
+} from 'holdfast/services'
 import { kysely } from 'holdfast/kysely'
 import { orders, payments } from './contracts.ts'
 

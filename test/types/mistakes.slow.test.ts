@@ -9,7 +9,8 @@ import { findCompileErrors } from '../support/compile.ts'
 const SHOWN_LENGTH = 200
 
 const VALID = `
-import { command, contract, edge, event, query, service, subscribe, withCalls, withPrepare } from 'holdfast'
+import { event, subscribe, withPrepare } from 'holdfast'
+import { command, contract, edge, query, service, withCalls } from 'holdfast/services'
 import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'
 

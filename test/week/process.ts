@@ -1,5 +1,5 @@
 /** An instance of the ordinary week. It takes the vendor's URL, sends its own to its parent, and prints its errors. */
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { createWeekSystem } from './system.ts'
 
 const running = await serve(

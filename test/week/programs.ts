@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { job, type SqlExecutor, workflow } from 'holdfast'
 import { z } from 'zod'
 import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import type { WorkerDeclarations } from '../../packages/holdfast/src/services/model/worker-system.ts'
+import type { WorkerDeclarations } from '../../packages/holdfast/src/core/runtime/work.ts'
 import { workOn } from '../support/standalone-work.ts'
 
 /** Starts one process of a program. */

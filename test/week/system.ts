@@ -6,20 +6,8 @@
  *
  * An item has three events with one ordering key. The second calls the vendor, and the others only write a row.
  */
-import {
-  command,
-  contract,
-  event,
-  job,
-  service,
-  sql,
-  subscribe,
-  type SqlExecutor,
-  type System,
-  system,
-  withPrepare,
-  workflow,
-} from 'holdfast'
+import { event, job, subscribe, type SqlExecutor, withPrepare, workflow } from 'holdfast'
+import { command, contract, service, sql, type System, system } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { BAD_ITEM } from './vendor.ts'

@@ -5,9 +5,9 @@ const PATTERNS = {
   cluster: /^test\/cluster\//,
   chaos: /^test\/(chaos|stress)\//,
   failures: /^(test\/(failures|combined|week)|examples)\//,
-  features: /^(test|packages\/holdfast\/src)\/features\//,
-  adapters: /^(test\/conformance|packages\/holdfast\/src\/adapters)\//,
-  core: /^(test\/(core|golden)|packages\/holdfast)\//,
+  extensions: /^(test|packages\/holdfast\/src)\/(calls|services|extensions|serve)\//,
+  conformance: /^test\/conformance\//,
+  core: /^(test\/(core|console|cli|golden)|packages\/holdfast)\//,
   simulator: /^(test\/dev|packages\/dev\/src)\/sim\//,
   tools: /./,
 }

@@ -1,7 +1,7 @@
 /**
  * Gets authors from the users service. A call carries the signed-in user, for whom it sets `following`.
  */
-import { type Call, edge } from 'holdfast'
+import { type Call, edge } from 'holdfast/services'
 import { type Profile, users } from '../users/contract.ts'
 
 export const toUsers = edge(users, { only: ['profiles', 'findId'], deadline: '2s' })

@@ -1,7 +1,8 @@
 /**
  * The articles contract: articles with their tags, favorites and comments.
  */
-import { command, contract, event, query } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { decodeCursor, download, serverSentEvents } from 'holdfast/http'
 import { z } from 'zod'
 import { About } from '../errors.ts'

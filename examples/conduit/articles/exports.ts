@@ -1,7 +1,8 @@
 /**
  * Exports a user's articles as CSV. A job stores the file in parts, and a download streams them.
  */
-import { type BasePrepareContext, job, requirePrincipal } from 'holdfast'
+import { type BasePrepareContext, job } from 'holdfast'
+import { requirePrincipal } from 'holdfast/services'
 import { z } from 'zod'
 import { articles } from './contract.ts'
 import { database, type Tx } from './database.ts'

@@ -3,7 +3,8 @@
  *
  * A command makes that call before its transaction, so it changes nothing if the call fails.
  */
-import { type PrepareContext, requirePrincipal, service, withCalls, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { type PrepareContext, requirePrincipal, service, withCalls } from 'holdfast/services'
 import { readPage, watchJob } from 'holdfast/http'
 import { sql } from 'kysely'
 import { authenticate } from '../tokens.ts'

@@ -1,7 +1,7 @@
 /**
  * The feed contract: the articles of the authors whom a user follows.
  */
-import { contract, query } from 'holdfast'
+import { contract, query } from 'holdfast/services'
 import { serverSentEvents } from 'holdfast/http'
 import { z } from 'zod'
 import { ArticleList } from '../articles/contract.ts'

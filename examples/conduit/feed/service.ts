@@ -3,7 +3,8 @@
  *
  * It copies only IDs from the events, so an edit, a favorite or a new bio needs no event.
  */
-import { edge, job, requirePrincipal, service, sql, subscribe, withCalls } from 'holdfast'
+import { job, subscribe } from 'holdfast'
+import { edge, requirePrincipal, service, sql, withCalls } from 'holdfast/services'
 import { z } from 'zod'
 import { articles } from '../articles/contract.ts'
 import { authenticate } from '../tokens.ts'

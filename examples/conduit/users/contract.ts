@@ -1,7 +1,8 @@
 /**
  * The users contract: accounts, profiles, and who follows whom.
  */
-import { command, contract, event, query } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { download } from 'holdfast/http'
 import { z } from 'zod'
 import { About } from '../errors.ts'

@@ -4,7 +4,8 @@
  * A response has only the fields of its output schema, so a handler can return a row with an ID.
  */
 import { buffer } from 'node:stream/consumers'
-import { requirePrincipal, service, type Use, withCalls, withPrepare } from 'holdfast'
+import { type Use, withPrepare } from 'holdfast'
+import { requirePrincipal, service, withCalls } from 'holdfast/services'
 import { withUpload } from 'holdfast/http'
 import { authenticate, issueToken, tokenSettings } from '../tokens.ts'
 import { AVATARS_PATH, users } from './contract.ts'

@@ -1,5 +1,5 @@
 // The Kafka topic that events.go writes.
-import { contract, topic } from 'holdfast'
+import { contract, topic } from 'holdfast/services'
 import { z } from 'zod'
 
 export const shelves = contract('shelves', {

@@ -1,5 +1,5 @@
 // The contract that service.py implements.
-import { command, compensation, contract, query } from 'holdfast'
+import { command, compensation, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 const Id = z.string().regex(/^[\w-]{1,64}$/)

@@ -1,4 +1,5 @@
-import { command, contract, event } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract } from 'holdfast/services'
 import { z } from 'zod'
 
 const Id = z.string().regex(/^[\w-]{1,64}$/)

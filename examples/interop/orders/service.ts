@@ -1,4 +1,5 @@
-import { edge, service, sql, subscribe, workflow } from 'holdfast'
+import { subscribe, workflow } from 'holdfast'
+import { edge, service, sql } from 'holdfast/services'
 import { shelves } from '../kiosk/contract.ts'
 import { loyalty } from '../loyalty/contract.ts'
 import { Order, orders } from './contract.ts'

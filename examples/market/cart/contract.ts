@@ -1,7 +1,7 @@
 /**
  * The cart contract: a customer's own cart, and a listing of the largest carts for staff.
  */
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 import { User } from '../user.ts'
 

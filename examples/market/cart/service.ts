@@ -4,7 +4,8 @@
  * `shardBy` names the key of each operation. The handlers are written as for one database, except
  * for the listing, which reads every shard.
  */
-import { requirePrincipal, service, sql, type SqlExecutor, subscribe } from 'holdfast'
+import { type SqlExecutor, subscribe } from 'holdfast'
+import { requirePrincipal, service, sql } from 'holdfast/services'
 import { scatterGather, sharded } from 'holdfast/sharding'
 import { orders } from '../orders/contract.ts'
 import { authenticate } from '../user.ts'

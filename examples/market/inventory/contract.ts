@@ -1,7 +1,7 @@
 /**
  * The inventory contract: stock levels, restocking, and reservations for orders.
  */
-import { command, compensation, contract, query } from 'holdfast'
+import { command, compensation, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 import { User } from '../user.ts'
 

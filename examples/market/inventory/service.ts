@@ -5,7 +5,8 @@
  * conditional `update`, so only one of two orders gets the last item, and a reservation that is
  * confirmed just as it expires is either sold or released, never both.
  */
-import { schedule, service } from 'holdfast'
+import { schedule } from 'holdfast'
+import { service } from 'holdfast/services'
 import { kysely } from 'holdfast/kysely'
 import type { Generated, Kysely } from 'kysely'
 import { authenticate } from '../user.ts'

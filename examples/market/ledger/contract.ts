@@ -1,7 +1,7 @@
 /**
  * The ledger contract: account balances.
  */
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { recordsQuery } from 'holdfast/reconciliation'
 import { z } from 'zod'
 import { User } from '../user.ts'

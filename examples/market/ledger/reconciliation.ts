@@ -4,7 +4,7 @@
  * A missing settlement is booked. A wrong amount, or a settlement that the provider does not know,
  * is only reported, because a person must decide which side is right.
  */
-import { edge, type EdgeOperation } from 'holdfast'
+import { edge, type EdgeOperation } from 'holdfast/services'
 import { pagedRecords, reconcile, repairWith } from 'holdfast/reconciliation'
 import type { provider } from '../provider/contract.ts'
 import { ledger } from './contract.ts'

@@ -4,7 +4,8 @@
  * This service uses plain SQL instead of Kysely. The database declaration determines the type of
  * `tx`.
  */
-import { edge, service, sql, type SqlExecutor, subscribeBatch, withPrepare } from 'holdfast'
+import { type SqlExecutor, subscribeBatch, withPrepare } from 'holdfast'
+import { edge, service, sql } from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { selectRecords } from 'holdfast/reconciliation'
 import { z } from 'zod'

@@ -4,7 +4,8 @@
  * Capturing the money is the pivot. A failure up to that point compensates the earlier steps in
  * reverse order. After it, the workflow only moves forward.
  */
-import { edge, workflow } from 'holdfast'
+import { workflow } from 'holdfast'
+import { edge } from 'holdfast/services'
 import { inventory } from '../inventory/contract.ts'
 import { payments } from '../payments/contract.ts'
 import { Order, orders, Reason } from './contract.ts'

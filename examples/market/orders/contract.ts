@@ -1,7 +1,8 @@
 /**
  * The orders contract: placing an order, reading it, and the events `placed` and `paid`.
  */
-import { command, contract, event, query } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 import { User } from '../user.ts'
 

@@ -3,7 +3,7 @@
  *
  * It responds as soon as the order and its workflow are committed, without waiting for other services.
  */
-import { requirePrincipal, service } from 'holdfast'
+import { requirePrincipal, service } from 'holdfast/services'
 import { authenticate } from '../user.ts'
 import { card, checkout, stock } from './checkout.ts'
 import { orders } from './contract.ts'

@@ -1,7 +1,7 @@
 /**
  * The payments contract: authorizing a payment, and then capturing or voiding it.
  */
-import { command, compensation, contract, query } from 'holdfast'
+import { command, compensation, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 import { User } from '../user.ts'
 

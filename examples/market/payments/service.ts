@@ -5,7 +5,8 @@
  * locks. If the call fails or its outcome is unknown, the phase throws and nothing is written. The
  * workflow then retries, and the provider recognizes the repeated call by its idempotency key.
  */
-import { edge, type Outcome, requirePrincipal, service, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { edge, type Outcome, requirePrincipal, service } from 'holdfast/services'
 import { kysely } from 'holdfast/kysely'
 import { provider } from '../provider/contract.ts'
 import { authenticate } from '../user.ts'

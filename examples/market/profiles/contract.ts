@@ -1,7 +1,7 @@
 /**
  * The profiles contract: each customer's name and delivery address.
  */
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 import { User } from '../user.ts'
 

@@ -4,7 +4,7 @@
  * The handlers contain nothing about replicas. The contract declares the level of `get`, and
  * Holdfast chooses the server (docs/build/consistency.md).
  */
-import { requirePrincipal, service, sql } from 'holdfast'
+import { requirePrincipal, service, sql } from 'holdfast/services'
 import { authenticate } from '../user.ts'
 import { profiles } from './contract.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The contract of the external payment provider. It describes the provider's existing HTTP API.
  */
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 const Amount = z.object({ orderId: z.uuid(), cents: z.int().positive() })

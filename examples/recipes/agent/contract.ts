@@ -1,7 +1,7 @@
 /**
  * The routes of an agent that streams its answers, and acts only with its user's approval.
  */
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { serverSentEvents } from 'holdfast/http'
 import { z } from 'zod'
 

@@ -1,7 +1,8 @@
 /**
  * The agent's database and its model.
  */
-import { dependency, sql } from 'holdfast'
+import { dependency } from 'holdfast'
+import { sql } from 'holdfast/services'
 
 export const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 

@@ -1,7 +1,7 @@
 /**
  * Serves the agent in `workflow.ts`. Only the user who started a task can watch it and approve its actions.
  */
-import { requirePrincipal, service, system } from 'holdfast'
+import { requirePrincipal, service, system } from 'holdfast/services'
 import { watchWorkflow } from 'holdfast/http'
 import { jwt } from 'holdfast/jwt'
 import { agent } from './contract.ts'

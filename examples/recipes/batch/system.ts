@@ -1,7 +1,8 @@
 /**
  * A batch of any size: one job for each row, ten at a time, and an event when all have ended.
  */
-import { command, contract, dependency, event, job, service, sql, system, workflow } from 'holdfast'
+import { dependency, event, job, workflow } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Campaign = z.object({ id: z.string() })

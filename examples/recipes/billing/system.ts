@@ -1,7 +1,8 @@
 /**
  * A subscription that is charged at once, and then on the first of each month until it is canceled.
  */
-import { command, contract, dependency, service, sql, system, workflow } from 'holdfast'
+import { dependency, workflow } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Subscription = z.object({ id: z.string(), cents: z.int() })

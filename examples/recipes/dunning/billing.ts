@@ -1,7 +1,8 @@
 /**
  * The contract, the database and the vendors that the dunning workflow uses.
  */
-import { command, contract, dependency, event, sql } from 'holdfast'
+import { dependency, event } from 'holdfast'
+import { command, contract, sql } from 'holdfast/services'
 import { z } from 'zod'
 
 export const Invoice = z.object({ invoice: z.string(), customer: z.string(), cents: z.int() })

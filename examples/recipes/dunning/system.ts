@@ -1,7 +1,7 @@
 /**
  * Dunning: remind a customer, wait 1, 3, 5 and 7 days, charge again each time, and stop when the invoice is paid.
  */
-import { service, system } from 'holdfast'
+import { service, system } from 'holdfast/services'
 import { billing, database, mail, payments } from './billing.ts'
 import { dunning } from './dunning.ts'
 

@@ -1,7 +1,8 @@
 /**
  * A long export that shows its progress, and resumes at the page where it was interrupted.
  */
-import { command, contract, dependency, job, query, service, sql, system } from 'holdfast'
+import { dependency, job } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 export const reports = contract('reports', {

@@ -3,7 +3,7 @@
  *
  *   DATABASE_URL=postgres://pgbouncer:6432/shop DATABASE_LISTEN_URL=postgres://primary:5432/shop node worker.ts
  */
-import { startWorker } from 'holdfast/node'
+import { startWorker } from 'holdfast'
 import { batch, payout, sendBalance } from './jobs.ts'
 
 // A batch has up to 500 payouts, which mostly wait for the bank. The three names share these slots fairly.

@@ -1,8 +1,8 @@
 /**
  * Places an order in a Prisma transaction. The row, its event and its idempotency key commit together.
  */
-import { contract, event, service, sql, system, subscribe } from 'holdfast'
-import { connect } from 'holdfast/node'
+import { connect, event, subscribe } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 export const orders = contract('orders', {

@@ -5,8 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { PrismaPg } from '@prisma/adapter-pg'
-import { isHoldfastError } from 'holdfast'
-import { connect } from 'holdfast/node'
+import { connect, isHoldfastError } from 'holdfast'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import {

@@ -1,7 +1,8 @@
 /** Runs the Prisma entry of the simulator's compatibility table, and a worker that uses Prisma. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, system } from 'holdfast'
+import { job } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate, sweep } from 'holdfast-dev/sim'
 import { testGroup } from '../../../test/dev/compatibility/harness.ts'
 

@@ -1,7 +1,6 @@
 /** A worker whose job commits through Prisma. `sim.test.js` runs it in the simulator. */
 import { PrismaPg } from '@prisma/adapter-pg'
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import { PrismaClient } from './.holdfast/client/client.ts'
 
 const db = new PrismaClient({

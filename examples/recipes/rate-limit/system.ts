@@ -1,7 +1,8 @@
 /**
  * Webhooks with a rate limit and a circuit breaker for each customer, which also honor `Retry-After`.
  */
-import { command, contract, dependency, job, service, sql, system } from 'holdfast'
+import { dependency, job } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Webhook = z.object({ customer: z.string(), body: z.string() })

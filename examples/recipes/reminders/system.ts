@@ -1,7 +1,8 @@
 /**
  * A reminder schedule per customer: every day, at the hour and in the time zone of their choice.
  */
-import { command, contract, job, service, sql, system } from 'holdfast'
+import { job } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Customer = z.object({ customerId: z.string() })

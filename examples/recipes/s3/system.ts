@@ -5,20 +5,8 @@
  * next, the object is either confirmed or deleted.
  */
 import { AwsClient } from 'aws4fetch'
-import {
-  command,
-  configuration,
-  contract,
-  job,
-  query,
-  requirePrincipal,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  type Use,
-  withPrepare,
-} from 'holdfast'
+import { configuration, job, type SqlExecutor, type Use, withPrepare } from 'holdfast'
+import { command, contract, query, requirePrincipal, service, sql, system } from 'holdfast/services'
 import { jwt } from 'holdfast/jwt'
 import { z } from 'zod'
 

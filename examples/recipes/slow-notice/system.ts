@@ -1,17 +1,8 @@
 /**
  * A notice when a call is slow: a delayed job, which the completion of the call cancels.
  */
-import {
-  command,
-  contract,
-  dependency,
-  event,
-  job,
-  service,
-  sql,
-  system,
-  unchecked,
-} from 'holdfast'
+import { dependency, event, job, unchecked } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Application = z.object({ id: z.string() })

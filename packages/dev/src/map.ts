@@ -1,7 +1,7 @@
 /**
  * `holdfast-dev/map`: builds, checks and renders the map of a system. See `docs/test/map.md`.
  */
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { buildMap as build, type MapOptions, type SystemMap } from './map/index.ts'
 
 export {

@@ -2,7 +2,7 @@
 /**
  * Starts the published `holdfast` command, or explains that this Node.js is too old.
  */
-import('../dist/adapters/node-version-check.js').then(
+import('../dist/core/base/modules/node-version-check.js').then(
   () => import('../dist/cli/main.js'),
   (error) => {
     console.error(error.message)

@@ -34,4 +34,4 @@ export {
 export { rawRoute, type RawRoute } from './services/model/raw-route.ts'
 export type { PgPool } from './core/model/dependency.ts'
 export type { UploadContext, UploadedFile, UploadOptions } from './calls/model/upload.ts'
-export { withUpload } from './core/model/handler.ts'
+export { withUpload } from './services/model/operation-handler.ts'

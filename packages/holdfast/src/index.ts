@@ -1,32 +1,18 @@
 /**
- * The main entry point of Holdfast, a framework in which every edge between services is a declared,
- * typed value.
+ * `holdfast`: jobs, workflows, schedules, events and idempotent routes for an application on PostgreSQL.
  *
- * It exports the declarations that you write: contracts, edges, services and systems. They are
- * plain values, and importing them starts nothing. `holdfast/node` runs them, and
- * `holdfast-dev/sim` tests them with injected faults.
+ * Declarations are plain values, and importing them starts nothing. `startWorker` runs them, and `connect` starts and
+ * manages work from a process that runs none.
  */
-export { HoldfastError, isHoldfastError } from './core/base/errors/error.ts'
 export type { Code, Effect } from './core/base/errors/code.ts'
-export type { AuthorizationRule, AuthorizationRules } from './services/model/authorization.ts'
-export { type Principal, type PrincipalOf, requirePrincipal } from './core/model/principal.ts'
-export {
-  type CallerInput,
-  type CallerOutput,
-  command,
-  type Command,
-  contract,
-  type Contract,
-  type ContractOf,
-  event,
-  type Event,
-  type HandlerInput,
-  type HandlerOutput,
-  type NamedOperation,
-  query,
-  type Query,
-} from './calls/model/contract.ts'
-export { compensation, type Compensation } from './calls/model/compensation.ts'
+export { HoldfastError, isHoldfastError } from './core/base/errors/error.ts'
+export type { Duration } from './core/base/time/duration.ts'
+export type { EventWriter, Holdfast, HoldfastTransaction } from './core/client/client.ts'
+export { connect, type ConnectedHoldfast, type ConnectOptions } from './core/client/connect.ts'
+export type { DatabaseCredentials } from './core/db/postgres/credentials.ts'
+export type { WorkerSnapshot } from './core/metrics/snapshot.ts'
+export type { AttemptEnding } from './core/model/attempt-ending.ts'
+export { type BatchContext, subscribeBatch } from './core/model/batch-subscription.ts'
 export { configuration } from './core/model/configuration.ts'
 export {
   dependency,
@@ -36,70 +22,21 @@ export {
   type Replacement,
   type Use,
 } from './core/model/dependency.ts'
-export { edge, type Edge, type EdgeOperation, type EdgeOptions } from './calls/model/edge.ts'
-export { external, type ExternalService, system, type System } from './services/model/system.ts'
-export { client, type ClientDeclaration } from './services/model/client.ts'
-export { type Outcome, Refused } from './calls/model/outcome.ts'
-export { StepFailed } from './core/model/workflows/step-failed.ts'
 export {
-  schedule,
-  type Schedule,
-  type ScheduleContext,
-  type SchedulePrepareContext,
-} from './core/model/schedules/schedule.ts'
-export { service, type Service, type ServiceOptions } from './services/model/service.ts'
-export {
-  type DatabaseDeclaration,
-  type DatabaseOptions,
-  type HandlerExecutor,
-  type Rows,
-  sql,
-  type SqlExecutor,
-} from './core/model/executor.ts'
-export {
-  type EventContext,
-  type EventPrepareContext,
-  type ReceivedEvent,
-  subscribe,
-  type Subscription,
-  type SubscriptionOptions,
-} from './core/model/subscription.ts'
-export { type BatchContext, subscribeBatch } from './core/model/batch-subscription.ts'
-export { topic } from './extensions/kafka/declarations/topic.ts'
-export { unchecked, type Unchecked } from './core/model/unchecked.ts'
+  event,
+  type Event,
+  type EventGroup,
+  events,
+  type EventsOf,
+  type NamedOperation,
+} from './core/model/event.ts'
+export type { HandlerExecutor, Rows, SqlExecutor } from './core/model/executor.ts'
 export {
   type BasePrepareContext,
-  type Call,
-  type CallOptions,
-  type CommandContext,
-  type CompensationContext,
-  type CompensationPrepareContext,
   type Handler,
-  type PrepareContext,
-  type QueryContext,
   type TransactionContext,
-  withCalls,
   withPrepare,
 } from './core/model/handler.ts'
-export type { Freshness } from './calls/model/freshness.ts'
-export type { Logger } from './core/model/logger.ts'
-export type { TransactionOf } from './core/model/own-client.ts'
-export type { Schema } from './core/model/schema.ts'
-export type { TopicMessage } from './core/model/topic-message.ts'
-export type {
-  CancelWorkflowResult,
-  StartedWorkflow,
-  WorkflowClient,
-  WorkflowFailure,
-  WorkflowFilter,
-  WorkflowReader,
-  WorkflowSnapshot,
-  WorkflowStatus,
-  WorkflowWriter,
-} from './core/model/workflows/workflow-client.ts'
-export { on, workflow, type Workflow } from './core/model/workflows/workflow.ts'
-export type { StepContext, WorkflowSteps } from './core/model/workflows/workflow-steps.ts'
-export type { Stored } from './core/model/stored.ts'
 export type {
   EnqueuedJob,
   EnqueueOptions,
@@ -112,8 +49,55 @@ export type {
   JobWriter,
   ScheduleSnapshot,
 } from './core/model/jobs/job-client.ts'
-export { job, type Job, type JobOptions } from './core/model/jobs/job.ts'
 export type { JobContext } from './core/model/jobs/job-context.ts'
-export type { AttemptEnding } from './core/model/attempt-ending.ts'
-export type { ChangeReport, WorkCount, WorkPage } from './core/model/jobs/work-filter.ts'
-export type { Duration } from './core/base/time/duration.ts'
+export { job, type Job, type JobOptions } from './core/model/jobs/job.ts'
+export type { ChangeReport, Risk, WorkCount, WorkPage } from './core/model/jobs/work-filter.ts'
+export type { Logger } from './core/model/logger.ts'
+export type { TransactionFunction, TransactionOf } from './core/model/own-client.ts'
+export {
+  schedule,
+  type Schedule,
+  type ScheduleContext,
+  type SchedulePrepareContext,
+} from './core/model/schedules/schedule.ts'
+export type { Schema } from './core/model/schema.ts'
+export type { Stored } from './core/model/stored.ts'
+export {
+  type EventContext,
+  type EventPrepareContext,
+  type ReceivedEvent,
+  subscribe,
+  type Subscription,
+  type SubscriptionOptions,
+} from './core/model/subscription.ts'
+export { unchecked, type Unchecked } from './core/model/unchecked.ts'
+export { StepFailed } from './core/model/workflows/step-failed.ts'
+export type {
+  CancelWorkflowResult,
+  StartedWorkflow,
+  WorkflowClient,
+  WorkflowFailure,
+  WorkflowFilter,
+  WorkflowReader,
+  WorkflowSnapshot,
+  WorkflowStatus,
+  WorkflowWriter,
+} from './core/model/workflows/workflow-client.ts'
+export type { StepContext, WorkflowSteps } from './core/model/workflows/workflow-steps.ts'
+export { on, workflow, type Workflow } from './core/model/workflows/workflow.ts'
+export type { RespondOnceOptions } from './core/routes/respond-once.ts'
+export type { RouteResponse } from './core/routes/route-response.ts'
+export type { FailedWork, TelemetryEvent, TelemetryListener } from './core/telemetry/events.ts'
+export type { LogLevel, LogListener, LogRecord } from './core/telemetry/log.ts'
+export type { ApplicationLogger } from './core/telemetry/process/application-log.ts'
+export type { ErrorContext, ErrorListener } from './core/telemetry/process/error-hook.ts'
+export type { InstrumentListeners } from './core/telemetry/process/instruments.ts'
+export type {
+  FinishedSpan,
+  SpanAttributes,
+  SpanKind,
+  SpanLink,
+  SpanListener,
+} from './core/telemetry/span.ts'
+export type { Emitted, OnceResult } from './core/transaction/external-transaction.ts'
+export { type RunningWorker, startWorker, type WorkerOptions } from './core/worker/start-worker.ts'

@@ -60,7 +60,10 @@ export {
 } from './calls/model/policy.ts'
 export { type BrokerGuarantees, HTTP_PUSH } from './core/model/broker-guarantees.ts'
 export { hasOnlyTopics, listPublications } from './extensions/kafka/declarations/topic.ts'
-export type { Call, CallOptions, Handler, Refuse, ResultOf } from './core/model/handler.ts'
+export type { Call } from './calls/model/call.ts'
+export type { CallOptions } from './calls/model/call.ts'
+export type { Handler } from './core/model/handler.ts'
+export type { Refuse, ResultOf } from './calls/model/refusal.ts'
 export {
   type Callable,
   edge,
@@ -74,12 +77,11 @@ export {
   command,
   contract,
   type Contract,
-  event,
-  type Event,
   type HandlerInput,
   type Operation,
   type Refusals,
 } from './calls/model/contract.ts'
+export { event, type Event } from './core/model/event.ts'
 export { client } from './services/model/client.ts'
 export { type QueueLimit, RETRY_DEFAULT } from './core/model/work-queue.ts'
 export { describeIssues, type InputOf, type OutputOf, type Schema } from './core/model/schema.ts'
@@ -94,10 +96,10 @@ export {
   findDeclarations,
   findSystem,
   isSystem,
-  WORKER,
-  type WorkerDeclarations,
   workerSystem,
 } from './services/model/worker-system.ts'
+export { WORKER } from './core/model/worker-name.ts'
+export type { WorkerDeclarations } from './core/runtime/work.ts'
 export { type ForeignService, isForeign, isThirdParty } from './services/model/foreign-service.ts'
 export {
   type Freshness,
@@ -117,7 +119,8 @@ export { type LeaderEffect, leaderOperation } from './extensions/leaders/declara
 export { listPermissions, type Permission } from './services/model/permissions.ts'
 export { isPrefixRoute, matchRoute, methodsOf, routeShape } from './calls/model/route.ts'
 export type { Objective } from './services/model/objective.ts'
-export { type Outcome, Refused } from './calls/model/outcome.ts'
+export type { Outcome } from './calls/model/outcome.ts'
+export { Refused } from './core/model/refused.ts'
 export {
   type Projection,
   projectionLabel,
@@ -222,18 +225,19 @@ export {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
 } from './core/events/envelope/envelope.ts'
-export type { Broker, BrokerFactory } from './core/events/transport/broker.ts'
+export type { Broker } from './core/events/transport/broker.ts'
+export type { BrokerFactory } from './services/context/broker-factory.ts'
 export type { BrokerMessage, Queues, ReceivedMessage } from './extensions/brokers/queues.ts'
 export { createQueuedBroker } from './extensions/brokers/queued-broker.ts'
 export { writeTopicEnvelope } from './extensions/brokers/topic-envelope.ts'
 export { checkReplacements } from './core/worker/dependencies.ts'
 export { type Config, readConfig, toEnvName } from './services/config/config.ts'
 export { createGateway, publicRoutes } from './services/host/gateway.ts'
-export { featureTablesFor } from './services/host/service-extension.ts'
 export type { HostStats, ServiceHost } from './services/host/host.ts'
-export { isLoopback } from './services/config/security-config.ts'
+export { isLoopback } from './core/http/client-address.ts'
 export { Parameters } from './core/operate/parameters.ts'
-export { readAdminTokens, readRelease } from './core/worker/admin/admin-config.ts'
+export { readAdminTokens } from './core/worker/admin/admin-config.ts'
+export { readRelease } from './core/telemetry/process/settings.ts'
 export { migrationsUrlOf, readMigrations } from './services/host/migrations.ts'
 export { readSchema } from './services/host/read-schema.ts'
 export type { RunningSystem } from './services/host/run-system.ts'
@@ -242,7 +246,7 @@ export { DURATION_BUCKET_RATIO, eventSeries, type Tally } from './core/worker/ad
 export type { InstanceIdentity, PollResult } from './core/worker/admin/admin-api.ts'
 export { registerOperations, runOperation } from './core/operate/registry.ts'
 export { COUNT_MAX } from './core/metrics/measure-database.ts'
-export { judgeEvent } from './core/metrics/objective-events.ts'
+export { judgeEvent } from './services/metrics/objective-events.ts'
 export {
   type Label,
   type Labels,
@@ -251,9 +255,14 @@ export {
   prometheusLabel,
   prometheusName,
 } from './core/metrics/definitions.ts'
-export type { ServiceSnapshot } from './core/metrics/snapshot.ts'
-export { FEATURES, type OperationResults, RUN_FILTERS } from './serve/extensions.ts'
-export { refreshOverrides } from './core/operate/overrides/watcher.ts'
+export type { ServiceSnapshot } from './services/metrics/snapshot.ts'
+export {
+  ALL_TABLES,
+  SERVICE_OPERATIONS,
+  tablesFor,
+  type OperationResults,
+} from './serve/extensions.ts'
+export { RUN_FILTERS } from './core/workflows/admin.ts'
 export { serviceContextOf } from './services/host/host.ts'
 export { interceptConnect } from './core/client/connect.ts'
 export { DatabaseCalls } from './core/client/database-calls.ts'
@@ -286,22 +295,19 @@ export { getArrayRowParser } from './core/db/postgres/array-row-parsers.ts'
 export { guardPgPools } from './services/sql-clients/guard-pg-pools.ts'
 export { httpNetwork, NETWORK_CONSTANTS } from './calls/http/network.ts'
 export { installExtensions, librariesFor } from './core/db/pglite/extensions.ts'
-export { connectionsPerInstance } from './core/db/postgres/pool-size.ts'
+export { connectionsPerInstance } from './serve/connections.ts'
 export { connectPglite } from './core/db/pglite/pglite.ts'
-export { interceptServe, serve, type ServeOptions } from './serve/serve.ts'
+export { interceptServe, serve } from './serve/serve.ts'
+export type { ServeOptions } from './serve/serve-options.ts'
 export { startWorker } from './core/worker/start-worker.ts'
-export { inProcessNetwork } from './calls/http/in-process-network.ts'
-export {
-  interceptProcess,
-  type SimulatedProcess,
-  type SimulatedWorker,
-} from './core/client/simulated-process.ts'
+export { interceptProcess, type SimulatedProcess } from './core/client/simulated-process.ts'
+export type { SimulatedWorker } from './core/worker/simulated-worker.ts'
 export { createErrorHook } from './core/telemetry/process/error-hook.ts'
 export { isPool } from './core/client/application-pool.ts'
 export { createHoldfast, type Holdfast, serviceOfSubject } from './core/client/client.ts'
 export { type InternalServeOptions, WRAP_NETWORK } from './serve/internal-options.ts'
 export { kafkaGuarantees } from './extensions/kafka/client/guarantees.ts'
-export { nodeWorld } from './serve/connections.ts'
+export { nodeWorld } from './core/base/world/node.ts'
 export { openServiceNetworks } from './services/network/service-networks.ts'
 export { pgliteManifest, pgliteVersion } from './core/db/pglite/locate-package.ts'
 export { REDIS_STREAMS } from './extensions/redis/guarantees.ts'
@@ -310,13 +316,7 @@ export { assertRunsOnNode } from './core/base/modules/runtime-check.ts'
 export { importOptional } from './core/base/modules/optional-module.ts'
 export { importInMainRealm, mainRealm } from './core/base/modules/main-realm.ts'
 export { toFetchResponse } from './core/http/node/mount.ts'
-export {
-  type AnyHandler,
-  change as forwardChange,
-  PAGING,
-  parseJson,
-  readPaging,
-} from './console/route.ts'
+export { type AnyHandler, PAGING, parseJson, readPaging } from './console/route.ts'
 export type {
   Change,
   ChangeResult,
@@ -329,7 +329,7 @@ export type {
 } from './console/api/conventions.ts'
 export type { ConsoleStatus } from './console/api/status.ts'
 export { describeChange } from './console/routes/audit.ts'
-export { gather, type RouteContext, type Viewer } from './console/context.ts'
+export { gather, type RouteContext, type RunAction, type Viewer } from './console/context.ts'
 export { listEnforcedOverrides } from './console/routes/overrides.ts'
 export { messageOf, RequestError } from './console/request-error.ts'
 export type { Override } from './console/api/overrides.ts'
@@ -363,14 +363,17 @@ export type { Streaming } from './calls/model/streamed-output.ts'
 export { findEventDependents } from './services/model/read-models.ts'
 export { uploadBodyBytesMax, uploadTimeoutMs } from './calls/model/upload.ts'
 export { findExposedCommands } from './services/model/exposed-commands.ts'
-export {
-  describeExposure,
-  listOverrideTargets,
-  serviceOfTarget,
-} from './core/operate/overrides/targets.ts'
+export { describeExposure, serviceOfTarget } from './services/context/override-targets.ts'
+export { listOverrideTargets } from './core/operate/overrides/targets.ts'
 export { NO_EXPIRY_MS } from './core/operate/overrides/store.ts'
-export {
-  describeLimits,
-  describeSelector,
-  isOverrideText,
-} from './core/runtime/active-overrides.ts'
+export { describeLimits, describeSelector } from './core/runtime/active-overrides.ts'
+export { isOverrideText } from './core/base/errors/code.ts'
+
+export { applicationOf, workOf } from './services/context/service-work.ts'
+export { type LaunchedWorker, launchWorker } from './core/worker/launch-worker.ts'
+export { interceptWorkerStart, type WorkerSimulator } from './core/worker/simulated-worker.ts'
+export { interceptWorker, type RunningWorker } from './core/worker/start-worker.ts'
+export { watchPgPools } from './services/sql-clients/guard-pg-pools.ts'
+
+export type { WorkerSnapshot } from './core/metrics/snapshot.ts'
+export { toServiceSnapshot } from './services/metrics/snapshot.ts'

@@ -8,8 +8,8 @@ export {
   type Leader,
   type LeaderContext,
   type LeaderEffect,
-  type LeaderLease,
   type LeaderOptions,
   type LeaderPrepareContext,
   type LeaderRound,
 } from './extensions/leaders/declarations/leader.ts'
+export type { LeaderLease } from './core/model/leader-lease.ts'

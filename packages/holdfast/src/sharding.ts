@@ -13,6 +13,6 @@ export {
 } from './extensions/sharding/declarations/sharding.ts'
 export type {
   ShardingOptions,
-  ShardKey,
   ShardKeyType,
 } from './extensions/sharding/declarations/sharding-options.ts'
+export type { ShardKey } from './core/model/shard-key.ts'

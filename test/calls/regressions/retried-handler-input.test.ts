@@ -2,29 +2,18 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import {
-  command,
-  contract,
-  event,
-  query,
-  service,
-  sql,
-  type SqlExecutor,
-  subscribe,
-  subscribeBatch,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { event, type SqlExecutor, subscribe, subscribeBatch, withPrepare } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { copyForAttempt } from '../../../packages/holdfast/src/core/transaction/copy-for-attempt.ts'
-import { createServiceServer } from '../../../packages/holdfast/src/services/host/service-server.ts'
 import {
   BATCH_MEDIA_TYPE,
   writeEnvelopes,
 } from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
 import { pglite } from '../../support/databases.ts'
 import { eventDatabase, incomingRequest, createTestContext } from '../../support/event-world.ts'
+import { createServiceServer } from '../../support/service-server.ts'
 
 const Items = z.object({ items: z.array(z.string()) })
 const feed = contract('feed', {

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, query, service } from 'holdfast'
+import { contract, query, service } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { sleep } from '../../../packages/holdfast/src/core/base/world/wait.ts'

@@ -4,17 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  command,
-  contract,
-  edge,
-  query,
-  workflow,
-  service,
-  sql,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { workflow, withPrepare } from 'holdfast'
+import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

@@ -8,7 +8,6 @@ import {
 import type { Duration } from 'holdfast'
 import { type BaseEdgeOptions, edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
 import type { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Call } from '../../../packages/holdfast/src/core/model/handler.ts'
 import type { WireHandler } from '../../../packages/holdfast/src/core/base/world/network.ts'
 import type { Caller, CallResult } from '../../../packages/holdfast/src/calls/client/types.ts'
 import { startCall } from '../../../packages/holdfast/src/calls/client/call-stages.ts'
@@ -17,6 +16,7 @@ import { compileClientPipeline } from '../../../packages/holdfast/src/calls/clie
 import { ManualWorld } from '../../support/manual-world.ts'
 import { payments } from '../../support/payments.ts'
 import { json, ORIGIN, problem, startScripted } from '../../support/scripted-server.ts'
+import type { Call } from '../../../packages/holdfast/src/calls/model/call.ts'
 
 /** A handler that returns a valid balance. */
 export const balanceHandler: WireHandler = json(200, { cents: 5 })

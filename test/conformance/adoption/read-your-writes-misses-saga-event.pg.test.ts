@@ -5,22 +5,18 @@ import assert from 'node:assert/strict'
 import { stripTypeScriptTypes } from 'node:module'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { event, job, subscribe, withPrepare, workflow } from 'holdfast'
 import {
   command,
   type Contract,
   contract,
   edge,
-  event,
-  job,
   query,
   service,
   sql,
-  subscribe,
   system,
   withCalls,
-  withPrepare,
-  workflow,
-} from 'holdfast'
+} from 'holdfast/services'
 import { rawRoute, serverSentEvents, watchJob } from 'holdfast/http'
 import { z } from 'zod'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'

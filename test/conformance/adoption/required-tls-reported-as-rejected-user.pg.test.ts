@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, service, sql, system } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast/services'
 import { runSql, startManagedPostgres } from '../../support/managed-postgres.ts'
 import { start } from './support.ts'
 

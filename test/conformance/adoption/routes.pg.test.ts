@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { command, contract, query, service, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { apiKey, sessionCookie } from 'holdfast/auth'
 import { download, errorBody, rawRoute, withUpload } from 'holdfast/http'
 import { z } from 'zod'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { contract, type DatabaseOptions, query, service, sql, system } from 'holdfast'
+import { contract, type DatabaseOptions, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { runSql } from '../../support/managed-postgres.ts'

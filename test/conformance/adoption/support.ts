@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Environment, System } from 'holdfast'
-import { serve } from 'holdfast/node'
+import type { Environment } from 'holdfast'
+import { serve, type System } from 'holdfast/services'
 
 const scratch = mkdtempSync(join(tmpdir(), 'holdfast-adoption-'))
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))

@@ -6,8 +6,15 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { after, beforeEach, describe, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { contract, event, job, subscribe, workflow } from 'holdfast'
-import { connect as connectHoldfast, type HoldfastTransaction } from 'holdfast/node'
+import {
+  connect as connectHoldfast,
+  event,
+  type HoldfastTransaction,
+  job,
+  subscribe,
+  workflow,
+} from 'holdfast'
+import { contract } from 'holdfast/services'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'

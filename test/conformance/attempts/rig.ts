@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after } from 'node:test'
-import { contract, event, job, service, sql, subscribe, withPrepare, workflow } from 'holdfast'
-import type { Risk } from 'holdfast/node'
+import { event, job, type Risk, subscribe, withPrepare, workflow } from 'holdfast'
+import { contract, service, sql } from 'holdfast/services'
 import { z } from 'zod'
 import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
 import type { Executor } from '../../../packages/holdfast/src/core/db/connection.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
-import { command, contract, query, service, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { apiKey, sessionCookie } from 'holdfast/auth'
 import { signWebhook, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { stripTypeScriptTypes } from 'node:module'
 import { after, before, describe, test } from 'node:test'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import type { Page } from 'playwright-core'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
 import { launchBrowser, serveFiles } from '../../support/browser.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Validator } from '@seriousme/openapi-schema-validator'
-import { command, contract, external, system } from 'holdfast'
+import { command, contract, external, system } from 'holdfast/services'
 import type { HttpApiOptions, HttpRoute } from 'holdfast/http'
 import { z } from 'zod'
 import { generateClient, generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
@@ -99,7 +99,7 @@ test('the OpenAPI document describes public routes only, and is valid', async ()
 
 test('field names are type-checked, and the client takes no cookies and offers no webhooks', () => {
   const program = `
-    import { command } from 'holdfast'
+    import { command } from 'holdfast/services'
     import { z } from 'zod'
     import { notesClient } from './notes.ts'
     const client = notesClient({ origin: '', token: async () => 'token', credentials: 'include' })

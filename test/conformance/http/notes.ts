@@ -1,6 +1,7 @@
 /**
  * A service that uses every feature of public routes, for the tests in this folder.
  */
+import { type SqlExecutor, withPrepare } from 'holdfast'
 import {
   client,
   command,
@@ -9,11 +10,9 @@ import {
   query,
   service,
   sql,
-  type SqlExecutor,
   type System,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import type { Webhook } from 'holdfast/auth'
 import { z } from 'zod'
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Contract, contract, query, service, type System, system } from 'holdfast'
+import { type Contract, contract, query, service, type System, system } from 'holdfast/services'
 import { z } from 'zod'
 import { generateNginxRoutes } from '../../../packages/dev/src/deploy/index.ts'
 import { createGateway } from '../../../packages/holdfast/src/services/host/gateway.ts'

@@ -10,11 +10,10 @@ import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import express from 'express'
 import Fastify from 'fastify'
-import { fetchHandler, nodeListener, serve } from 'holdfast/node'
+import { fetchHandler, nodeListener, serve } from 'holdfast/services'
 import { createClient } from '../../../packages/holdfast/src/calls/client/client.ts'
-import { loadHost } from '../../../packages/holdfast/src/serve/load-host.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { readMigrations } from '../../../packages/holdfast/src/services/host/migrations.ts'
 import type { ServiceHost } from '../../../packages/holdfast/src/services/host/host.ts'
 import { Hono } from 'hono'
@@ -22,6 +21,7 @@ import { type DatabaseEngine, engines, freshPostgresUrl, pglite } from '../../su
 import { behaviors, type Target } from './behaviors.ts'
 import { notesService, notesSystem, SECRETS, secretVariables, toNotes } from './notes.ts'
 import { linkTemplate } from '../../support/pglite-template.ts'
+import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
 
 function sendTo(origin: string): Target['send'] {
   return (path, init) => fetch(`${origin}/api${path}`, { redirect: 'manual', ...init })
@@ -31,7 +31,7 @@ async function createHost(
   engine: DatabaseEngine,
   environment: Readonly<Record<string, string>>,
 ): Promise<ServiceHost> {
-  return loadHost({
+  return assembleHost({
     service: notesService,
     system: notesSystem(),
     world: nodeWorld(httpNetwork()),

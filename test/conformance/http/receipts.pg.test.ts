@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { stripTypeScriptTypes } from 'node:module'
 import { test } from 'node:test'
-import type { Contract } from 'holdfast'
+import type { Contract } from 'holdfast/services'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { startBlog } from '../../support/read-model/running.ts'

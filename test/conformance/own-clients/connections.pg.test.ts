@@ -1,7 +1,7 @@
 /** What becomes of the application's connection when its transaction is over. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect } from 'holdfast/node'
+import { connect } from 'holdfast'
 import { Hono } from 'hono'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { Pool } from 'pg'

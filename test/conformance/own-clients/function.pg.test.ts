@@ -1,8 +1,8 @@
 /** `db` as a function that runs a callback in a transaction. `situations.pg.test.ts` has it with every library. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { contract, event, job, subscribe, workflow } from 'holdfast'
-import { startWorker, type TransactionFunction } from 'holdfast/node'
+import { event, job, startWorker, subscribe, type TransactionFunction, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import type { Knex } from 'knex'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'

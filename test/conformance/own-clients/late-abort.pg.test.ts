@@ -1,8 +1,7 @@
 /** PostgreSQL reports the error of a COMMIT a moment before it marks the transaction as aborted. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import { Pool } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
 

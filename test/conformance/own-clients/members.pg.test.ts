@@ -1,7 +1,7 @@
 /** A client that lacks a member which Holdfast needs is refused, and its guard is not skipped. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect } from 'holdfast/node'
+import { connect } from 'holdfast'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { clientNamed } from '../../support/own-clients/clients.ts'
 import { transact } from '../../support/own-clients/transact.ts'

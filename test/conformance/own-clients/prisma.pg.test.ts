@@ -1,7 +1,7 @@
 /** What only Prisma has: lists of queries, and a timeout of its own. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { TransactionFunction } from 'holdfast/node'
+import type { TransactionFunction } from 'holdfast'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { clientNamed } from '../../support/own-clients/clients.ts'
 import { ORDERS } from '../../support/own-clients/own-client.ts'

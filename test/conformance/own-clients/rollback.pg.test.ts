@@ -1,8 +1,7 @@
 /** No call of `in(tx)` outlives a rollback, with any client. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
-import { connect } from 'holdfast/node'
+import { connect, job } from 'holdfast'
 import { Pool } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { CLIENTS } from '../../support/own-clients/clients.ts'

@@ -3,18 +3,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { NodePgDatabase } from 'drizzle-orm/node-postgres'
 import {
-  contract,
   type Dependency,
   dependency,
   type HandlerExecutor,
   job,
   schedule,
-  service,
-  sql,
+  type TransactionFunction,
   type TransactionOf,
   workflow,
 } from 'holdfast'
-import type { TransactionFunction } from 'holdfast/node'
+import { contract, service, sql } from 'holdfast/services'
 import type { Knex } from 'knex'
 import type { Kysely, Transaction as KyselyTransaction } from 'kysely'
 import { Pool, type PoolClient } from 'pg'

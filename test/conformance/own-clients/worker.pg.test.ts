@@ -1,8 +1,7 @@
 /** The parts of the option `db` that are the same for every client. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { dependency, job } from 'holdfast'
-import { connect, startWorker } from 'holdfast/node'
+import { connect, dependency, job, startWorker } from 'holdfast'
 import { Client, Pool } from 'pg'
 import { Sequelize } from 'sequelize'
 import { freshPostgresUrl } from '../../support/databases.ts'

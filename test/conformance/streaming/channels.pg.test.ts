@@ -1,7 +1,7 @@
 /** Channels on PostgreSQL, with two instances. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { type RunningSystem, serve } from 'holdfast/node'
+import { type RunningSystem, serve } from 'holdfast/services'
 import { Client } from 'pg'
 import { readEvents } from '../../../packages/dev/src/sim/cluster/streamed-responses.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { createServer, type IncomingMessage, request } from 'node:http'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { nodeListener } from 'holdfast/node'
+import { nodeListener } from 'holdfast/services'
 import { portOf } from '../../../examples/mount/application.ts'
 
 async function start(handle: Parameters<typeof nodeListener>[0]) {

@@ -1,6 +1,6 @@
 /** The output streams of workflows on PostgreSQL. */
 import { after, suite } from 'node:test'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { Client } from 'pg'
 import { testOutputRules } from '../../services/streaming/output-rules.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'

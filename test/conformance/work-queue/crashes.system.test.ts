@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { test } from 'node:test'
-import { connect } from 'holdfast/node'
+import { connect } from 'holdfast'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 import { NODE_FLAGS } from '../../support/node-options.ts'

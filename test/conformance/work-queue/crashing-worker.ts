@@ -2,8 +2,7 @@
  * A worker for `crashes.system.test.ts`. Each job writes one row, with the times at which its function has run.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 
 const nowMs = (): number => Number(process.hrtime.bigint()) / 1e6
 

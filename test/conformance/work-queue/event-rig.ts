@@ -2,25 +2,16 @@
  * A producer and a consumer of events, each with its own database, in the virtual time of `rig.ts`.
  */
 import assert from 'node:assert/strict'
-import {
-  command,
-  contract,
-  event,
-  service,
-  sql,
-  subscribe,
-  subscribeBatch,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { event, subscribe, subscribeBatch, withPrepare } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import type { BrokerFactory } from '../../../packages/holdfast/src/core/events/transport/broker.ts'
+import type { BrokerFactory } from '../../../packages/holdfast/src/services/context/broker-factory.ts'
 import { createQueuedBroker } from '../../../packages/holdfast/src/extensions/brokers/queued-broker.ts'
 import type { ServiceHost } from '../../../packages/holdfast/src/services/host/host.ts'
 import { appendStatement } from '../../../packages/holdfast/src/core/operate/overrides/store.ts'

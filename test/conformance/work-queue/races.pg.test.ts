@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'

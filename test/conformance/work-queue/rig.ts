@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { AsyncResource } from 'node:async_hooks'
-import { type Service, system } from 'holdfast'
+import { type Service, system } from 'holdfast/services'
 import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
 import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
 import type { Executor } from '../../../packages/holdfast/src/core/db/connection.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { createConsole } from 'holdfast/console'
-import { startWorker, type WorkerOptions } from 'holdfast/node'
+import { startWorker, type WorkerOptions } from 'holdfast'
 import type {
   ErrorGroup,
   GroupRepair,

@@ -1,8 +1,8 @@
 /** The operator commands, in a folder that has no declarations. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, job, service, sql, system } from 'holdfast'
-import { serve, startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
+import { contract, serve, service, sql, system } from 'holdfast/services'
 import { runCli } from '../../support/command-line.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'

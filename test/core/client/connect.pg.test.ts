@@ -3,8 +3,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
-import { job, workflow } from 'holdfast'
-import { connect, type TelemetryEvent } from 'holdfast/node'
+import { connect, job, type TelemetryEvent, workflow } from 'holdfast'
 import { z } from 'zod'
 import { eventually } from '../../support/eventually.ts'
 import { openApplication } from './rig.ts'
@@ -64,8 +63,7 @@ test('a failed first call is not remembered, a burst waits, and only commits are
 test('a script ends after its last call, without `close`', async () => {
   await using app = await openApplication()
   const script = `
-    import { job } from 'holdfast'
-    import { connect } from 'holdfast/node'
+    import { connect, job } from 'holdfast'
     connect().jobs.enqueue(job({ name: 'mail' }), 1).then(({ isNew }) => console.log(isNew))`
   const flags = process.execArgv.filter((each) => each.startsWith('--conditions'))
   const { stdout } = await promisify(execFile)(

@@ -4,8 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
-import type { Holdfast, HoldfastTransaction } from 'holdfast/node'
+import { type Holdfast, type HoldfastTransaction, job } from 'holdfast'
 import type { Client } from 'pg'
 import { openApplication } from './rig.ts'
 

@@ -4,7 +4,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type DynamicModule, type Provider, Scope } from '@nestjs/common'
 import { LazyModuleLoader, ModuleRef, NestFactory } from '@nestjs/core'
-import { contract, dependency, event, job, subscribe, workflow } from 'holdfast'
+import { dependency, event, job, subscribe, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import {
   HoldfastModule,
   type HoldfastModuleOptions,
@@ -88,7 +89,7 @@ test('N2, N5, N6: the worker runs between the hooks of all providers, and the cl
     useFactory(holdfast: HoldfastService) {
       const record = (hook: string) => async () => {
         await holdfast.jobs.enqueue(note, hook)
-        seen.push(`${hook} ${(await holdfast.worker?.inspect())?.[0]?.phase ?? 'absent'}`)
+        seen.push(`${hook} ${(await holdfast.worker?.inspect())?.phase ?? 'absent'}`)
       }
       return {
         onModuleInit: record('init'),

@@ -1,5 +1,5 @@
 /** An empty database, with the clients, workers and connections of one application. */
-import { type ConnectOptions, connect, startWorker, type WorkerOptions } from 'holdfast/node'
+import { type ConnectOptions, connect, startWorker, type WorkerOptions } from 'holdfast'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
 

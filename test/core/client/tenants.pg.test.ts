@@ -1,8 +1,7 @@
 /** Code that runs for a tenant reaches that tenant's work and keys, unless it names another. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { job, workflow } from 'holdfast'
-import { connect, type Holdfast, startWorker } from 'holdfast/node'
+import { connect, type Holdfast, job, startWorker, workflow } from 'holdfast'
 import { Pool } from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'

@@ -9,8 +9,8 @@
 import assert from 'node:assert/strict'
 import { mock } from 'node:test'
 import { getHeapStatistics } from 'node:v8'
-import { contract, event, job, subscribe, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { event, job, startWorker, subscribe, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import { Client } from 'pg'
 import { z } from 'zod'
 

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, query, workflow, schedule, service, type Service, sql, system } from 'holdfast'
+import { workflow, schedule } from 'holdfast'
+import { contract, query, service, type Service, sql, system } from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
@@ -20,8 +21,6 @@ import {
   migrationStatus,
 } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { FEATURES } from '../../../packages/holdfast/src/serve/extensions.ts'
-import { featureTablesFor } from '../../../packages/holdfast/src/services/host/service-extension.ts'
 import {
   serviceContextOf,
   type ServiceHost,
@@ -32,6 +31,8 @@ import { createRoles } from '../../support/documented-roles.ts'
 import { eventually } from '../../support/eventually.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { holdfast } from '../../support/holdfast.ts'
+import { ALL_TABLES, tablesFor } from '../../../packages/holdfast/src/serve/extensions.ts'
+import { selectTables } from '../../../packages/holdfast/src/core/runtime/table-set.ts'
 
 const world = {
   clock: nodeClock,
@@ -67,7 +68,7 @@ const withReplicaQuery = service(
 )
 
 const optionsFor = (release: Service) => ({
-  features: featureTablesFor(FEATURES, { service: release, hasReplicas: false }),
+  features: tablesFor({ service: release, hasReplicas: false }),
 })
 
 async function listTables(database: Database): Promise<readonly string[]> {
@@ -135,10 +136,9 @@ for (const engine of engines) {
   })
 
   test(`${engine.name}: each feature can be migrated with only those that it requires`, async () => {
-    for (const feature of FEATURES) {
+    for (const feature of ALL_TABLES) {
       await using fresh = await engine.fresh()
-      const only = FEATURES.with(FEATURES.indexOf(feature), { ...feature, isUsedBy: () => true })
-      const features = featureTablesFor(only, { service: plain, hasReplicas: false })
+      const features = selectTables(ALL_TABLES, [feature])
 
       const { applied } = await migrate(openDatabase(fresh, world), [], { features })
 
@@ -218,7 +218,7 @@ test('adding a feature waits for no transaction of the previous release', async 
   const database = openDatabase(fresh, world)
   await migrate(database, [])
 
-  for (const { name } of FEATURES) {
+  for (const { name } of ALL_TABLES) {
     const features = ALL_FEATURES.features.map((each) => ({
       ...each,
       isUsed: each.name === name,

@@ -1,8 +1,7 @@
 /** Prepared statements and notifications behind a real PgBouncer in transaction mode. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import { Pool } from 'pg'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { CleanupStack } from '../../../packages/holdfast/src/core/base/async/cleanup-stack.ts'

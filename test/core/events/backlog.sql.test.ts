@@ -5,11 +5,8 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import {
-  type BacklogOptions,
-  contract,
-  event,
-} from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { type BacklogOptions, event } from '../../../packages/holdfast/src/core/model/event.ts'
+import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
 import { service } from '../../../packages/holdfast/src/services/model/service.ts'
 import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
 import { system } from '../../../packages/holdfast/src/services/model/system.ts'

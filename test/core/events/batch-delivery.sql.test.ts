@@ -9,7 +9,6 @@ import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import type { WireResponse } from '../../../packages/holdfast/src/core/base/world/network.ts'
 import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
-import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
 import { numberedSteps, Relays } from '../../support/event-relays.ts'
 import {
@@ -25,6 +24,7 @@ import {
   until,
   outboxSize,
 } from '../../support/event-world.ts'
+import { receive } from '../../support/service-server.ts'
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh('core'))

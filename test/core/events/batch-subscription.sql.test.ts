@@ -1,7 +1,8 @@
 /** Batch subscriptions: several events in one handler invocation and one transaction. */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { contract, event } from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../../packages/holdfast/src/core/model/event.ts'
 import { service } from '../../../packages/holdfast/src/services/model/service.ts'
 import type { SqlExecutor } from '../../../packages/holdfast/src/core/model/executor.ts'
 import { system } from '../../../packages/holdfast/src/services/model/system.ts'
@@ -12,7 +13,6 @@ import {
   writeEnvelopes,
 } from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
 import type { Message } from '../../../packages/holdfast/src/core/events/envelope/message.ts'
-import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,
@@ -26,6 +26,7 @@ import {
   outboxSize,
 } from '../../support/event-world.ts'
 import { eventually } from '../../support/eventually.ts'
+import { receive } from '../../support/service-server.ts'
 
 const inventory = contract('inventory', { counted: event({ payload: orders.placed.payload }) })
 const { orders: producer } = eventSystem()

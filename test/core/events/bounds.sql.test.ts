@@ -11,7 +11,6 @@ import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors
 import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
 import { listDeadLetters } from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
 import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
-import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
 import { numberedSteps, Relays } from '../../support/event-relays.ts'
 import {
@@ -26,6 +25,7 @@ import {
   until,
   outboxSize,
 } from '../../support/event-world.ts'
+import { receive } from '../../support/service-server.ts'
 
 const HOUR_MS = 3_600_000
 

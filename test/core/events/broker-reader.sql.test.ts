@@ -3,17 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { contract, event, service, sql, subscribe, system } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { BrokerReader } from '../../../packages/holdfast/src/extensions/brokers/broker-reader.ts'
 import { deliverLocally } from '../../../packages/holdfast/src/core/events/transport/local-delivery.ts'
 import { encodeMessages } from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
 import { encodePrincipal } from '../../../packages/holdfast/src/core/runtime/principal.ts'
-import { createServiceServer } from '../../../packages/holdfast/src/services/host/service-server.ts'
 import { HTTP_PUSH } from '../../../packages/holdfast/src/core/model/broker-guarantees.ts'
 import { createMessage, EDGE } from '../../support/broker-rig.ts'
 import { engines } from '../../support/databases.ts'
 import { clear, createTestContext, eventDatabase, manualWorld } from '../../support/event-world.ts'
+import { createServiceServer } from '../../support/service-server.ts'
 
 const options = { payload: z.object({ n: z.int() }), backlog: { maxEvents: 3 } }
 const orders = contract('orders', { placed: event(options), noted: event(options) })

@@ -4,8 +4,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
-import { createRelay } from '../../../packages/holdfast/src/core/events/relay/relay.ts'
-import { createServiceServer } from '../../../packages/holdfast/src/services/host/service-server.ts'
 import { enqueueReceived } from '../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
 import { createMessage } from '../../support/broker-rig.ts'
 import { pglite } from '../../support/databases.ts'
@@ -18,6 +16,8 @@ import {
   until,
   outboxSize,
 } from '../../support/event-world.ts'
+import { createServiceServer } from '../../support/service-server.ts'
+import { createServiceRelay } from '../../support/service-server.ts'
 
 /** Longer than the maximum interval between two maintenance runs. */
 const MAINTENANCE_INTERVAL_MS = 1_200_000
@@ -41,7 +41,7 @@ for (const name of ['inventory', 'mail']) {
     const headers = { event, traceparent, time: new Date(world.clock.wallMs()).toISOString() }
     const received = { id, key, payload, headers, bytes: 20, ageMs: 120_000 }
     await enqueueReceived(database, `orders>${name}`, [received], [])
-    const relay = createRelay(serviceContext, httpPush(serviceContext))
+    const relay = createServiceRelay(serviceContext, httpPush(serviceContext))
 
     relay.start()
     world.advance(MAINTENANCE_INTERVAL_MS)

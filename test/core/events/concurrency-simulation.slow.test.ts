@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, service, sql, subscribe, system, withPrepare } from 'holdfast'
+import { event, subscribe, withPrepare } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { sleep } from '../../dev/sim/small-system.ts'

@@ -21,9 +21,7 @@ import {
   writeEnvelopes,
 } from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
 import type { Message } from '../../../packages/holdfast/src/core/events/envelope/message.ts'
-import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
-import { createServiceServer } from '../../../packages/holdfast/src/services/host/service-server.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,
@@ -38,6 +36,9 @@ import {
   type Step,
 } from '../../support/event-world.ts'
 import { eventually } from '../../support/eventually.ts'
+import { createServiceServer } from '../../support/service-server.ts'
+import { receive } from '../../support/service-server.ts'
+import { withWork } from '../../support/service-server.ts'
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'
 
@@ -352,7 +353,7 @@ for (const engine of engines) {
 
       const trusted = JSON.stringify(parseProblem(await receive(own, request)))
       const thirdParty = JSON.stringify(
-        parseProblem(await receive({ ...own, system: shop }, request)),
+        parseProblem(await receive(withWork({ ...own, system: shop }), request)),
       )
 
       assert.match(trusted, /TypeError: no such product/)

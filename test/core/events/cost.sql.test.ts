@@ -12,8 +12,6 @@ import type { ConnectionPool } from '../../../packages/holdfast/src/core/db/conn
 import { EdgeSender } from '../../../packages/holdfast/src/core/events/delivery/edge-sender.ts'
 import { EventQueue } from '../../../packages/holdfast/src/core/events/delivery/event-queue.ts'
 import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
-import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
-import { createRelay } from '../../../packages/holdfast/src/core/events/relay/relay.ts'
 import { Dispatcher } from '../../../packages/holdfast/src/core/events/relay/dispatcher.ts'
 import { noWatermark } from '../../../packages/holdfast/src/core/transaction/outbox/scan-bounds.ts'
 import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
@@ -35,6 +33,8 @@ import {
 } from '../../support/event-world.ts'
 import { noDatabase } from '../../support/manual-services.ts'
 import { type RecordedPool, recordRoundTrips } from '../../support/round-trips.ts'
+import { createServiceRelay } from '../../support/service-server.ts'
+import { receive } from '../../support/service-server.ts'
 
 const COUNT_OUTBOX = 'select count(*)::int as n from hf.outbox'
 
@@ -87,7 +87,7 @@ function startEdge() {
     send: (_, { headers, body }) => receive(consumer, incomingRequest(body ?? '', headers)),
   })
   const serviceContext = createTestContext({ system, service: orders }, { world, database: source })
-  const relay = createRelay(serviceContext, httpPush(serviceContext))
+  const relay = createServiceRelay(serviceContext, httpPush(serviceContext))
   relay.start()
   const emit = async (count = 1): Promise<void> => {
     const steps = Array.from({ length: count }, (_, n) => ({ key: '', n }))

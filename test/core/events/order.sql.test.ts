@@ -7,7 +7,6 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { writeEvents } from '../../../packages/holdfast/src/core/transaction/outbox/writer.ts'
-import { createRelay } from '../../../packages/holdfast/src/core/events/relay/relay.ts'
 import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
 import { service as declareService } from '../../../packages/holdfast/src/services/model/service.ts'
 import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
@@ -36,6 +35,7 @@ import {
   until,
   outboxSize,
 } from '../../support/event-world.ts'
+import { createServiceRelay } from '../../support/service-server.ts'
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh('core'))
@@ -84,7 +84,7 @@ for (const engine of engines) {
          from generate_series(1, 6) as n`,
         [EDGE],
       )
-      const relay = createRelay(
+      const relay = createServiceRelay(
         createTestContext({ system: shop, service: source }, { world, database }),
         {
           ...broker,

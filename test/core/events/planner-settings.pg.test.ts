@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event } from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../../packages/holdfast/src/core/model/event.ts'
 import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
 import { nodeClock } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'

@@ -6,12 +6,10 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { createQueuedBroker } from '../../../packages/holdfast/src/extensions/brokers/queued-broker.ts'
 import type { PulledQueues } from '../../../packages/holdfast/src/extensions/brokers/queues.ts'
-import { createRelay } from '../../../packages/holdfast/src/core/events/relay/relay.ts'
 import {
   listDeadLetters,
   skip,
 } from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { createServiceServer } from '../../../packages/holdfast/src/services/host/service-server.ts'
 import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import type { WireHandler } from '../../../packages/holdfast/src/core/base/world/network.ts'
@@ -33,6 +31,8 @@ import {
 } from '../../support/event-world.ts'
 import { countPending, createMessage, EDGE, retryNow } from '../../support/broker-rig.ts'
 import { type MessageOutcome, MemoryBroker } from '../../support/memory-queues.ts'
+import { createServiceServer } from '../../support/service-server.ts'
+import { createServiceRelay } from '../../support/service-server.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e']
 
@@ -112,7 +112,7 @@ async function startService(
   inbox: WireHandler,
 ): Promise<() => Promise<void>> {
   const queuedBroker = createQueuedBroker(serviceContext, queues)
-  const relay = createRelay(serviceContext, queuedBroker)
+  const relay = createServiceRelay(serviceContext, queuedBroker)
   await queuedBroker.receiver?.start(inbox)
   relay.start()
   return async () => {

@@ -13,7 +13,6 @@ import {
   redrive,
 } from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
 import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
-import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import {
   CRASHES_PARKED,
   PARKED_BY_CRASHES,
@@ -41,6 +40,7 @@ import {
   until,
   outboxSize,
 } from '../../support/event-world.ts'
+import { receive } from '../../support/service-server.ts'
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh('core'))

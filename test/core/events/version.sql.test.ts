@@ -6,12 +6,9 @@ import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import { z } from 'zod'
-import {
-  command,
-  contract,
-  event,
-  type Upcasters,
-} from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../../packages/holdfast/src/core/model/event.ts'
+import type { Upcasters } from '../../../packages/holdfast/src/core/model/versions.ts'
 import { voidSchema } from '../../../packages/holdfast/src/core/model/schema.ts'
 import { service } from '../../../packages/holdfast/src/services/model/service.ts'
 import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
@@ -25,7 +22,6 @@ import {
   writeEnvelope,
 } from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
 import type { Message } from '../../../packages/holdfast/src/core/events/envelope/message.ts'
-import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,
@@ -35,6 +31,7 @@ import {
   orders,
   createTestContext,
 } from '../../support/event-world.ts'
+import { receive } from '../../support/service-server.ts'
 
 const DAY_MS = 86_400_000
 

@@ -1,7 +1,7 @@
 /** The notifications that a service sends after its commits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { JobRuntime } from '../../../packages/holdfast/src/core/jobs/runtime.ts'
+import { JobEngine } from '../../../packages/holdfast/src/core/jobs/engine.ts'
 
 test('the names that follow a notification share the next one', () => {
   const sent: unknown[] = []
@@ -12,7 +12,7 @@ test('the names that follow a notification share the next one', () => {
   }
   const after = (_: number, run: () => void) => timers.push(run)
   const world = { clock: { monotonicMs: () => 0 }, timers: { after } }
-  const runtime = new JobRuntime({ database, world } as never)
+  const runtime = new JobEngine({ database, world } as never)
   for (const name of ['a', 'b', 'a', 'b', 'c']) runtime.announce(name)
   assert.deepEqual(sent, [['a']])
   for (const run of timers) run()

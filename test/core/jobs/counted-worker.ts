@@ -1,7 +1,8 @@
 /**
  * One worker in virtual time, with a single connection to PostgreSQL, so that its reads can be counted.
  */
-import { type Job, service, type Workflow } from 'holdfast'
+import type { Job, Workflow } from 'holdfast'
+import { service } from 'holdfast/services'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import { startHost } from '../../conformance/work-queue/rig.ts'

@@ -1,7 +1,8 @@
 /**
  * Lets the suites of the work queue run on jobs.
  */
-import { contract, job, service, sql } from 'holdfast'
+import { job } from 'holdfast'
+import { contract, service, sql } from 'holdfast/services'
 import { z } from 'zod'
 import type { Executor } from '../../../packages/holdfast/src/core/db/connection.ts'
 import { isOwnedSql } from '../../../packages/holdfast/src/core/db/bucket-fence.ts'

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, type Job, service, system, type Workflow, workflow } from 'holdfast'
+import { job, type Job, type Workflow, workflow } from 'holdfast'
+import { service, system } from 'holdfast/services'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
 import { CleanupStack } from '../../../packages/holdfast/src/core/base/async/cleanup-stack.ts'

@@ -1,18 +1,19 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, HoldfastError, job, query, service, sql, system } from 'holdfast'
-import { FEATURES } from 'holdfast/internal'
+import { HoldfastError, job } from 'holdfast'
+import { contract, edge, query, service, sql, system } from 'holdfast/services'
 import { buildMap, diffMaps } from '../../../packages/dev/src/map/index.ts'
 import { z } from 'zod'
 import { backgroundJson } from '../../../packages/dev/src/map/render/background-json.ts'
 import { readAudit } from '../../../packages/holdfast/src/core/db/audit.ts'
 import { measureQueues } from '../../../packages/holdfast/src/core/queue/measure.ts'
-import { createRecorder } from '../../../packages/holdfast/src/core/metrics/recorder.ts'
-import { readGauges } from '../../../packages/holdfast/src/core/metrics/gauges.ts'
+import { createRecorder } from '../../../packages/holdfast/src/services/metrics/recorder.ts'
+import { readGauges } from '../../../packages/holdfast/src/services/metrics/gauges.ts'
 import { engines } from '../../support/databases.ts'
 import { runOnHost } from '../../support/operations.ts'
 import { database, defaults, JobRig, media } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
+import { EXTENSIONS } from '../../../packages/holdfast/src/serve/extensions.ts'
 
 const encode = job(media, database, { ...defaults, run: ({ fail }) => fail('no codec') })
 const studio = system('studio', {
@@ -200,7 +201,7 @@ for (const engine of engines) {
       const gauges = readGauges(
         studio,
         await Promise.all(rig.hosts.map((host) => host.inspect())),
-        FEATURES,
+        EXTENSIONS,
       )
       return gauges.some(
         ({ metric, labels, value }) =>

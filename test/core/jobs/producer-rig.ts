@@ -1,6 +1,5 @@
 /** A database on which a worker has run, and the connections of an application that only adds work. */
-import { job, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker, workflow } from 'holdfast'
 import { Client } from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'

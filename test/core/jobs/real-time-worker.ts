@@ -1,8 +1,9 @@
 /**
  * One instance of `media` in real time, for tests of the server's own timeouts and of real processes.
  */
-import { type Job, service, type Workflow } from 'holdfast'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import type { Job, Workflow } from 'holdfast'
+import { service } from 'holdfast/services'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'
 import { startHost } from '../../conformance/work-queue/rig.ts'

@@ -2,19 +2,17 @@
  * Instances of one service, `media`, that run the jobs under test in virtual time on a real database.
  */
 import assert from 'node:assert/strict'
-import {
-  contract,
-  type HandlerExecutor,
-  type Job,
-  type JobSnapshot,
-  type JobStatus,
-  type JobWriter,
-  type Workflow,
-  type Schedule,
-  service,
-  system,
-  type TransactionContext,
+import type {
+  HandlerExecutor,
+  Job,
+  JobSnapshot,
+  JobStatus,
+  JobWriter,
+  Workflow,
+  Schedule,
+  TransactionContext,
 } from 'holdfast'
+import { contract, service, system } from 'holdfast/services'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
 import { nodeRandom } from '../../../packages/holdfast/src/core/base/world/node.ts'

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { HoldfastError, job, service } from 'holdfast'
+import { HoldfastError, job } from 'holdfast'
+import { service } from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'

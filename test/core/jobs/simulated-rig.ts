@@ -1,16 +1,8 @@
 /**
  * Instances of one service, `mail`, that run the job under test in virtual time, with the default leases and periods.
  */
-import {
-  command,
-  contract,
-  type Job,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  type TransactionContext,
-} from 'holdfast'
+import type { Job, SqlExecutor, TransactionContext } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import type { SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { runScript, type ScriptedCluster } from '../../support/scripted-simulation.ts'

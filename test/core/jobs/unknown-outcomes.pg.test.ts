@@ -3,8 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
-import type { Risk } from 'holdfast/node'
+import { job, type Risk } from 'holdfast'
 import { z } from 'zod'
 import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'

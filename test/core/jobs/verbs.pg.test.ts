@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { type Job, job } from 'holdfast'
-import { connect, startWorker } from 'holdfast/node'
+import { connect, type Job, job, startWorker } from 'holdfast'
 import { z } from 'zod'
 import { mergePages } from '../../../packages/holdfast/src/core/jobs/search.ts'
 import { range } from '../../conformance/work-queue/rig.ts'

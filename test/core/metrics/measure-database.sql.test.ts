@@ -13,6 +13,7 @@ import { engines, postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { notebook, notesService } from './notes.ts'
+import { workOf } from '../../../packages/holdfast/src/services/context/service-work.ts'
 
 const world = {
   clock: nodeClock,
@@ -70,8 +71,7 @@ for (const engine of engines) {
 
     const { outbox, leases } = await measureDatabase(
       database,
-      notebook,
-      notesService,
+      workOf(notebook, notesService),
       SLOW.timeoutMs,
     )
 
@@ -109,7 +109,11 @@ if (engines.includes(postgres)) {
       })
 
     const counting = { queryAll } as Database // Measuring uses only `queryAll`.
-    const { outbox } = await measureDatabase(counting, notebook, notesService, SLOW.timeoutMs)
+    const { outbox } = await measureDatabase(
+      counting,
+      workOf(notebook, notesService),
+      SLOW.timeoutMs,
+    )
 
     assert.equal(outbox[0]?.overdue?.events, 5)
     assert.ok(rowsRead > 10_000 && rowsRead < 25_000, `${rowsRead} rows`)

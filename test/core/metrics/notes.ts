@@ -2,20 +2,8 @@
  * A small system with each kind of objective: `notes` saves a note after asking an external service,
  * and `archive` consumes the event.
  */
-import {
-  command,
-  contract,
-  edge,
-  event,
-  external,
-  query,
-  workflow,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { event, workflow, subscribe, withPrepare } from 'holdfast'
+import { command, contract, edge, external, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Note = z.object({ id: z.string() })

@@ -1,19 +1,17 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { event, subscribe, withPrepare } from 'holdfast'
 import {
   contract,
   edge,
-  event,
   external,
   query,
   service,
   type Service,
   sql,
-  subscribe,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { buildMap, type MapOptions } from 'holdfast-dev/map'
 import { judgeEvent, METRICS, prometheusName } from 'holdfast/internal'
 import { z } from 'zod'

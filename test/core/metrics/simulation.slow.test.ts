@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate } from 'holdfast-dev/sim'
-import { createRecorder } from '../../../packages/holdfast/src/core/metrics/recorder.ts'
+import { createRecorder } from '../../../packages/holdfast/src/services/metrics/recorder.ts'
 import type { Labels, MetricKey } from '../../../packages/holdfast/src/core/metrics/definitions.ts'
 import { MemorySink } from '../../../packages/holdfast/src/core/metrics/memory-sink.ts'
 import { byLevel } from '../../support/level.ts'

@@ -3,15 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { FEATURES } from '../../../packages/holdfast/src/serve/extensions.ts'
 import { registerOperations } from '../../../packages/holdfast/src/core/operate/registry.ts'
 import { eventually } from '../../support/eventually.ts'
 import { isFull } from '../../support/level.ts'
 import { PARK_OUTBOX_SQL } from '../../support/park-outbox.ts'
 import { assertAuditedOnce, byCommand, CHANGES, type Request } from './changes.ts'
 import { startOffice, TOKENS } from './rig.ts'
+import { SERVICE_OPERATIONS } from '../../../packages/holdfast/src/serve/extensions.ts'
 
-const OPERATIONS = [...registerOperations(FEATURES)]
+const OPERATIONS = [...registerOperations(SERVICE_OPERATIONS)]
 const CHANGING = OPERATIONS.flatMap(([name, { isChange }]) => (isChange ? name : []))
 
 test('every changing operation has a case', () => {
@@ -139,8 +139,8 @@ test('the registry', async (t) => {
   })
 
   await t.test("returns nothing or a usage error if a feature's tables are absent", async () => {
-    for (const [name, { feature, withoutTables }] of OPERATIONS) {
-      if (feature === undefined) continue
+    for (const [name, { tables, withoutTables }] of OPERATIONS) {
+      if (tables === undefined) continue
       const response = await office.send(name, { service: 'books' })
       if (withoutTables === undefined) assert.match(await response.text(), /has never run with/)
       else assert.deepEqual(await response.json(), withoutTables)

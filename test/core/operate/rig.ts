@@ -2,8 +2,9 @@
  * Reaches a running `office` system as an operator does.
  */
 import assert from 'node:assert/strict'
-import { serve } from 'holdfast/node'
-import { connectService, nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import { serve } from 'holdfast/services'
+import { connectService } from '../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import type { OperationResults } from '../../../packages/holdfast/src/serve/extensions.ts'

@@ -47,7 +47,7 @@ type Untyped = Record<
 >
 
 const STEPS: readonly (readonly [RegExp, (w: Untyped) => Promise<unknown>])[] = [
-  [/not in the service's `uses`/, (w) => w.call('a', mail.send, {}, { pivot: true })],
+  [/not in the `uses` of 'trips'/, (w) => w.call('a', mail.send, {}, { pivot: true })],
   [/needs `compensate` or `pivot: true`/, (w) => w.call('a', rooms.reserve, item)],
   [
     /must be the declared compensation/,

@@ -2,8 +2,7 @@
  * Starts the releases of a worker on one PostgreSQL database.
  */
 import type { TestContext } from 'node:test'
-import { type Workflow, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { startWorker, type Workflow, workflow } from 'holdfast'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'

@@ -1,7 +1,8 @@
 /**
  * Lets the suites of the work queue run on workflows. An item is a run with one step, and a transaction if it commits.
  */
-import { contract, service, sql, workflow } from 'holdfast'
+import { workflow } from 'holdfast'
+import { contract, service, sql } from 'holdfast/services'
 import { z } from 'zod'
 import type { Executor } from '../../../packages/holdfast/src/core/db/connection.ts'
 import { CANCEL_SQL } from '../../../packages/holdfast/src/core/queue/transitions.ts'

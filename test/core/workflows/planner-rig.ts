@@ -24,6 +24,8 @@ import {
   type Workflow,
 } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
 import { database, decisions, defaults, rooms, type Steps, trips } from './rig.ts'
+import { workOf } from '../../../packages/holdfast/src/services/context/service-work.ts'
+import { system } from 'holdfast/services'
 
 export const HOUR_MS = 3_600_000
 
@@ -179,8 +181,13 @@ export class PlannedRun {
 
 function sourceOf(declared: Workflow, parts?: object): ReplaySource {
   const options = { uses: [rooms], workflows: [declared], handlers: { run: () => {} }, ...parts }
+  const tripsService = service(trips, database, options)
+  // The planner needs none of the services that are called.
+  const travel = system('travel', {
+    services: [service(trips, database, { handlers: options.handlers })],
+  })
   return {
-    service: service(trips, database, options),
+    work: workOf(travel, tripsService),
     workflow: declared,
     runId: 't1',
     principal: undefined,

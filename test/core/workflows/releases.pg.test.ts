@@ -96,7 +96,7 @@ describe('releases', () => {
       write: ({ message }) => void warnings.push(message),
     }
 
-    const { uncheckedSteps } = await checkRuns(rig.trips, context.service, [])
+    const { uncheckedSteps } = await checkRuns(rig.trips, context.work, [])
     await rig.trips.query(`update hf.workflow_start set source = 'another'`)
     await admitRelease({ ...context, logs })
     await admitRelease({ ...context, logs })

@@ -1,8 +1,7 @@
 /**
  * A worker whose steps call a vendor with idempotency keys, and an operator who repairs its runs.
  */
-import type { Job, Workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { type Job, startWorker, type Workflow } from 'holdfast'
 import { z } from 'zod'
 import { runCli } from '../../support/command-line.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'

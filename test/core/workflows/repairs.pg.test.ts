@@ -3,8 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { job, type Workflow, workflow, type WorkflowSteps } from 'holdfast'
-import type { Risk } from 'holdfast/node'
+import { job, type Risk, type Workflow, workflow, type WorkflowSteps } from 'holdfast'
 import { z } from 'zod'
 import {
   abandonRun,

@@ -23,12 +23,8 @@ import type {
   WorkflowWaiter,
   WorkflowWriter,
 } from '../../../packages/holdfast/src/core/model/workflows/workflow-client.ts'
-import {
-  command,
-  contract,
-  event,
-  query,
-} from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract, query } from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../../packages/holdfast/src/core/model/event.ts'
 import { compensation } from '../../../packages/holdfast/src/calls/model/compensation.ts'
 import {
   type DatabaseDeclaration,

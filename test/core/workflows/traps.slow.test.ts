@@ -5,17 +5,8 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { getRandomValues, randomBytes, randomFillSync, randomInt, randomUUID } from 'node:crypto'
 import { after, test } from 'node:test'
-import {
-  command,
-  compensation,
-  contract,
-  edge,
-  service,
-  system,
-  workflow,
-  type WorkflowSnapshot,
-  type WorkflowSteps,
-} from 'holdfast'
+import { workflow, type WorkflowSnapshot, type WorkflowSteps } from 'holdfast'
+import { command, compensation, contract, edge, service, system } from 'holdfast/services'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { latency } from '../../../examples/recipes/latency.ts'

@@ -2,7 +2,8 @@
  * One worker in virtual time, whose traffic to the database is counted. Unlike the test kit, it replays a function only
  * when production does.
  */
-import { contract, service, sql, type Workflow } from 'holdfast'
+import type { Workflow } from 'holdfast'
+import { contract, service, sql } from 'holdfast/services'
 import { z } from 'zod'
 import type { Connection } from '../../../packages/holdfast/src/core/db/connection.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'

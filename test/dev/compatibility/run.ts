@@ -3,7 +3,7 @@
  *
  * Usage: node --conditions=holdfast-src test/dev/compatibility/run.ts GROUP [NAME...]
  */
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { isFull } from '../../support/level.ts'
 import { type Entry, loadGroup } from './entry.ts'

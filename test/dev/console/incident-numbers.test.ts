@@ -1,7 +1,8 @@
 /** Tests that the incident report and the SLO page explain their numbers, and agree. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, service, subscribe, system } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { contract, service, system } from 'holdfast/services'
 import { z } from 'zod'
 import type { Sources } from '../../../packages/dev/src/console/context.ts'
 import { Fleet } from '../../../packages/dev/src/console/fleet.ts'

@@ -4,7 +4,7 @@ import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 
 import { tmpdir } from 'node:os'
 import { join, matchesGlob } from 'node:path'
 import { test } from 'node:test'
-import { client, system } from 'holdfast'
+import { client, system } from 'holdfast/services'
 import marketSettings from '../../../examples/market/holdfast.deploy.json' with { type: 'json' }
 import { market } from '../../../examples/market/system.ts'
 import { shop as withWebhook } from '../../../examples/mount/system.ts'

@@ -1,6 +1,6 @@
 /** Reads generated Kubernetes manifests. The types have only the fields that tests use. */
 import assert from 'node:assert/strict'
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { parseAllDocuments } from 'yaml'
 import { generateKubernetes, parseSettings } from '../../../packages/dev/src/deploy/index.ts'
 

@@ -1,7 +1,7 @@
 /** Runs a schedule in the simulator, and judges what PGlite made of one. */
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import type { Outcome, Schedule } from './schedule.ts'
 

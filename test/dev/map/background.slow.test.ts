@@ -4,17 +4,8 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import {
-  contract,
-  edge,
-  query,
-  workflow,
-  schedule,
-  service,
-  sql,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { workflow, schedule, withPrepare } from 'holdfast'
+import { contract, edge, query, service, sql, system } from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 import {

@@ -23,7 +23,8 @@ function writeProject(name: string, services: string): string {
   mkdirSync(join(root, name), { recursive: true })
   writeFileSync(
     join(root, name, 'system.ts'),
-    `import { contract, edge, query, service, sql, system, withPrepare } from 'holdfast'
+    `import { withPrepare } from 'holdfast'
+import { contract, edge, query, service, sql, system } from 'holdfast/services'
      import { z } from 'zod'
      const one = z.object({})
      const get = (of: string) =>

@@ -1,7 +1,7 @@
 /** Tests `only` and `client` as declarations, and what the map shows for them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { client, edge, system } from 'holdfast'
+import { client, edge, system } from 'holdfast/services'
 import { buildMap, diffMaps } from '../../../packages/dev/src/map/index.ts'
 import { buildDiagram } from '../../../packages/dev/src/map/render/diagram.ts'
 import { groupByTeam } from '../../../packages/dev/src/map/render/group-by-team.ts'

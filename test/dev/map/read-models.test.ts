@@ -5,17 +5,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { Ajv2020 } from 'ajv/dist/2020.js'
-import {
-  contract,
-  edge,
-  event,
-  type Freshness,
-  query,
-  service,
-  sql,
-  subscribe,
-  system,
-} from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { contract, edge, type Freshness, query, service, sql, system } from 'holdfast/services'
 import { follow, projection, stream, streamHistory } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import {

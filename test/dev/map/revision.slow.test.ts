@@ -30,7 +30,8 @@ const plan = { deadline: '1s', input: 'id: z.string()', refuses: '', name: 'chec
 function write(root: string, { deadline, input, refuses, name }: typeof plan): void {
   writeFileSync(
     join(root, 'packages/payments/index.js'),
-    `import { command, contract, event } from 'holdfast'
+    `import { event } from 'holdfast'
+import { command, contract } from 'holdfast/services'
      import { z } from 'zod'
      export const payments = contract('payments', {
        charge: command({ input: z.object({ ${input} }), idempotencyKey: (i) => i.id, refuses: { ${refuses} } }),
@@ -39,7 +40,8 @@ function write(root: string, { deadline, input, refuses, name }: typeof plan): v
   )
   writeFileSync(
     join(root, 'shop/system.ts'),
-    `import { contract, edge, workflow, service, sql, system, subscribe } from 'holdfast'
+    `import { workflow, subscribe } from 'holdfast'
+import { contract, edge, service, sql, system } from 'holdfast/services'
      import { payments } from '@shop/payments'
      import { z } from 'zod'
      const db = (name: string) => sql({ migrations: new URL(name, 'file:///') })

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, query, service, sql, system, withPrepare } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { contract, edge, query, service, sql, system } from 'holdfast/services'
 import type { Freshness } from 'holdfast/internal'
 import { z } from 'zod'
 import { buildMap, renderText } from '../../../packages/dev/src/map/index.ts'

@@ -7,7 +7,7 @@ import {
 } from '../../../packages/holdfast/src/calls/policy/attempts.ts'
 import { Hedge } from '../../../packages/holdfast/src/calls/policy/hedge.ts'
 import { RetryBudget } from '../../../packages/holdfast/src/calls/policy/retry-budget.ts'
-import { backoffMs } from '../../../packages/holdfast/src/core/base/async/backoff.ts'
+import { backoffMs } from '../../../packages/holdfast/src/calls/policy/backoff.ts'
 import { percentile, seededRandom } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'
 

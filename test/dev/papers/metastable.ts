@@ -15,10 +15,8 @@ import {
   type BreakerOptions,
   CircuitBreaker,
 } from '../../../packages/holdfast/src/calls/policy/circuit-breaker.ts'
-import {
-  OUTCOME_TRAITS,
-  type OutcomeClass,
-} from '../../../packages/holdfast/src/calls/policy/outcome-class.ts'
+import { OUTCOME_TRAITS } from '../../../packages/holdfast/src/calls/policy/outcome-class.ts'
+import type { OutcomeClass } from '../../../packages/holdfast/src/core/http/status.ts'
 import { RetryBudget } from '../../../packages/holdfast/src/calls/policy/retry-budget.ts'
 import { payments } from '../../support/payments.ts'
 import { QueueSimulator } from '../../support/queue-simulator.ts'

@@ -4,19 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  withPrepare,
-  command,
-  contract,
-  edge,
-  event,
-  service,
-  sql,
-  system,
-  type System,
-  subscribe,
-  type SubscriptionOptions,
-} from 'holdfast'
+import { withPrepare, event, subscribe, type SubscriptionOptions } from 'holdfast'
+import { command, contract, edge, service, sql, system, type System } from 'holdfast/services'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel, isFull } from '../../support/level.ts'

@@ -3,17 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  command,
-  compensation,
-  contract,
-  edge,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { type SqlExecutor, withPrepare } from 'holdfast'
+import { command, compensation, contract, edge, service, sql, system } from 'holdfast/services'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'

@@ -3,19 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { event, workflow, subscribe } from 'holdfast'
 import {
   command,
   compensation,
   contract,
   edge,
-  event,
   external,
-  workflow,
   service,
   sql,
-  subscribe,
   system,
-} from 'holdfast'
+} from 'holdfast/services'
 import { type Check, explain, type Scenario, simulate } from 'holdfast-dev/sim'
 import { stub } from 'holdfast-dev/testing'
 import { z } from 'zod'

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
+import { withPrepare } from 'holdfast'
 import {
   command,
   contract,
@@ -13,8 +14,7 @@ import {
   sql,
   system,
   type System,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { explain, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { noRows, noServices, statementScenario } from '../../support/sim-statements.ts'

@@ -8,7 +8,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { withPrepare, contract, edge, query, service, sql, system } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { contract, edge, query, service, sql, system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'

@@ -7,7 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, service, sql, type SqlExecutor, system } from 'holdfast'
+import type { SqlExecutor } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'

@@ -8,7 +8,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { service, sql as sqlDatabase, subscribe, system } from 'holdfast'
+import { subscribe } from 'holdfast'
+import { service, sql as sqlDatabase, system } from 'holdfast/services'
 import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { byLevel, isFull } from '../../support/level.ts'

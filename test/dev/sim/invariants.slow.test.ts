@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, service, sql, system } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { bank, smallSystem, sleep } from './small-system.ts'

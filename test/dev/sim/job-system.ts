@@ -2,7 +2,8 @@
  * A service with jobs and workflows that take a long time. Each one records a row when it has finished.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { command, contract, job, workflow, service, sql, type SqlExecutor, system } from 'holdfast'
+import { job, workflow, type SqlExecutor } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Naps = z.object({ count: z.int(), ms: z.int() })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, service, sql, system } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { simulate } from 'holdfast-dev/sim'
 import { byLevel } from '../../support/level.ts'

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, type Duration, event, schedule, service, sql, subscribe, system } from 'holdfast'
+import { type Duration, event, schedule, subscribe } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast/services'
 import { type SimulateOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'

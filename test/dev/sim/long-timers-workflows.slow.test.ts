@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, on, workflow, service, sql, system } from 'holdfast'
+import { event, on, workflow } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { explain, type SimulateOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, type Duration, external, system } from 'holdfast'
+import type { Duration } from 'holdfast'
+import { contract, external, system } from 'holdfast/services'
 import {
   type Check,
   explain,

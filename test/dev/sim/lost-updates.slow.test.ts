@@ -7,16 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  command,
-  contract,
-  event,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  subscribe,
-} from 'holdfast'
+import { event, type SqlExecutor, subscribe } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { type WorkloadContext, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, query, service, sql, system, type System } from 'holdfast'
+import { contract, query, service, sql, system, type System } from 'holdfast/services'
 import { type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'

@@ -5,7 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { command, contract, edge, service, sql, subscribe, system, withPrepare } from 'holdfast'
+import { subscribe, withPrepare } from 'holdfast'
+import { command, contract, edge, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import {
   type Scenario,

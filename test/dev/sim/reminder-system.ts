@@ -1,17 +1,8 @@
 /**
  * A system with long timers: `reminders` emits delayed events, and `mailer` records and mails them.
  */
-import {
-  command,
-  contract,
-  type Duration,
-  event,
-  service,
-  sql,
-  subscribe,
-  type System,
-  system,
-} from 'holdfast'
+import { type Duration, event, subscribe } from 'holdfast'
+import { command, contract, service, sql, type System, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Reminder = z.object({ id: z.string(), seconds: z.number(), repeats: z.number().default(0) })

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, external, query, system } from 'holdfast'
+import { contract, external, query, system } from 'holdfast/services'
 import { type CustomServer, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { bank, smallSystem, sleep } from './small-system.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { explain, simulate, type SimulateOptions, type Violation } from 'holdfast-dev/sim'
 import { byLevel } from '../../support/level.ts'
 import { createNotes, notes } from './rehearsed/system.ts'

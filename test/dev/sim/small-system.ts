@@ -5,7 +5,8 @@
  * `deposit` has an idempotency key and is safe to retry. `tick` has none, and represents a handler
  * that was written without considering a lost response.
  */
-import { command, contract, event, service, sql, system, type System, subscribe } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { command, contract, service, sql, system, type System } from 'holdfast/services'
 import { z } from 'zod'
 
 const Deposit = z.object({ id: z.string(), cents: z.int() })

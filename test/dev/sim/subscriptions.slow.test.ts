@@ -2,17 +2,8 @@
  * Rolling deploys that add or remove a subscription, with several instances and injected faults.
  */
 import { test } from 'node:test'
-import {
-  command,
-  contract,
-  event,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  type System,
-  subscribe,
-} from 'holdfast'
+import { event, type SqlExecutor, subscribe } from 'holdfast'
+import { command, contract, service, sql, system, type System } from 'holdfast/services'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { byLevel } from '../../support/level.ts'

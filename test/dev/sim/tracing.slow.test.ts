@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { FinishedSpan, LogRecord } from 'holdfast/node'
+import type { FinishedSpan, LogRecord } from 'holdfast'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { byLevel } from '../../support/level.ts'
 import { findProtectedRun } from '../../support/seeds.ts'

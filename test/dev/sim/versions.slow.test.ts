@@ -95,7 +95,8 @@ suite('two versions of a system together', () => {
 function write(files: Project, { input, sent }: Version): void {
   writeFileSync(
     files.url('system.ts'),
-    `import { command, contract, edge, service, sql, system, withPrepare } from 'holdfast'
+    `import { withPrepare } from 'holdfast'
+import { command, contract, edge, service, sql, system } from 'holdfast/services'
      import { z } from 'zod'
      const db = () => sql({ migrations: new URL('./migrations/', import.meta.url) })
      const payments = contract('payments', {

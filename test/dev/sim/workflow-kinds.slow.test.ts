@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, service, sql, system, workflow } from 'holdfast'
+import { workflow } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { type SimulateOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { formatWorkflowCoverage } from '../../../packages/dev/src/cli/sim/case-coverage.ts'

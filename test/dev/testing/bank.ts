@@ -1,7 +1,7 @@
 /**
  * The contract of an external bank.
  */
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 export const bank = contract('bank', {

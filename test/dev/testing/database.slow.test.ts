@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, suite, test } from 'node:test'
-import { command, contract, query, service, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'

@@ -1,22 +1,8 @@
 /**
  * A small system that has one of everything that the test kit controls.
  */
-import {
-  command,
-  contract,
-  dependency,
-  edge,
-  event,
-  external,
-  query,
-  workflow,
-  schedule,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { dependency, event, workflow, schedule, subscribe, withPrepare } from 'holdfast'
+import { command, contract, edge, external, query, service, sql, system } from 'holdfast/services'
 import { jwt } from 'holdfast/jwt'
 import { z } from 'zod'
 import { bank } from './bank.ts'

@@ -2,7 +2,8 @@
  * A workflow that times out while its step waits for an SDK that cannot be aborted.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { command, contract, workflow, service, sql, system } from 'holdfast'
+import { workflow } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const State = z.object({ id: z.string() })

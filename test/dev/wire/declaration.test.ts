@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, edge, system, topic } from 'holdfast'
+import { command, contract, edge, system, topic } from 'holdfast/services'
 import { foreignService } from 'holdfast/auth'
 import { generateRedisPermissions, readConfig } from 'holdfast/internal'
 import { z } from 'zod'

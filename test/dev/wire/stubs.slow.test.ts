@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { edge } from 'holdfast'
+import { edge } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { stub } from 'holdfast-dev/testing'
 import { createStubMemory, serveStub } from '../../../packages/dev/src/stubs/index.ts'

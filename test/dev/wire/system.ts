@@ -1,19 +1,17 @@
 /**
  * A Holdfast service and a foreign one with calls, events and users in both directions.
  */
+import { event, subscribe, withPrepare } from 'holdfast'
 import {
   command,
   compensation,
   contract,
   edge,
-  event,
   query,
   service,
   sql,
-  subscribe,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { foreignService } from 'holdfast/auth'
 import { z } from 'zod'
 

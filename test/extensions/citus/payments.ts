@@ -1,17 +1,14 @@
 /** A distributed service with a tenant, an event and a job, for the tests that have no Citus. */
+import { event, type HandlerExecutor, job, subscribe } from 'holdfast'
 import {
   command,
   contract,
   type DatabaseDeclaration,
-  event,
-  type HandlerExecutor,
-  job,
   query,
   service,
   type Service,
   sql,
-  subscribe,
-} from 'holdfast'
+} from 'holdfast/services'
 import { distributed } from 'holdfast/citus'
 import { z } from 'zod'
 import { byTenantKey, Member } from '../../support/citus-services.ts'

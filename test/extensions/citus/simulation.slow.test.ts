@@ -1,7 +1,7 @@
 /** A distributed service and its migrations run on the embedded database, as ordinary tables. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { bank, createBank, database } from './payments.ts'
 

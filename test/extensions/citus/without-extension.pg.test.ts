@@ -1,7 +1,7 @@
 /** Tests a distributed service on a PostgreSQL server without Citus. `test/citus` has the tests with it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, service, type Service, sql, system } from 'holdfast'
+import { contract, service, type Service, sql, system } from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { distributed } from 'holdfast/citus'
 import { account } from '../../../examples/bank/account.ts'

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, external, service, sql, subscribe, system } from 'holdfast'
+import { subscribe } from 'holdfast'
+import { contract, external, service, sql, system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'

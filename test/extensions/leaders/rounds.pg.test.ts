@@ -4,13 +4,12 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { service, type SqlExecutor, system, withPrepare } from 'holdfast'
+import { type SqlExecutor, withPrepare } from 'holdfast'
+import { campaign, service, system } from 'holdfast/services'
 import { type Leader, leader } from 'holdfast/leaders'
-import { campaign } from 'holdfast/node'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { loadHost } from '../../../packages/holdfast/src/serve/load-host.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { readMigrations } from '../../../packages/holdfast/src/services/host/migrations.ts'
 import { Pool } from 'pg'
 import { z } from 'zod'
@@ -19,12 +18,13 @@ import { eventually } from '../../support/eventually.ts'
 import { startCandidate, write } from '../../support/leaders/rig.ts'
 import { ledger, ledgerDatabase } from '../../support/leaders/system.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
+import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
 
 async function startHost(url: string, declared: Leader<typeof ledger, SqlExecutor>) {
   const ledgerService = service(ledger, ledgerDatabase, { handlers: {}, leaders: [declared] })
   const connections = connectPostgres({ url, poolSize: 1 })
   const log: string[] = []
-  const host = await loadHost({
+  const host = await assembleHost({
     service: ledgerService,
     system: system('books', { services: [ledgerService] }),
     world: nodeWorld(httpNetwork()),

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, service } from 'holdfast'
+import { event } from 'holdfast'
+import { contract, service } from 'holdfast/services'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { recordsQuery, selectRecords } from 'holdfast/reconciliation'
 import { z } from 'zod'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { command, contract, edge, query, service, system } from 'holdfast'
+import { command, contract, edge, query, service, system } from 'holdfast/services'
 import { pagedRecords, reconcile, repairWith, selectRecords } from 'holdfast/reconciliation'
 import { z } from 'zod'
 import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'

@@ -1,6 +1,5 @@
 /** An instance of the bank, with the durability in `BANK_DURABILITY`. It tells its parent when it is ready. */
-import { system } from 'holdfast'
-import { serve } from 'holdfast/node'
+import { serve, system } from 'holdfast/services'
 import { bankService } from '../../../examples/bank/service.ts'
 
 const durability = process.env['BANK_DURABILITY'] === 'quorum' ? 'quorum' : 'server'

@@ -6,19 +6,17 @@
  * that the catalog's events update.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { withPrepare, event, subscribe } from 'holdfast'
 import {
-  withPrepare,
   command,
   contract,
   edge,
-  event,
   query,
   service,
   sql,
   system,
   type System,
-  subscribe,
-} from 'holdfast'
+} from 'holdfast/services'
 import { z } from 'zod'
 
 const Book = z.object({ isbn: z.string(), title: z.string() })

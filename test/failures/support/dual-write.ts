@@ -4,7 +4,7 @@
  * `sendBeforeCommit` calls the warehouse inside the transaction. `withOutbox` writes the message to
  * the outbox in the same transaction.
  */
-import { service, system, type System } from 'holdfast'
+import { service, system, type System } from 'holdfast/services'
 import { kysely } from 'holdfast/kysely'
 import { orders, ordersTables, buildWarehouse, sendToWarehouse } from './shop.ts'
 

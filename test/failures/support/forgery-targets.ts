@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { TestContext } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { type Fetch, safeFetch, type SafeFetchOptions } from 'holdfast/node'
+import { type Fetch, safeFetch, type SafeFetchOptions } from 'holdfast/calls'
 
 /** The usual protection, which looks at the text of the URL. */
 export async function sendAfterUrlCheck(url: string): Promise<void> {

@@ -5,8 +5,8 @@
  * A naive layer uses `fetch` with a timeout and three attempts. Otherwise the layer calls through
  * an edge with the given options.
  */
+import { withPrepare } from 'holdfast'
 import {
-  withPrepare,
   contract,
   edge,
   external,
@@ -16,7 +16,7 @@ import {
   sql,
   system,
   type System,
-} from 'holdfast'
+} from 'holdfast/services'
 import type { Allow } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

@@ -1,7 +1,8 @@
 /**
  * The market example with two flawed checkouts. The other services are the real ones.
  */
-import { edge, workflow, type Service, service, type System, system, withPrepare } from 'holdfast'
+import { workflow, withPrepare } from 'holdfast'
+import { edge, type Service, service, type System, system } from 'holdfast/services'
 import { inventory } from '../../../examples/market/inventory/contract.ts'
 import { inventoryService } from '../../../examples/market/inventory/service.ts'
 import { ledgerService } from '../../../examples/market/ledger/service.ts'

@@ -5,17 +5,8 @@
  * subscribes to both changes and stores the later one, judged either by the writers' wall clocks or
  * by the events' HLC timestamps.
  */
-import {
-  command,
-  contract,
-  event,
-  query,
-  service,
-  sql,
-  system,
-  type System,
-  subscribe,
-} from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { command, contract, query, service, sql, system, type System } from 'holdfast/services'
 import type { WorkloadContext } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

@@ -5,8 +5,8 @@
  * The price list is a stub, so a test can make it return any response.
  */
 import assert from 'node:assert/strict'
+import { withPrepare } from 'holdfast'
 import {
-  withPrepare,
   command,
   contract,
   edge,
@@ -17,7 +17,7 @@ import {
   sql,
   system,
   type System,
-} from 'holdfast'
+} from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

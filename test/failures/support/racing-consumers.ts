@@ -15,7 +15,6 @@ import {
   EVENT_MEDIA_TYPE,
   writeEnvelope,
 } from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
-import { receive } from '../../../packages/holdfast/src/core/events/consumer/consumer.ts'
 import {
   eventSystem,
   incomingRequest,
@@ -24,6 +23,7 @@ import {
   createTestContext,
 } from '../../support/event-world.ts'
 import { eventually } from '../../support/eventually.ts'
+import { receive } from '../../support/service-server.ts'
 
 /** A hook that runs after the handler's write and before its commit. */
 export type BeforeCommit = (tx: SqlExecutor) => Promise<void>

@@ -7,20 +7,18 @@
  * workload, faults and invariants: every line is packed exactly once and in order.
  */
 import assert from 'node:assert/strict'
+import { event, type SqlExecutor, subscribe } from 'holdfast'
 import {
   command,
   contract,
-  event,
   external,
   query,
   service,
   type Service,
   sql,
-  type SqlExecutor,
   system,
   type System,
-  subscribe,
-} from 'holdfast'
+} from 'holdfast/services'
 import {
   type FaultKind,
   type CustomServer,

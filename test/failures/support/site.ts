@@ -6,8 +6,8 @@
  * many frameworks does. On Holdfast, a handler makes its calls first and holds a connection only
  * during its transaction.
  */
+import { withPrepare } from 'holdfast'
 import {
-  withPrepare,
   contract,
   edge,
   external,
@@ -16,7 +16,7 @@ import {
   sql,
   system,
   type System,
-} from 'holdfast'
+} from 'holdfast/services'
 import type { CustomServer } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { stock } from './layers.ts'

@@ -2,16 +2,16 @@
  * A service whose queries differ only in their consistency level, for the tests of C5 and of the
  * simulator's replicas.
  */
+import { event } from 'holdfast'
 import {
   command,
   contract,
   type DatabaseOptions,
-  event,
   query,
   service,
   sql,
   system,
-} from 'holdfast'
+} from 'holdfast/services'
 import type { Freshness } from 'holdfast/internal'
 import { z } from 'zod'
 

@@ -5,8 +5,8 @@
  * calls `swipe` and retries in its own loop. `pay` calls `charge` and lets the edge retry.
  */
 import assert from 'node:assert/strict'
+import { withPrepare } from 'holdfast'
 import {
-  withPrepare,
   command,
   contract,
   edge,
@@ -15,7 +15,7 @@ import {
   sql,
   system,
   type System,
-} from 'holdfast'
+} from 'holdfast/services'
 import {
   type CustomServer,
   type CheckContext,

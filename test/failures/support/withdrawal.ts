@@ -3,7 +3,15 @@
  * and withdraws in another. There are ten accounts with 100 cents each. The isolation level decides
  * whether they can be overdrawn.
  */
-import { command, contract, service, sql, system, type Service, type System } from 'holdfast'
+import {
+  command,
+  contract,
+  service,
+  sql,
+  system,
+  type Service,
+  type System,
+} from 'holdfast/services'
 import type { TransactionIsolation } from '../../../packages/holdfast/src/core/model/executor.ts'
 import { z } from 'zod'
 

@@ -1,7 +1,8 @@
 /** Leaves work unfinished in a database, and finishes it. As a program, it does the former and then crashes. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { serve, startWorker } from 'holdfast/node'
+import { startWorker } from 'holdfast'
+import { serve } from 'holdfast/services'
 import { runCli } from '../../support/command-line.ts'
 import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'

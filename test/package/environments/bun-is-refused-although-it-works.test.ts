@@ -18,12 +18,12 @@ test("the program and the operator's commands run", async () => {
 })
 
 test('`import` and `require` reach the same Holdfast', async () => {
-  await project.run('bun both-formats.mjs holdfast holdfast/node')
+  await project.run('bun both-formats.mjs holdfast holdfast/services')
 })
 
 test('a service is refused', async () => {
   await assert.rejects(
-    project.run(`bun -e "await require('holdfast/node').serve({})"`),
+    project.run(`bun -e "await require('holdfast/services').serve({})"`),
     /`serve` needs Node\.js, but this is Bun 1/,
   )
 })

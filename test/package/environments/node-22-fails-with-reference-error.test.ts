@@ -57,7 +57,7 @@ for (const [command, version] of Object.entries({ dev: '24', sim: '22.18' }))
 test('an older Node.js is named as the problem', async () => {
   const pretend = `data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.1.0'})`
 
-  for (const program of [`-e "require('holdfast/node')"`, 'node_modules/.bin/holdfast'])
+  for (const program of [`-e "require('holdfast')"`, 'node_modules/.bin/holdfast'])
     await assert.rejects(
       project.run(`node --import "${pretend}" ${program}`),
       /Holdfast needs Node\.js 22 or later, but this is 20\.1\.0/,

@@ -41,12 +41,16 @@ export async function buildPreviousVersion(): Promise<string> {
 export async function installReleases(checkout: string): Promise<Record<Release, Project>> {
   const [runtime, dev] = VENDORED
   const [previous, current] = [emptyProject(), emptyProject()]
-  await previous.run(`cp -r '${import.meta.dirname}/app/.' .
+  const copyApplication = `cp -r '${import.meta.dirname}/app/.' .`
+  // The previous version had other entry points.
+  await previous.run(`${copyApplication}
+    sed -i.new -E "s#'holdfast(/services)?'#'holdfast/node'#" main.ts
+    sed -i.new "s#'holdfast/services'#'holdfast'#" services/system.ts
     mkdir vendor && cp '${checkout}'/*.tgz vendor
     echo '{ "name": "shop", "type": "module" }' > package.json
     npm install --no-audit ${runtime}@${vendored('')} pg@8 zod@4
     npm install --no-audit --save-dev ${dev}@${vendored('-dev')}`)
-  await current.run(`cp -a '${previous.folder}/.' .
+  await current.run(`cp -a '${previous.folder}/.' . && ${copyApplication}
     npm --prefix '${ROOT}' run add -- . --packages '${ROOT}'
     cmp node_modules/holdfast/package.json '${ROOT}/packages/holdfast/package.json'`)
   return { previous, current }

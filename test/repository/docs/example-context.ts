@@ -10,7 +10,7 @@ import * as holdfast from 'holdfast'
 import { type ProjectionReader, stream, streamHistory } from 'holdfast/event-sourcing'
 import type { LeaderLease } from 'holdfast/leaders'
 import { recordsQuery } from 'holdfast/reconciliation'
-import type { MountedSystem } from 'holdfast/node'
+import * as framework from 'holdfast/services'
 import type { World } from '../../../packages/holdfast/src/core/base/world/world.ts'
 import type { Stub } from 'holdfast-dev/testing'
 import type { Kysely } from 'kysely'
@@ -27,7 +27,8 @@ export { getConnInfo } from '@hono/node-server/conninfo'
 export { default as express } from 'express'
 export { z }
 
-const { command, compensation, contract, edge, event, query } = holdfast
+const { command, compensation, contract, edge, query } = framework
+const { event } = holdfast
 
 // Contracts and edges
 
@@ -87,30 +88,30 @@ export const toBank = edge(bank, { only: 'all', deadline: '3s' })
 // Services and systems
 
 export declare const migrations: URL
-export const database = holdfast.sql({ migrations })
+export const database = framework.sql({ migrations })
 export const account = stream('account', {
   events: [bank.deposited, bank.withdrawn],
   initial: () => ({}),
   evolve: (state) => state,
 })
 export const remind = holdfast.job({ name: 'remind', input: Order, run() {} })
-export declare const handlers: holdfast.ServiceOptions<
+export declare const handlers: framework.ServiceOptions<
   typeof orders,
   holdfast.SqlExecutor
 >['handlers']
-export declare const ordersService: holdfast.Service
-export declare const services: readonly holdfast.Service[]
-export declare const shop: holdfast.System
-export declare const market: holdfast.System
+export declare const ordersService: framework.Service
+export declare const services: readonly framework.Service[]
+export declare const shop: framework.System
+export declare const market: framework.System
 export declare const paymentsStub: Stub<undefined>
 export declare const mailer: holdfast.Dependency<Mailer>
-export declare const mounted: MountedSystem
+export declare const mounted: framework.MountedSystem
 export declare const world: World
 
 // What handlers receive
 
 export declare const tx: holdfast.SqlExecutor
-export declare const read: holdfast.PrepareContext<
+export declare const read: framework.PrepareContext<
   typeof orders.place,
   holdfast.SqlExecutor
 >['read']
@@ -161,7 +162,7 @@ export declare class Prices {
   lookUp(sku: string): number
 }
 export declare const PricesModule: new () => object
-export declare function createShop(prices: Prices): holdfast.System
+export declare function createShop(prices: Prices): framework.System
 export declare function userOf(request: IncomingMessage): object | undefined
 export declare function resolve(service: string): string
 export declare function createCharge(...args: unknown[]): Promise<z.infer<typeof Receipt>>

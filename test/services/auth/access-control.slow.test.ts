@@ -4,16 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { edge, system, type System } from 'holdfast'
-import { type AccessMode, type IncomingRequest, type TelemetryEvent } from 'holdfast/node'
+import { type AccessMode, edge, type IncomingRequest, system, type System } from 'holdfast/services'
+import type { TelemetryEvent } from 'holdfast'
 import { createClient } from '../../../packages/holdfast/src/calls/client/client.ts'
-import { loadHost } from '../../../packages/holdfast/src/serve/load-host.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import type { ConnectionPool } from '../../../packages/holdfast/src/core/db/connection.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import { readConfig } from '../../../packages/holdfast/src/services/config/config.ts'
-import { assertAcknowledged } from '../../../packages/holdfast/src/services/host/http-push.ts'
+import { assertAcknowledged } from '../../../packages/holdfast/src/core/events/transport/acknowledgment.ts'
 import { isOutage } from '../../../packages/holdfast/src/core/events/delivery/failures.ts'
 import {
   REPORT_INTERVAL_MS,
@@ -31,6 +30,7 @@ import {
   TABLES,
 } from '../../support/access-system.ts'
 import { pglite } from '../../support/databases.ts'
+import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
 
 type Denied = Extract<TelemetryEvent, { type: 'access.denied' }>
 type Request = Partial<IncomingRequest> & { readonly body?: unknown }
@@ -67,7 +67,7 @@ async function start(
   const world = { ...real, clock, timers: { after: real.timers.after.bind(real.timers) } }
   const connections = await poolOf(name)
   const denials: Denied[] = []
-  const host = await loadHost({
+  const host = await assembleHost({
     service: serviceOf(declared, name),
     system: declared,
     world,

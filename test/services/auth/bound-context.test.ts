@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, edge, event, query, service, withPrepare, workflow } from 'holdfast'
+import { event, withPrepare, workflow } from 'holdfast'
+import { command, contract, edge, query, service } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { insideTransaction } from '../../../packages/holdfast/src/core/db/transaction-context.ts'
@@ -18,12 +19,13 @@ import { newTrace } from '../../../packages/holdfast/src/core/telemetry/trace-co
 import { Deadline } from '../../../packages/holdfast/src/core/base/time/deadline.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
-import { workflowRuntimeOf } from '../../../packages/holdfast/src/core/workflows/runtime.ts'
 import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
 import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { bearer, startHarness } from './harness.ts'
 import { holdfast } from '../../support/holdfast.ts'
+import { WorkflowEngine } from '../../../packages/holdfast/src/core/workflows/engine.ts'
+import { JobEngine } from '../../../packages/holdfast/src/core/jobs/engine.ts'
 
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })
 const shape = { input: z.object({}), output: z.unknown() }
@@ -107,10 +109,8 @@ test('every function of a command and of a query acts for its own user', async (
     },
   })
   // The hooks need nothing else from the context of a host.
-  const { hooks } = workflowRuntimeOf({
-    database,
-    world,
-  } as Partial<ServiceContext> as ServiceContext)
+  const runtime = { database, world } as Partial<ServiceContext> as ServiceContext
+  const { hooks } = new WorkflowEngine(runtime, new JobEngine(runtime))
   const { send } = await startHarness(world, [frontService, backService], {
     hooks: [hooks],
     database,

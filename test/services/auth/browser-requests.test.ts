@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { command, contract, query, service } from 'holdfast'
+import { command, contract, query, service } from 'holdfast/services'
 import { apiKey, sessionCookie } from 'holdfast/auth'
 import { z } from 'zod'
 import { formatCookie } from '../../../packages/holdfast/src/services/server/http/cookies.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, query, service } from 'holdfast'
+import { command, contract, query, service } from 'holdfast/services'
 import { apiKey, type Authenticator, gatewayHeader, sessionCookie } from 'holdfast/auth'
 import { z } from 'zod'
 import { encodePrincipal } from '../../../packages/holdfast/src/core/runtime/principal.ts'

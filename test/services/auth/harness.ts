@@ -4,7 +4,6 @@
 import { inspect } from 'node:util'
 import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
 import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { createServiceServer } from '../../../packages/holdfast/src/services/host/service-server.ts'
 import {
   type ExternalService,
   system,
@@ -14,6 +13,8 @@ import type { Service } from '../../../packages/holdfast/src/services/model/serv
 import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'
 import type { WireHandler } from '../../../packages/holdfast/src/core/base/world/network.ts'
 import type { ManualWorld } from '../../support/manual-world.ts'
+import { createServiceServer, withWork } from '../../support/service-server.ts'
+import { hooksOf } from '../../../packages/holdfast/src/services/host/service-checks.ts'
 
 /** A request, such as `send('POST /orders', headers, body)`. */
 export type Send = (
@@ -50,23 +51,29 @@ export async function startHarness(
   const telemetry: TelemetryEvent[] = []
   const responses: unknown[] = []
   const start = (service: Service): ReturnType<typeof createServiceServer> =>
-    createServiceServer({
-      service,
-      system: system('test', {
-        services,
-        external: options.external ?? [],
-        clients: options.clients ?? [],
-        http: options.http ?? {},
+    createServiceServer(
+      withWork({
+        service,
+        system: system('test', {
+          services,
+          external: options.external ?? [],
+          clients: options.clients ?? [],
+          http: options.http ?? {},
+        }),
+        world,
+        database: noSql,
+        // `sendInternal` stands for any other service. Edges are tested elsewhere.
+        access: 'audit',
+        ...options,
+        hooks: [
+          hooksOf({ service, database: options.database ?? noSql }),
+          ...(options.hooks ?? []),
+        ],
+        resolve: (target) => `http://${target}:1`,
+        onTelemetry: (event) => telemetry.push(event),
+        wake: () => {},
       }),
-      world,
-      database: noSql,
-      // `sendInternal` stands for any other service. Edges are tested elsewhere.
-      access: 'audit',
-      ...options,
-      resolve: (target) => `http://${target}:1`,
-      onTelemetry: (event) => telemetry.push(event),
-      wake: () => {},
-    })
+    )
   const [first, ...others] = services
   await Promise.all(
     others.map(async (each) =>

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { createHmac, generateKeyPairSync, sign } from 'node:crypto'
 import { test } from 'node:test'
-import { contract, query, service } from 'holdfast'
+import { contract, query, service } from 'holdfast/services'
 import { jwt, type JwtOptions } from 'holdfast/jwt'
 import { createTestIssuer, type TestIssuer } from 'holdfast-dev/tokens'
 import { z } from 'zod'

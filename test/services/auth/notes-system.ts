@@ -2,20 +2,18 @@
  * A multi-tenant system. `notes` uses Kysely, and `audit` records its events with plain SQL. No
  * statement mentions the tenant, so only row-level security separates the tenants.
  */
+import { event, subscribe, withPrepare } from 'holdfast'
 import {
   command,
   contract,
   edge,
-  event,
   query,
   requirePrincipal,
   service,
   sql,
-  subscribe,
   system,
   type System,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { jwt, type JwtOptions } from 'holdfast/jwt'
 import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'

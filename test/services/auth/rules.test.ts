@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { test } from 'node:test'
-import { contract, query, service } from 'holdfast'
+import { contract, query, service } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'

@@ -4,19 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import {
-  command,
-  compensation,
-  contract,
-  edge,
-  event,
-  external,
-  query,
-  service,
-  subscribe,
-  subscribeBatch,
-  withPrepare,
-} from 'holdfast'
+import { event, subscribe, subscribeBatch, withPrepare } from 'holdfast'
+import { command, compensation, contract, edge, external, query, service } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { encodePrincipal } from '../../../packages/holdfast/src/core/runtime/principal.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, external, system } from 'holdfast'
+import { contract, external, system } from 'holdfast/services'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { byLevel } from '../../support/level.ts'

@@ -4,27 +4,29 @@
  */
 import assert from 'node:assert/strict'
 import {
-  command,
-  compensation,
-  contract,
   dependency,
-  edge,
   event,
-  type Principal,
   on,
   workflow,
   type WorkflowWriter,
-  service,
-  sql,
   type SqlExecutor,
   subscribe,
-  system,
   withPrepare,
   schedule,
 } from 'holdfast'
+import {
+  command,
+  compensation,
+  contract,
+  edge,
+  type Principal,
+  serve,
+  service,
+  sql,
+  system,
+} from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { jwt } from 'holdfast/jwt'
-import { serve } from 'holdfast/node'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { z } from 'zod'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'

@@ -3,18 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { event, subscribe } from 'holdfast'
 import {
   client,
   command,
   compensation,
   contract,
   edge,
-  event,
   external,
   query,
   service,
-  subscribe,
-} from 'holdfast'
+} from 'holdfast/services'
 import { z } from 'zod'
 import { encodePrincipal } from '../../../packages/holdfast/src/core/runtime/principal.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'

@@ -4,21 +4,23 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
+import { configuration } from 'holdfast'
 import {
   command,
-  configuration,
   contract,
   edge,
+  fetchHandler,
+  mount,
+  type MountedSystem,
   query,
   service,
   sql,
   system,
   withCalls,
-} from 'holdfast'
+} from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { decodeCursor, errorBody, readPage } from 'holdfast/http'
 import { jwt } from 'holdfast/jwt'
-import { fetchHandler, mount, type MountedSystem } from 'holdfast/node'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'

@@ -1,7 +1,7 @@
 /** Tests that the public port's own routes do not take the requests of a declared one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, query, service, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { test } from 'node:test'
-import { contract, edge, service, sql, system } from 'holdfast'
+import { contract, edge, service, sql, system } from 'holdfast/services'
 import {
   formatReceiptChanges,
   readerSuffix,

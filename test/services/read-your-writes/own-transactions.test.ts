@@ -3,14 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect } from 'holdfast/node'
 import { articles, buildBlog } from '../../support/read-model/system.ts'
+import { connectSystem } from 'holdfast/services'
 
 // The warning precedes the first statement.
 const noDatabase = { '~schema': 'hf', query: () => Promise.reject(new Error('no database')) }
 
 const emitTwice = async (freshness: 'primary' | 'read-your-writes'): Promise<void> => {
-  const events = connect({ system: buildBlog({ freshness }).backend })
+  const events = connectSystem(buildBlog({ freshness }).backend)
   for (const name of ['a', 'b'])
     await assert.rejects(events.in(noDatabase).emit(articles.posted, { name }), /no database/)
 }

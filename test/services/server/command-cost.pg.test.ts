@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, test } from 'node:test'
+import type { SqlExecutor } from 'holdfast'
 import {
   client,
   command,
@@ -13,13 +14,12 @@ import {
   type Service,
   service,
   sql,
-  type SqlExecutor,
   system,
-} from 'holdfast'
+} from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { createClient } from '../../../packages/holdfast/src/calls/client/client.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
 import type { ConnectionPool } from '../../../packages/holdfast/src/core/db/connection.ts'

@@ -1,7 +1,7 @@
 /** A download whose body uses a degraded result says so, or fails. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, query, service, sql, system } from 'holdfast'
+import { contract, edge, query, service, sql, system } from 'holdfast/services'
 import { download } from 'holdfast/http'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'

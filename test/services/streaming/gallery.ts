@@ -1,16 +1,7 @@
 /** A service with an upload, a download, a channel and a watched job. */
 import { buffer } from 'node:stream/consumers'
-import {
-  type BasePrepareContext,
-  command,
-  contract,
-  job,
-  query,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-} from 'holdfast'
+import { type BasePrepareContext, job, type SqlExecutor } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { apiKey, type Authenticator } from 'holdfast/auth'
 import {
   type Download,

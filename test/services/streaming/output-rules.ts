@@ -1,7 +1,7 @@
 /** The rules of a workflow's output stream, which run on PGlite and on PostgreSQL. */
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { readEvents } from '../../../packages/dev/src/sim/cluster/streamed-responses.ts'
 import { createWriter, type Script, textOf } from './writer.ts'
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { buffer } from 'node:stream/consumers'
 import { after, before, beforeEach, suite, test } from 'node:test'
 import { inspect } from 'node:util'
-import { edge } from 'holdfast'
+import { edge } from 'holdfast/services'
 import { jwt } from 'holdfast/jwt'
 import { readEvents, startTestSystem, type TestSystem } from 'holdfast-dev/testing'
 import {

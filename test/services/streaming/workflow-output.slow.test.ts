@@ -1,7 +1,7 @@
 /** The output streams of workflows in the test kit and the simulator, and their declarations. */
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
-import { command, compensation, contract, service, sql } from 'holdfast'
+import { command, compensation, contract, service, sql } from 'holdfast/services'
 import { download, serverSentEvents } from 'holdfast/http'
 import { readEvents, simulate, type WorkloadContext } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'

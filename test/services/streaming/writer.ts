@@ -1,14 +1,6 @@
 /** A service whose command starts a workflow and responds with its output. */
-import {
-  command,
-  contract,
-  query,
-  service,
-  sql,
-  system,
-  workflow,
-  type WorkflowSteps,
-} from 'holdfast'
+import { workflow, type WorkflowSteps } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { serverSentEvents, watchWorkflow } from 'holdfast/http'
 import { sharded } from 'holdfast/sharding'

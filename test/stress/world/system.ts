@@ -2,8 +2,8 @@
  * The simulated version of the stress test system. `writers` emits ordered (`kept`), unordered
  * (`loose`) and delayed (`later`) events. `readers` records them and occasionally fails at random.
  */
-import { command, contract, event, service, sql, system, subscribe } from 'holdfast'
-import type { SqlExecutor } from 'holdfast'
+import { event, type SqlExecutor, subscribe } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Payload = z.object({ id: z.string(), key: z.string(), n: z.int() })

@@ -1,6 +1,6 @@
 /** Leaves failed work in a database. */
 import assert from 'node:assert/strict'
-import { type RunningWorker, startWorker } from 'holdfast/node'
+import { type RunningWorker, startWorker } from 'holdfast'
 import pg from 'pg'
 import { eventually } from '../eventually.ts'
 import { freePorts } from '../free-ports.ts'

@@ -1,6 +1,5 @@
 /** A worker with one job, which writes to the application's table `greeted`. */
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import { z } from 'zod'
 
 export const greet = job({

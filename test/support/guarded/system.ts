@@ -1,7 +1,7 @@
 /**
  * A fixture for `holdfast explain`: a shop that calls a service with a quota.
  */
-import { contract, edge, query, service, sql, system } from 'holdfast'
+import { contract, edge, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Item = z.object({ sku: z.string() })

@@ -1,6 +1,6 @@
 /** Leaves work unfinished in the databases of `system.ts`, and checks that it finishes later. */
 import assert from 'node:assert/strict'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { freshPostgresUrl } from '../databases.ts'
 import { queryOnce } from '../postgres-cluster.ts'
 import { place, type RunningShop, type ShopUrls, waitForRow } from '../shop/shop.ts'

@@ -2,19 +2,8 @@
  * A system in which an order starts an event, two runs and a job, which all wait while `ledger` is down.
  * `test/golden/stored-work` contains its rows, so its declarations must stay compatible with them.
  */
-import {
-  command,
-  contract,
-  edge,
-  event,
-  job,
-  workflow,
-  service,
-  sql,
-  subscribe,
-  system,
-} from 'holdfast'
-import type { HandlerExecutor, System } from 'holdfast'
+import { event, type HandlerExecutor, job, subscribe, workflow } from 'holdfast'
+import { command, contract, edge, service, sql, system, type System } from 'holdfast/services'
 import { z } from 'zod'
 
 const Order = z.object({ id: z.string() })

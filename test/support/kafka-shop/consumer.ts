@@ -1,5 +1,5 @@
 /** Runs `ledger` in a process of its own, until SIGTERM or the end of its parent. */
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { declareShop } from './system.ts'
 
 process.once('disconnect', () => process.exit(1))

@@ -2,19 +2,17 @@
  * A system that uses Kafka in all three ways. `orders` sends `placed` to `ledger` over an edge, and
  * publishes `shipped` on the topic `<name>.out`. `ledger` also consumes the topic `<name>.in`.
  */
+import { event, subscribe, type SubscriptionOptions } from 'holdfast'
 import {
   command,
   contract,
-  event,
   external,
   service,
   sql,
-  subscribe,
-  type SubscriptionOptions,
   system,
   type System,
   topic,
-} from 'holdfast'
+} from 'holdfast/services'
 import { z } from 'zod'
 
 const Step = z.object({ key: z.string(), n: z.int() })

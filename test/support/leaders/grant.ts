@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import type { LeaderLease } from 'holdfast/leaders'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/serve/connections.ts'
-import { leadersFeature } from '../../../packages/holdfast/src/extensions/leaders/feature.ts'
+import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
+import { leadersExtension } from '../../../packages/holdfast/src/extensions/leaders/extension.ts'
 import { leaderStores } from '../../../packages/holdfast/src/extensions/leaders/leader-store.ts'
 import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
@@ -18,7 +18,7 @@ export async function grant(url: string, holder: string): Promise<LeaderLease> {
   const world = nodeWorld(httpNetwork())
   const database = openDatabase(connectPostgres({ url }), world)
   try {
-    await migrate(database, [], { features: [{ ...leadersFeature, isUsed: true }] })
+    await migrate(database, [], { features: [{ ...leadersExtension, isUsed: true }] })
     const options = {
       world,
       database,

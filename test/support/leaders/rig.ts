@@ -1,7 +1,7 @@
 /** Helpers for tests of leader election on PostgreSQL, in real time. */
 import assert from 'node:assert/strict'
 import type { LeaderLease } from 'holdfast/leaders'
-import { campaign, type CampaignOptions, fence } from 'holdfast/node'
+import { campaign, type CampaignOptions, fence } from 'holdfast/services'
 import { Client } from 'pg'
 import { eventually } from '../eventually.ts'
 

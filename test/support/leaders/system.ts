@@ -2,20 +2,17 @@
  * A ledger whose leader imports one numbered line from a bank in each round. It also reports its
  * token to the bank, and requests one payout per round.
  */
+import { event, type SqlExecutor, subscribe, withPrepare } from 'holdfast'
 import {
   command,
   contract,
   edge,
-  event,
   query,
   service,
   sql,
-  type SqlExecutor,
-  subscribe,
   type System,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { acceptToken, type Leader, leader } from 'holdfast/leaders'
 import { z } from 'zod'
 

@@ -2,7 +2,7 @@
  * A worker for a test to kill. Its arguments are the module with `CLIENTS`, their URL, and where each transaction
  * stops: `before` its commit, which it reports with a line, or `after` it.
  */
-import { startWorker } from 'holdfast/node'
+import { startWorker } from 'holdfast'
 import { markCommit } from './commit-proxy.ts'
 import { declareWork } from './work.ts'
 

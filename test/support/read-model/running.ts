@@ -1,6 +1,5 @@
 /** Runs `articles` and `feed` on PostgreSQL, behind one public port. */
-import type { Freshness } from 'holdfast'
-import { serve } from 'holdfast/node'
+import { type Freshness, serve } from 'holdfast/services'
 import { buildBlog } from './system.ts'
 
 /** Starts the two services, each on a database from `createDatabase`. */

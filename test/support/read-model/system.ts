@@ -1,19 +1,16 @@
 /** A blog: `feed` is a read model of `articles`, and `web` calls both. */
+import { event, type SqlExecutor, subscribe, withPrepare } from 'holdfast'
 import {
   command,
   contract,
   edge,
-  event,
   type Freshness,
   query,
   service,
   sql,
-  type SqlExecutor,
-  subscribe,
   system,
   withCalls,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { follow, stream, streamHistory } from 'holdfast/event-sourcing'
 import { scatterGather, sharded } from 'holdfast/sharding'
 import { z } from 'zod'

@@ -1,6 +1,6 @@
 /** Runs the system in `system.ts` on PostgreSQL. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import pg from 'pg'
 import type { ReconciliationStatus } from '../../../packages/holdfast/src/extensions/reconciliation/declarations/reconciliation-status.ts'
 import { freshPostgresUrl } from '../databases.ts'

@@ -1,21 +1,18 @@
 /**
  * A source of items, and a copy that follows its events and reconciles itself with it.
  */
+import { event, type SqlExecutor, subscribe, withPrepare } from 'holdfast'
 import {
   command,
   contract,
   edge,
-  event,
   external,
   query,
   service,
   sql,
-  type SqlExecutor,
-  subscribe,
   type System,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import {
   reconcile,
   type ReconciliationOptions,

@@ -2,22 +2,18 @@
  * The system of the replica tests. `store` keeps versioned registers and has a query at each level.
  * `front` passes requests on to it, reads through a cache, and reads again for each event.
  */
+import { event, workflow, type SqlExecutor, subscribe, withPrepare } from 'holdfast'
 import {
   command,
   contract,
   edge,
-  event,
   type Freshness,
   query,
-  workflow,
   service,
   sql,
-  type SqlExecutor,
-  subscribe,
   system,
   type System,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { z } from 'zod'
 
 const Key = z.object({ key: z.string() })

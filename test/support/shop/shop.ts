@@ -3,20 +3,19 @@
  * and starts a workflow, and `ledger` writes one line for each event.
  */
 import assert from 'node:assert/strict'
+import { event, workflow, schedule, subscribe } from 'holdfast'
 import {
   command,
   contract,
-  event,
-  workflow,
-  schedule,
+  type RunningSystem,
+  serve,
+  type ServeOptions,
   service,
   sql,
-  subscribe,
   system,
-} from 'holdfast'
-import type { System } from 'holdfast'
+  type System,
+} from 'holdfast/services'
 import { acceptToken } from 'holdfast/leaders'
-import { type RunningSystem, serve, type ServeOptions } from 'holdfast/node'
 import { z } from 'zod'
 import { eventually } from '../eventually.ts'
 import { queryOnce } from '../postgres-cluster.ts'

@@ -2,25 +2,19 @@
  * A system with a workflow, a schedule and a leader, for tests of the map. It is only
  * analyzed, and never runs.
  */
+import { event, on, type Workflow, workflow, schedule, subscribe, withPrepare } from 'holdfast'
 import {
   command,
   compensation,
   contract,
   edge,
-  event,
   external,
-  on,
   query,
-  type Workflow,
-  workflow,
-  schedule,
   service,
   sql,
-  subscribe,
   type System,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
 

@@ -2,20 +2,17 @@
  * The system of the quorum tests. `vault` stores an item, and then tells `mirror` about it twice: with
  * an event, and from a workflow.
  */
+import { event, workflow, type SqlExecutor, subscribe } from 'holdfast'
 import {
   command,
   contract,
   edge,
-  event,
   query,
-  workflow,
   service,
   sql,
-  type SqlExecutor,
-  subscribe,
   system,
   type System,
-} from 'holdfast'
+} from 'holdfast/services'
 import type { Durability } from '../../../packages/holdfast/src/core/model/executor.ts'
 import { z } from 'zod'
 

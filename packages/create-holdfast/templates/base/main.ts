@@ -1,5 +1,5 @@
 // The production entry point. During development, use `npm run dev`.
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { app } from './system.ts'
 
 const telemetry = process.env['OTEL_EXPORTER_OTLP_ENDPOINT']

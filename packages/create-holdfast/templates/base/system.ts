@@ -1,4 +1,4 @@
-import { external, system } from 'holdfast'
+import { external, system } from 'holdfast/services'
 import { inventoryService } from './inventory/service.ts'
 import { ordersService } from './orders/service.ts'
 import { payments } from './payments/contract.ts'

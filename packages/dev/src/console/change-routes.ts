@@ -5,7 +5,7 @@
  *   C1. A change to a service is audited in that service's database. A fault or a request from the
  *       explorer is audited in the console's storage before it takes effect.
  */
-import { formatDuration, Parameters, forwardChange, RequestError } from 'holdfast/internal'
+import { formatDuration, Parameters, RequestError } from 'holdfast/internal'
 import type { Fault } from './api.ts'
 import type { ConsoleContext } from './context.ts'
 import { declaredMapOf } from './declared-map.ts'
@@ -19,21 +19,21 @@ export const CHANGE_ROUTES: Handlers<'POST'> = {
   'POST /api/reconciliation/compare': {
     parameters: ['service', 'name', 'reason'],
     run: async (context, given) => {
-      await forwardChange(context, given, 'reconciliations.compare')
+      await context.change(given.text('service'), 'reconciliations.compare', given.all())
       return { message: 'The comparison is due now.' }
     },
   },
   'POST /api/shards/resume': {
     parameters: ['service', 'id'],
     run: async (context, given) => {
-      await forwardChange(context, given, 'shards.resume')
+      await context.change(given.text('service'), 'shards.resume', given.all())
       return { message: 'The move is being resumed.' }
     },
   },
   'POST /api/shards/revert': {
     parameters: ['service', 'id', 'reason'],
     run: async (context, given) => {
-      await forwardChange(context, given, 'shards.revert')
+      await context.change(given.text('service'), 'shards.revert', given.all())
       return { message: 'The move is being reverted.' }
     },
   },

@@ -1,29 +1,29 @@
 /**
  * Runs the runtime's console on the admin ports of a fleet, and adds the routes that need what the instances report.
  */
-import { type AnyHandler, CONSOLE_ROUTES, type RouteContext, type Viewer } from 'holdfast/internal'
+import { type AnyHandler, CONSOLE_ROUTES, applicationOf, type Viewer } from 'holdfast/internal'
 import { CHANGE_ROUTES } from './change-routes.ts'
 import type { ConsoleContext } from './context.ts'
 import { READ_ROUTES } from './read-routes.ts'
-import type { Handler } from './route.ts'
+import type { FleetContext, Handler } from './route.ts'
 import { findEventRootCause } from './store/logs.ts'
 import { HOUR_MS } from './store/tallies.ts'
 import { findWorkflowTraceIds } from './store/traces.ts'
 import { buildTimeline, copyAudit } from './timeline.ts'
 
-type Context = ConsoleContext & RouteContext
-type RouteTable = Record<string, AnyHandler<Context>>
+type RouteTable = Record<string, AnyHandler<FleetContext>>
 
 /** Returns all routes, and the function that creates their context. */
 export function createFleetBackend(context: ConsoleContext): {
   routes: RouteTable
-  openContext: (user: Viewer) => Context
+  openContext: (user: Viewer) => FleetContext
 } {
   const {
     fleet,
     storage,
     world: { clock },
   } = context
+  const application = applicationOf(context.system)
   return {
     // Traces and logs can quote anything, so these routes have no form without payloads.
     routes: {
@@ -34,6 +34,8 @@ export function createFleetBackend(context: ConsoleContext): {
     openContext: (user) => ({
       ...context,
       user,
+      application,
+      hasDeclarations: true,
       clock,
       read: (service, operation, parameters) => fleet.read(service, operation, parameters),
       async change(service, operation, parameters) {

@@ -11,11 +11,13 @@ import { setMaxListeners } from 'node:events'
 import {
   formatOrigin,
   type OperationResults,
+  RequestError,
   type ServiceSnapshot,
   sleep,
   type System,
+  toServiceSnapshot,
+  type WorkerSnapshot,
   type World,
-  RequestError,
 } from 'holdfast/internal'
 import { AdminError } from './admin-client.ts'
 import { AttachedInstance, type Attachment } from './attached-instance.ts'
@@ -115,7 +117,11 @@ export class Fleet {
     if (this.#snapshots === undefined || atMs - this.#snapshots.atMs >= SNAPSHOT_MS) {
       const results = this.instances
         .filter(({ state }) => state === 'up')
-        .map(async (each) => each.call<ServiceSnapshot[]>('inspect', {}, 3_000).catch(() => []))
+        .map(async (each) =>
+          (await each.call<WorkerSnapshot[]>('inspect', {}, 3_000).catch(() => [])).map(
+            toServiceSnapshot,
+          ),
+        )
       this.#snapshots = { atMs, all: Promise.all(results).then((all) => all.flat()) }
     }
     return this.#snapshots.all

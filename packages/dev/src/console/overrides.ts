@@ -1,7 +1,7 @@
 /**
  * Finds the overrides of an edge on the map.
  */
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import type { Override } from 'holdfast/internal'
 import type { MapEdge } from './api.ts'
 import type { DeclaredEdge } from './declared-map.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract } from 'holdfast'
+import { command, contract } from 'holdfast/services'
 import { z } from 'zod'
 import { createStubMemory, serveStub } from './stub-server.ts'
 import { stub, type StubOptions } from './stub.ts'

@@ -3,13 +3,14 @@
  */
 import {
   type AnyPrincipal,
+  applicationOf,
   assertKnownOptions,
-  type Duration,
-  type PrincipalOf,
   type CallOptions,
   type Contract,
   createHoldfast,
+  type Duration,
   durationMs,
+  type PrincipalOf,
   readTimeoutMs,
   type ResponseStream,
   serviceOfSubject,
@@ -17,6 +18,7 @@ import {
   toDate,
   toFetchResponse,
   validate,
+  watchPgPools,
 } from 'holdfast/internal'
 import { openPgliteMemory } from '../pglite/index.ts'
 import {
@@ -51,13 +53,16 @@ export async function openTestSystem(
   assertKnownOptions('startTestSystem', options, OPTIONS)
   const runs = await startRuns(system, options)
   const issuer = createTestIssuer({ system, clock: { wallMs: () => runs.current.wallMs } })
+  const application = applicationOf(system)
+  watchPgPools()
   return {
     ...createHoldfast({
-      system,
+      application,
       waits: waitInSimulatedTime(runs),
-      onOverride: (subject) => runs.current.refreshOverrides(serviceOfSubject(system, subject)),
+      onOverride: (subject) =>
+        runs.current.refreshOverrides(serviceOfSubject(application, subject)),
       async transact(subject, work) {
-        const [service, run] = [serviceOfSubject(system, subject), runs.current]
+        const [service, run] = [serviceOfSubject(application, subject), runs.current]
         const query = async (text: string, params: readonly unknown[] = []) => {
           // The statement determines the type of its rows.
           const rows = (await run.query(service, text, params)) as never[]

@@ -1,7 +1,7 @@
 /**
  * Starts the test kit, and loads the simulator only then.
  */
-import type { DatabaseOptions } from 'holdfast'
+import type { DatabaseOptions } from 'holdfast/services'
 import { isSystem, type System, type WorkerDeclarations, workerSystem } from 'holdfast/internal'
 import { assertPlatformRuns } from '../platform/index.ts'
 import type { TestSystem, TestSystemOptions } from './test-system.ts'

@@ -4,12 +4,12 @@
 import { HoldfastError } from '../core/base/errors/error.ts'
 import type { Network } from '../core/base/world/world.ts'
 import { assertKnownOptions, invalidDeclaration } from '../core/model/options.ts'
-import type { Call } from '../core/model/handler.ts'
 import { type ClientOptions as CallerOptions, createClient as createCall } from './client/client.ts'
 import { httpNetwork } from './http/network.ts'
-import { nodeWorld } from '../serve/connections.ts'
+import { nodeWorld } from '../core/base/world/node.ts'
 import { applicationTracer } from '../core/telemetry/process/joining-tracer.ts'
 import { type MutualTlsOptions, mutualTlsNetwork } from './tls/tls-network.ts'
+import type { Call } from './model/call.ts'
 
 /** The options of `createClient`. */
 export interface ClientOptions extends Omit<CallerOptions, 'world' | 'resolve' | 'unreachable'> {

@@ -11,7 +11,7 @@ import type { Statement } from '../core/db/connection.ts'
 import { HoldfastError } from '../core/base/errors/error.ts'
 import { nodeClock, nodeRandom } from '../core/base/world/node.ts'
 import { uuid } from '../core/base/world/random.ts'
-import { FEATURES } from '../serve/extensions.ts'
+import { ALL_TABLES } from '../serve/extensions.ts'
 import {
   closeOutdatedCopies,
   compareOwners,
@@ -126,7 +126,7 @@ async function repair(
   audit: Statement,
 ): ReturnType<typeof repairRestore> {
   const installed = await listInstalledFeatures(database)
-  const statements = FEATURES.filter(({ name }) => installed.has(name)).flatMap(
+  const statements = ALL_TABLES.filter(({ name }) => installed.has(name)).flatMap(
     (each) => each.afterRestoreSql ?? [],
   )
   return repairRestore(database, { skipIds, statements, audit })

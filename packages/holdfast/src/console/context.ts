@@ -2,12 +2,12 @@
  * What a route works with: the user, the services, and a way to run their operator actions.
  */
 import type { Clock } from '../core/base/world/world.ts'
-import type { OperationResults } from '../serve/extensions.ts'
-import type { ServiceSnapshot } from '../core/metrics/snapshot.ts'
-import type { System } from '../services/model/system.ts'
+import type { WorkResults } from '../core/worker/operations.ts'
+import type { WorkerSnapshot } from '../core/metrics/snapshot.ts'
 import type { AuditRow } from './api/audit.ts'
 import type { Gathered } from './api/conventions.ts'
 import { RequestError } from './request-error.ts'
+import type { Application } from '../core/runtime/work.ts'
 
 /** A user of the console. Only the value `true` grants a permission. */
 export interface ConsoleUser {
@@ -29,20 +29,19 @@ export interface Viewer {
 }
 
 /** Runs an operator action on a service. @throws RequestError */
-export type RunAction = <Name extends keyof OperationResults>(
+export type RunAction<Results = WorkResults> = <Name extends keyof Results>(
   service: string,
   operation: Name,
   parameters?: object,
-) => Promise<OperationResults[Name]>
+) => Promise<Results[Name]>
 
 /** The context of one request. */
 export interface RouteContext {
   readonly user: Viewer
-  /**
-   * If it was read from the database, a service has only its `name` and `jobs`, which include those of workflows and
-   * schedules, and `stored-system.ts` lists the operations that can run. It has no services before the tables exist.
-   */
-  readonly system: System
+  /** It has no workers before the tables exist. */
+  readonly application: Application
+  /** False if it has only the names that the database stores. `stored-work.ts` then lists the operations that can run. */
+  readonly hasDeclarations: boolean
   readonly clock: Clock
   readonly read: RunAction
   /** Runs an action that makes a change, and audits it under the user's name. */
@@ -53,7 +52,7 @@ export interface RouteContext {
 
 /** What a console knows from the instances, beyond what their databases hold. */
 export interface Observations {
-  snapshots(): Promise<readonly ServiceSnapshot[]>
+  snapshots(): Promise<readonly WorkerSnapshot[]>
   findWorkflowTraceIds(service: string, name: string, id: string): string[]
   /** Returns what a subscriber logged about an event. */
   findEventRootCause(event: { traceId: string; subscription: string; id: string }): string | null

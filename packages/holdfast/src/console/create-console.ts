@@ -2,9 +2,8 @@
  * The console that an application mounts behind its own login (ADR 0128).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import type { DatabaseOptions } from '../core/client/connect.ts'
-import { fetchHandler, nodeListener, NodeRequest } from '../core/http/node/mount.ts'
-import { withinLimit } from '../serve/frameworks/forward.ts'
+import type { DatabaseSource } from '../core/client/application-pool.ts'
+import { fetchHandler, nodeListener, NodeRequest, withinLimit } from '../core/http/node/mount.ts'
 import { HoldfastError } from '../core/base/errors/error.ts'
 import type { WireResponse } from '../core/base/world/network.ts'
 import { assertKnownOptions } from '../core/model/options.ts'
@@ -16,7 +15,7 @@ import { messageOf } from './request-error.ts'
 type MaybeUser = ConsoleUser | null | undefined
 
 /** Options for `createConsole`. `Incoming` is the request of the framework, or the context of Hono. */
-export interface ConsoleOptions<Incoming> extends DatabaseOptions {
+export interface ConsoleOptions<Incoming> extends DatabaseSource {
   /**
    * Returns the signed-in user with their permissions, or nothing, which results in 401. It is called for every
    * request, with the first argument of `node` or `fetch`. An error that it throws goes to the framework.

@@ -8,29 +8,28 @@
  *   D3. Each request reads the list of services again, so any process can serve any request.
  *   D4. The console creates and migrates no tables.
  */
-import { connectIdle, type DatabaseOptions } from '../core/client/connect.ts'
-import { httpNetwork } from '../calls/http/network.ts'
-import { nodeWorld } from '../serve/connections.ts'
+import { connectIdle } from '../core/client/connect.ts'
+import type { DatabaseSource } from '../core/client/application-pool.ts'
+import { createNodeTimerWheel, nodeClock, nodeRandom } from '../core/base/world/node.ts'
 import { Semaphore } from '../core/db/postgres/semaphore.ts'
 import { assert } from '../core/base/errors/assert.ts'
 import { isHoldfastError } from '../core/base/errors/error.ts'
-import { createNodeTimerWheel } from '../core/base/world/node.ts'
-import type { World } from '../core/base/world/world.ts'
 import type { Database } from '../core/db/database.ts'
 import { DatabaseView } from '../core/db/database-view.ts'
-import { openDatabase } from '../core/db/create-database.ts'
 import { outsideTransaction } from '../core/db/transaction-context.ts'
 import { verifyFrameworkVersion } from '../core/db/migrations/framework-migrations.ts'
-import { FEATURES, type OperationResults } from '../serve/extensions.ts'
+import { WORK_OPERATIONS, type WorkResults } from '../core/worker/operations.ts'
 import { registerOperations, runOperation } from '../core/operate/registry.ts'
-import { featureTablesFor } from '../services/host/service-extension.ts'
-import type { Service } from '../services/model/service.ts'
-import type { System } from '../services/model/system.ts'
 import type { RouteContext, RunAction, Viewer } from './context.ts'
 import type { ConsoleBackend } from './handler.ts'
 import { describeFailure, RequestError } from './request-error.ts'
 import { ROUTES } from './route-table.ts'
-import { assertHasCodeFor, readStoredSystem } from './stored-system.ts'
+import type { Application, Work } from '../core/runtime/work.ts'
+import { WORKER } from '../core/model/worker-name.ts'
+import { assertNeedsNoCode, readStoredWork } from './stored-work.ts'
+import { selectTables } from '../core/runtime/table-set.ts'
+import { WORK_TABLES } from '../core/workflows/table-set.ts'
+import { openApplicationDatabase } from '../core/client/open-database.ts'
 
 const SLOTS = 2
 const WAITERS_MAX = 100
@@ -40,9 +39,9 @@ const READ_MS_MAX = 10_000
 /** The backend of the mounted console, and of `holdfast console` with `DATABASE_URL`. */
 export class DatabaseBackend implements ConsoleBackend<RouteContext> {
   readonly routes: ConsoleBackend<RouteContext>['routes'] = ROUTES
-  readonly #options: DatabaseOptions
-  readonly #operations = registerOperations(FEATURES)
-  readonly #world: World = { ...nodeWorld(httpNetwork()), timers: createNodeTimerWheel() }
+  readonly #options: DatabaseSource
+  readonly #operations = registerOperations(WORK_OPERATIONS)
+  readonly #world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
   readonly #reads = this.#createSlots()
   readonly #changes = this.#createSlots()
   /** By the schema of a service. `public` stands for the URL's own search path. */
@@ -51,24 +50,27 @@ export class DatabaseBackend implements ConsoleBackend<RouteContext> {
   readonly #verified = new Set<string>()
   #isClosed = false
 
-  constructor(options: DatabaseOptions) {
+  constructor(options: DatabaseSource) {
     this.#options = options
   }
 
   /** @throws RequestError */
   readonly openContext = async (user: Viewer, isChange: boolean): Promise<RouteContext> => {
     const slots = isChange ? this.#changes : this.#reads
-    const system = await this.#withSlot(slots, user, () => this.readSystem())
+    const application = await this.#withSlot(slots, user, () => this.readApplication())
     const [read, change] = [
-      this.#runner(system, user, slots, false),
-      this.#runner(system, user, slots, true),
+      this.#runner(application, user, slots, false),
+      this.#runner(application, user, slots, true),
     ]
-    return { user, system, clock: this.#world.clock, read, change }
+    return { user, application, hasDeclarations: false, clock: this.#world.clock, read, change }
   }
 
   /** @throws HF_CONFIG_INVALID, HF_DB_*, or HF_USAGE if the database is a shard (effect none). */
-  async readSystem(): Promise<System> {
-    return readStoredSystem(await this.#open(), { assumesWorker: false })
+  async readApplication(): Promise<Application> {
+    return {
+      name: WORKER,
+      works: await readStoredWork(await this.#open(), { assumesWorker: false }),
+    }
   }
 
   async close(): Promise<void> {
@@ -77,10 +79,10 @@ export class DatabaseBackend implements ConsoleBackend<RouteContext> {
       if (opened.status === 'fulfilled') await opened.value.close()
   }
 
-  #runner(system: System, user: Viewer, slots: Semaphore, isChange: boolean): RunAction {
+  #runner(application: Application, user: Viewer, slots: Semaphore, isChange: boolean): RunAction {
     return async (serviceName, name, given = {}) => {
-      const service = system.services.find((each) => each.name === serviceName)
-      if (service === undefined)
+      const work = application.works.find((each) => each.name === serviceName)
+      if (work === undefined)
         throw new RequestError(404, `The database has no service named '${serviceName}'.`)
       const operation = this.#operations.get(name)
       assert(
@@ -90,10 +92,10 @@ export class DatabaseBackend implements ConsoleBackend<RouteContext> {
       assert(user.canChange || !isChange, 'a change needs its permission')
       const parameters = isChange ? { ...given, actor: user.name } : given
       const result = await this.#withSlot(slots, user, async () => {
-        assertHasCodeFor(system, name, parameters)
-        const opened = await this.#openVerified(service)
+        assertNeedsNoCode(name, parameters)
+        const opened = await this.#openVerified(work)
         const database = isChange ? opened : withReadTimeout(opened)
-        const target = { system, service, world: this.#world, database, databases: [database] }
+        const target = { work, world: this.#world, database, databases: [database] }
         return runOperation(
           operation,
           { ...target, canReadPayloads: user.canReadPayloads },
@@ -101,7 +103,7 @@ export class DatabaseBackend implements ConsoleBackend<RouteContext> {
         )
       })
       // The name determines the result type.
-      return result as OperationResults[typeof name]
+      return result as WorkResults[typeof name]
     }
   }
 
@@ -122,14 +124,11 @@ export class DatabaseBackend implements ConsoleBackend<RouteContext> {
     }
   }
 
-  async #openVerified(service: Service): Promise<Database> {
-    const database = await this.#open(service.db.schemaName)
-    if (!this.#verified.has(service.name))
-      await verifyFrameworkVersion(
-        database,
-        featureTablesFor(FEATURES, { service, hasReplicas: false }),
-      )
-    this.#verified.add(service.name)
+  async #openVerified(work: Work): Promise<Database> {
+    const database = await this.#open(work.db.schemaName)
+    if (!this.#verified.has(work.name))
+      await verifyFrameworkVersion(database, selectTables(WORK_TABLES, []))
+    this.#verified.add(work.name)
     return database
   }
 
@@ -138,13 +137,12 @@ export class DatabaseBackend implements ConsoleBackend<RouteContext> {
     const pool = { poolSize: 2 * SLOTS, schemaName: schema === 'public' ? undefined : schema }
     const opened =
       this.#databases.get(schema) ??
-      connectIdle('the console', this.#options, pool).then(
-        (connections) => openDatabase(connections, this.#world),
-        (error: unknown) => {
+      connectIdle('the console', this.#options, pool)
+        .then((connections) => openApplicationDatabase(connections, this.#world))
+        .catch((error: unknown) => {
           this.#databases.delete(schema)
           throw error
-        },
-      )
+        })
     this.#databases.set(schema, opened)
     return opened
   }

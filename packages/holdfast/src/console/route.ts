@@ -1,7 +1,7 @@
 /**
  * The type of a route's handler, and what several routes share.
  */
-import type { OperationResults } from '../serve/extensions.ts'
+import type { WorkResults } from '../core/worker/operations.ts'
 import type { Parameters } from '../core/operate/parameters.ts'
 import type { Gathered } from './api/conventions.ts'
 import type { RouteContext } from './context.ts'
@@ -49,11 +49,11 @@ export function readPaging(given: Parameters): { cursor: string | undefined; lim
 }
 
 /** Forwards a request to the operation, which validates its parameters. */
-export async function change<Name extends keyof OperationResults>(
+export async function change<Name extends keyof WorkResults>(
   context: RouteContext,
   given: Parameters,
   operation: Name,
-): Promise<OperationResults[Name]> {
+): Promise<WorkResults[Name]> {
   return context.change(given.text('service'), operation, given.all())
 }
 

@@ -24,11 +24,11 @@ export function encodeCursor(positions: ReadonlyMap<string, unknown>): string | 
 
 /** Returns the service that the parameter `service` names, or else all. */
 export function selectServices(
-  { system }: RouteContext,
+  { application }: RouteContext,
   given: Parameters,
 ): readonly { readonly name: string }[] {
   const name = given.optionalText('service')
-  return name === undefined ? system.services : [{ name }]
+  return name === undefined ? application.works : [{ name }]
 }
 
 /** Returns a page of jobs or runs, newest first. `search` receives the other parameters of the request. */

@@ -9,19 +9,12 @@ import { schemaNameOf } from '../core/model/executor.ts'
 import type { Service } from '../services/model/service.ts'
 import type { System } from '../services/model/system.ts'
 import type { ConnectionPool } from '../core/db/connection.ts'
-import type { Network, World } from '../core/base/world/world.ts'
-import { createNodeTimerWheel, nodeClock, nodeRandom } from '../core/base/world/node.ts'
 import { connectPglite } from '../core/db/pglite/pglite.ts'
 import { passwordFromFile } from '../core/db/postgres/credentials.ts'
 import { databaseExists, ensureDatabase } from '../core/db/postgres/ensure-database.ts'
 import { connectPostgres, type PostgresOptions } from '../core/db/postgres/pool.ts'
 import { fitPoolSize } from '../core/db/postgres/pool-size.ts'
 import { addressOf, describeDatabase, parseUrl, withDatabase } from '../core/db/postgres/url.ts'
-
-/** Creates a `World` from the Node.js clock, timers and random source, and the given network. */
-export function nodeWorld(network: Network): World {
-  return { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom, network }
-}
 
 /**
  * Opens the database of a service. In order of preference, this is the URL configured for the
@@ -97,7 +90,7 @@ export function postgresOptionsOf(
     url,
     poolSize,
     schemaName: isAsGiven ? undefined : schema,
-    driver: config.applicationPool?.driver,
+    driver: config.driver,
     credentials: async () =>
       (await config.databaseCredentials?.(service.name, shard)) ?? fallback?.(),
   }
@@ -114,7 +107,8 @@ export async function fitPoolSizeOf(
   const sharing = system.services.filter(
     (each) => config.services.includes(each.name) && urlOf(each) === urlOf(service),
   )
-  return config.poolSize ?? fitPoolSize(postgres, sharing, config.applicationPool?.max)
+  const taken = sharing.reduce((sum, each) => sum + connectionsPerInstance(each, 0), 0)
+  return config.poolSize ?? fitPoolSize(postgres, sharing.length, taken)
 }
 
 /** Returns how to connect to each read replica of a service, by a name that has no credentials. */
@@ -196,4 +190,19 @@ export function missingDatabaseError(
     detail: `the service '${name}' has never run with ${where}`,
     fix: `${advice} the same environment as the running services. HOLDFAST_DIR, DATABASE_URL and DATABASE_URL_<SERVICE> specify where their databases are.`,
   })
+}
+
+/**
+ * The most connections that one instance opens: its pool, one for notifications, one for the leases of queued
+ * work, one for those of leaders and one for the quorum or for Citus. Instances can have any role, so all count alike.
+ */
+export function connectionsPerInstance(service: Service, poolSize: number): number {
+  const { jobs, subscriptions, leaders, db } = service
+  const others = [
+    true,
+    jobs.length + subscriptions.length > 0,
+    leaders.length > 0,
+    db.durability === 'quorum' || db['~distribution'] !== undefined,
+  ]
+  return poolSize + others.filter(Boolean).length
 }

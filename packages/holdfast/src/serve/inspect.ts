@@ -6,9 +6,9 @@ import { isError } from '../core/base/errors/is-error.ts'
 import type { Config } from '../services/config/config.ts'
 import type { KafkaAddress } from '../extensions/kafka/declarations/settings.ts'
 import { expandServiceName, ServiceIdentities } from '../calls/policy/service-identity.ts'
-import { importAdapter } from '../core/base/modules/optional-module.ts'
 import type { Topic, TopicState } from '../extensions/kafka/client/topics.ts'
 import { CertificateFiles } from '../calls/tls/certificate-files.ts'
+import { importModule } from '../core/base/modules/optional-module.ts'
 
 /** Loads the optional Kafka client and describes a topic. @throws HF_BROKER_*, HF_CONFIG_INVALID */
 export async function inspectKafka(
@@ -30,7 +30,7 @@ export async function loadKafkaHistory(): Promise<
 }
 
 function importKafka<Module>(name: string): Promise<Module> {
-  return importAdapter<Module>(`kafka/${name}`).catch((cause: unknown) => {
+  return importModule<Module>(`extensions/kafka/client/${name}`).catch((cause: unknown) => {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: 'Kafka is configured, but its client is not installed',
       fix: 'npm install @platformatic/kafka',

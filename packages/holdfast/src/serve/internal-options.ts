@@ -1,15 +1,11 @@
 /**
- * The options of `serve` that `holdfast dev` and `startWorker` set. They are symbols, so that no configuration can.
+ * The options of `serve` that `holdfast dev` sets. They are symbols, so that no configuration can.
  */
 import type { Network } from '../core/base/world/world.ts'
-import type { Config } from '../services/config/config.ts'
 import type { ServiceHost } from '../services/host/host.ts'
 
 /** Intercepts outgoing requests. */
 export const WRAP_NETWORK: unique symbol = Symbol('wrapNetwork')
-
-/** Describes the application's own pool on the same database. */
-export const APPLICATION_POOL: unique symbol = Symbol('applicationPool')
 
 /** Receives each host. */
 export const ON_HOST_STARTED: unique symbol = Symbol('onHostStarted')
@@ -17,7 +13,6 @@ export const ON_HOST_STARTED: unique symbol = Symbol('onHostStarted')
 /** The options of `serve` that are not public. */
 export interface InternalServeOptions {
   readonly [WRAP_NETWORK]?: (network: Network) => Network
-  readonly [APPLICATION_POOL]?: Config['applicationPool']
   readonly [ON_HOST_STARTED]?: (host: ServiceHost) => void
 }
 

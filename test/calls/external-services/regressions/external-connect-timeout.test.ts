@@ -5,10 +5,10 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { test } from 'node:test'
-import { edge } from 'holdfast'
+import { edge } from 'holdfast/services'
 import { createClient } from '../../../../packages/holdfast/src/calls/client/client.ts'
 import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
 import { api } from '../../../support/external-service.ts'
 
 test('only the deadline ends a TLS handshake that does not complete', async (t) => {

@@ -7,19 +7,10 @@ import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders } from 'node:http'
 import { test } from 'node:test'
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
-import {
-  withPrepare,
-  command,
-  contract,
-  edge,
-  external,
-  query,
-  service,
-  sql,
-  system,
-} from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { command, contract, edge, external, query, service, sql, system } from 'holdfast/services'
 import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
 import { createClient } from '../../../../packages/holdfast/src/calls/client/client.ts'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { edge } from 'holdfast'
+import { edge } from 'holdfast/services'
 import { api, apiEdge, recordingClient } from '../../../support/external-service.ts'
 import { json } from '../../../support/scripted-server.ts'
 

@@ -8,13 +8,13 @@ import { createServer as createHttpsServer } from 'node:https'
 import { connect } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { getCACertificates, setDefaultCACertificates } from 'node:tls'
-import { contract, edge, query } from 'holdfast'
+import { contract, edge, query } from 'holdfast/services'
 import {
   type ClientOptions,
   createClient,
 } from '../../../../packages/holdfast/src/calls/client/client.ts'
 import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
 import { z } from 'zod'
 import { cert, key } from '../../../support/certificate.ts'
 

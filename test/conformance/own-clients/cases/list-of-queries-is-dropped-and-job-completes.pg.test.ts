@@ -1,8 +1,8 @@
 /** A callback returned a list of queries, which run only when they are awaited. The job completed without them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, job, subscribe, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { event, job, startWorker, subscribe, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import postgres from 'postgres'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'

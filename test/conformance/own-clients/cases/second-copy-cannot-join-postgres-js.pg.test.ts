@@ -4,8 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { build } from 'esbuild'
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import postgres from 'postgres'
 import { inlineSqlInEsbuild } from '../../../../tools/inline-sql.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
@@ -14,7 +13,7 @@ test("each copy can enqueue in a transaction, and neither commits apart from the
   const folder = mkdtempSync(join(import.meta.dirname, '../../../../node_modules/.second-copy-'))
   t.after(() => rmSync(folder, { recursive: true }))
   const outfile = join(folder, 'copy.mjs')
-  const contents = `export { job } from './index.ts'; export { connect } from './adapters/connect.ts'`
+  const contents = `export { connect, job } from './index.ts'`
   const resolveDir = join(import.meta.dirname, '../../../../packages/holdfast/src')
   await build({
     stdin: { contents, resolveDir },

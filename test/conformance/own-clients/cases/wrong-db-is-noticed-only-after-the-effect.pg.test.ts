@@ -1,8 +1,7 @@
 /** A wrong `db` showed only in the first transaction, after the job's function had run. A wrong login was never named. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { dependency, job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { dependency, job, startWorker } from 'holdfast'
 import { Pool } from 'pg'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'

@@ -1,6 +1,6 @@
 /** One route with `respondOnce` on Express, for the cases in this folder. */
 import type { Response } from 'express'
-import { connect, type RouteResponse } from 'holdfast/node'
+import { connect, type RouteResponse } from 'holdfast'
 import { Pool, type PoolClient } from 'pg'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { serveExpress } from '../../../support/idempotent-routes.ts'

@@ -13,7 +13,7 @@ import { linkTemplate } from '../../../support/pglite-template.ts'
 import { type Project, project } from '../../../support/sim-project.ts'
 
 const serviceModule = (name: string): string => `
-  import { contract, service, sql } from 'holdfast'
+  import { contract, service, sql } from 'holdfast/services'
   const db = sql({ migrations: new URL('./migrations/', import.meta.url) })
   export default service(contract('${name}', {}), db, { handlers: {} })`
 
@@ -23,8 +23,7 @@ const SOURCES = {
   'ledger/service.js': serviceModule('ledger'),
   'ledger/migrations/0_init/migration.sql': 'create table lines (id text)',
   'main.js': `
-    import { system } from 'holdfast'
-    import { serve } from 'holdfast/node'
+    import { serve, system } from 'holdfast/services'
     import ledger from './ledger/service.js'
     import orders from './orders/service.js'
     const environment = { PORT: '0', ...JSON.parse(process.argv[2]) }

@@ -1,8 +1,7 @@
 /** Each duplicate of a slow command waited for it on a connection, so twelve of them took the whole pool. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, service, sql, system } from 'holdfast'
-import { serve } from 'holdfast/node'
+import { command, contract, serve, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect } from 'holdfast/node'
+import { connect } from 'holdfast'
 import { Hono } from 'hono'
 import { Pool } from 'pg'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'

@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { after, before, describe, mock, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { connect } from 'holdfast/node'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../../../support/databases.ts'
@@ -22,6 +21,7 @@ import {
   waitForRow,
 } from '../../../support/shop/shop.ts'
 import { holdfast } from '../../../support/holdfast.ts'
+import { connectSystem } from 'holdfast/services'
 
 const sent: { readonly database: string | undefined; readonly text: string }[] = []
 
@@ -104,7 +104,7 @@ describe('an idle service', { concurrency: true }, () => {
     await client.connect()
 
     await client.query(`begin; insert into orders (id) values ('a')`)
-    await connect({ system: shop }).in(client).emit(orders.placed, { id: 'a' }, { delay: '1s' })
+    await connectSystem(shop).in(client).emit(orders.placed, { id: 'a' }, { delay: '1s' })
     await holdfast.in(client).workflows.start(confirmation, { id: 'a' })
     await client.query(`update hf.job_schedule set slot_at = now(), next_at = now(); commit`)
     await client.end()

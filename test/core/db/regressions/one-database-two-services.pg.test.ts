@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { campaign, fence, connect } from 'holdfast/node'
+import { campaign, connectSystem, fence } from 'holdfast/services'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { readMigrations } from '../../../../packages/holdfast/src/services/host/migrations.ts'
 import { Client, Pool } from 'pg'
@@ -12,7 +12,7 @@ import { claimSchema } from '../../../../packages/holdfast/src/core/db/schema-ow
 import { inspectPrivileges } from '../../../../packages/holdfast/src/core/db/migrations/privileges.ts'
 import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import type { LeaderLease } from '../../../../packages/holdfast/src/extensions/leaders/declarations/leader.ts'
+import type { LeaderLease } from '../../../../packages/holdfast/src/core/model/leader-lease.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -91,7 +91,7 @@ test("the application's own transaction finds the schema, even without a search 
   await client.query(`begin; set local search_path = ''`)
   await holdfast.in(tx).runOnce('a', async () => {
     await client.query(`insert into orders.orders (id) values ('a')`)
-    await connect({ system: shop }).in(tx).emit(orders.placed, { id: 'a' })
+    await connectSystem(shop).in(tx).emit(orders.placed, { id: 'a' })
     await holdfast.in(tx).workflows.start(confirmation, { id: 'a' })
   })
   assert.equal((await holdfast.in(tx).workflows.get(confirmation, 'a'))?.status, 'running')
@@ -113,7 +113,7 @@ test("the application's own transaction cannot write to the tables of another se
 
   await client.query('begin')
   await holdfast.in(tx).runOnce('a', async () => null)
-  await connect({ system: shop }).in(tx).emit(orders.placed, { id: 'a' })
+  await connectSystem(shop).in(tx).emit(orders.placed, { id: 'a' })
 
   assert.equal((await client.query('table hf.outbox')).rowCount, 0)
   assert.equal((await client.query('table hf_orders.outbox')).rowCount, 1)

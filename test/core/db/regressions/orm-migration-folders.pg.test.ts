@@ -8,7 +8,7 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { drizzle } from 'drizzle-orm/pg-proxy'
 import { migrate as migrateWithDrizzle } from 'drizzle-orm/pg-proxy/migrator'
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import type { Database } from '../../../../packages/holdfast/src/core/db/database.ts'
 import {

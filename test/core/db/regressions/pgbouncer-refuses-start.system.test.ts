@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { campaign, fence } from 'holdfast/node'
+import { campaign, fence } from 'holdfast/services'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { Client } from 'pg'
 import { detectPoolerMode } from '../../../../packages/holdfast/src/core/db/postgres/pooler-mode.ts'
 import { confineToTenant } from '../../../../packages/holdfast/src/services/auth/tenancy.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import type { LeaderLease } from '../../../../packages/holdfast/src/extensions/leaders/declarations/leader.ts'
+import type { LeaderLease } from '../../../../packages/holdfast/src/core/model/leader-lease.ts'
 import {
   nodeClock,
   nodeRandom,

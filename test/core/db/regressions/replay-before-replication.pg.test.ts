@@ -9,12 +9,12 @@ import { after, test } from 'node:test'
 import { z } from 'zod'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
 import { runOnce } from '../../../../packages/holdfast/src/core/transaction/external-transaction.ts'
-import { createServiceServer } from '../../../../packages/holdfast/src/services/host/service-server.ts'
 import { isHoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
 import { withPrepare } from '../../../../packages/holdfast/src/core/model/handler.ts'
-import { command, contract, event } from '../../../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract } from '../../../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../../../packages/holdfast/src/core/model/event.ts'
 import { compensation } from '../../../../packages/holdfast/src/calls/model/compensation.ts'
 import { service } from '../../../../packages/holdfast/src/services/model/service.ts'
 import { sql, type SqlExecutor } from '../../../../packages/holdfast/src/core/model/executor.ts'
@@ -31,6 +31,7 @@ import { deleteAndFetch } from '../../../../packages/holdfast/src/core/transacti
 import { incomingRequest, createTestContext } from '../../../support/event-world.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { queryOnce, startCluster } from '../../../support/postgres-cluster.ts'
+import { createServiceServer } from '../../../support/service-server.ts'
 
 const Item = z.object({ id: z.string() })
 const keyed = command({ input: Item, idempotencyKey: ({ id }) => id })

@@ -173,7 +173,7 @@ test('the commands adopt an existing schema, and skip the IDs that a restore los
   const files = await project(t, {
     'db/0001_change.sql': TABLE,
     'system.ts': `
-      import { contract, service, sql, system } from 'holdfast'
+      import { contract, service, sql, system } from 'holdfast/services'
       const db = sql({ migrations: new URL('./db/', import.meta.url) })
       export const shop = system('shop', { services: [service(contract('orders', {}), db, { handlers: {} })] })`,
   })

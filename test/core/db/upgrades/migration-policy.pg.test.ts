@@ -15,11 +15,11 @@ import {
   CORE_MIGRATIONS,
   MIGRATION_TABLE,
 } from '../../../../packages/holdfast/src/core/db/schema.ts'
-import { FEATURES } from '../../../../packages/holdfast/src/serve/extensions.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { postgres } from '../../../support/databases.ts'
 import { open, script } from '../../../support/migrating.ts'
 import { findViolations, readFacts } from './migration-policy.ts'
+import { ALL_TABLES } from '../../../../packages/holdfast/src/serve/extensions.ts'
 
 const HISTORY = 'test/golden/framework-migrations.txt'
 
@@ -28,7 +28,7 @@ const lines = readFileSync(HISTORY, 'utf8').trim().split('\n')
 /** In the order in which they were written. */
 const migrations = [
   { scope: 'hf', all: CORE_MIGRATIONS },
-  ...FEATURES.map((each) => ({ scope: featureScope(each), all: each.migrations })),
+  ...ALL_TABLES.map((each) => ({ scope: featureScope(each), all: each.migrations })),
 ]
   .flatMap(({ scope, all }) =>
     all.map((migration, index) => {

@@ -2,11 +2,11 @@
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { Client } from 'pg'
 import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { jobsFeature } from '../../../../packages/holdfast/src/core/jobs/feature.ts'
 import { open } from '../../../support/migrating.ts'
+import { JOB_TABLES } from '../../../../packages/holdfast/src/core/jobs/table-set.ts'
 
 /** The number of the first migration that `jobsWith` adds. */
-export const NEXT = jobsFeature.migrations.length + 1
+export const NEXT = JOB_TABLES.migrations.length + 1
 
 /** The tables of jobs, with further migrations that are given by name. */
 export function jobsWith(later: Readonly<Record<string, string>>) {
@@ -15,9 +15,7 @@ export function jobsWith(later: Readonly<Record<string, string>>) {
     name,
     sql,
   }))
-  return [
-    { name: jobsFeature.name, isUsed: true, migrations: [...jobsFeature.migrations, ...added] },
-  ]
+  return [{ name: JOB_TABLES.name, isUsed: true, migrations: [...JOB_TABLES.migrations, ...added] }]
 }
 
 /** Returns the number of migrations that it applied. */

@@ -1,5 +1,6 @@
 /** The events of an application that has no service. */
-import { contract, event, subscribe } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { contract } from 'holdfast/services'
 import { z } from 'zod'
 
 const Order = z.object({ id: z.string(), n: z.int() })

@@ -1,6 +1,5 @@
 /** A worker that suspends its process between its handler's write and the commit. */
-import { subscribe } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { startWorker, subscribe } from 'holdfast'
 import pg from 'pg'
 import { orders, RECORD } from './orders.ts'
 

@@ -1,7 +1,7 @@
 /** An application with its own database, whose workers record the events that they handle. */
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
-import { connect, startWorker } from 'holdfast/node'
+import { connect, startWorker } from 'holdfast'
 import pg from 'pg'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'

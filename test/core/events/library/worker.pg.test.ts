@@ -4,17 +4,15 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import {
-  contract,
+  connect,
   dependency,
   job,
-  service,
-  sql,
+  startWorker,
   subscribe,
   subscribeBatch,
-  system,
   workflow,
 } from 'holdfast'
-import { connect, serve, startWorker } from 'holdfast/node'
+import { contract, serve, service, sql, system } from 'holdfast/services'
 import { Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'
 import { z } from 'zod'

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, edge, event, service, system, subscribe } from 'holdfast'
-import { connect } from 'holdfast/node'
+import { event, subscribe } from 'holdfast'
+import { command, connectSystem, contract, edge, service, system } from 'holdfast/services'
 import { z } from 'zod'
 import { createEmitter } from '../../../../packages/holdfast/src/core/transaction/outbox/emit-buffer.ts'
 import { upcastPayload } from '../../../../packages/holdfast/src/core/events/envelope/upcast.ts'
@@ -31,7 +31,7 @@ test('emit and call capture a value when they are called, also in a caller-manag
           emit.counted(payload)
           payload.seen.push(payload.n)
         }
-        const written = connect({ system: system('values', { services: [provider] }) })
+        const written = connectSystem(system('values', { services: [provider] }))
           .in(tx)
           .emit(counter.counted, payload)
         payload.n = 99

@@ -15,8 +15,6 @@ import {
 import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
 import { httpPush } from '../../../../packages/holdfast/src/services/host/http-push.ts'
 import { createQueuedBroker } from '../../../../packages/holdfast/src/extensions/brokers/queued-broker.ts'
-import { createRelay } from '../../../../packages/holdfast/src/core/events/relay/relay.ts'
-import { createServiceServer } from '../../../../packages/holdfast/src/services/host/service-server.ts'
 import { contract } from '../../../../packages/holdfast/src/calls/model/contract.ts'
 import { service } from '../../../../packages/holdfast/src/services/model/service.ts'
 import type { SqlExecutor } from '../../../../packages/holdfast/src/core/model/executor.ts'
@@ -42,6 +40,8 @@ import {
 import { eventually } from '../../../support/eventually.ts'
 import { noDatabase } from '../../../support/manual-services.ts'
 import { MemoryBroker } from '../../../support/memory-queues.ts'
+import { createServiceServer } from '../../../support/service-server.ts'
+import { createServiceRelay } from '../../../support/service-server.ts'
 
 const POOL_SIZE = 20
 
@@ -112,7 +112,7 @@ async function startEdge(
     wake: () => relay.wake(),
   }
   const broker = isQueued ? createQueuedBroker(context, queues.queues()) : httpPush(context)
-  const relay = createRelay(context, broker)
+  const relay = createServiceRelay(context, broker)
   await broker.receiver?.start(createServiceServer(context).handle)
   for (const { receiver, server } of running) await receiver?.start(server.handle)
   relay.start()

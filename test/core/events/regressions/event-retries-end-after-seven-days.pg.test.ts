@@ -1,7 +1,8 @@
 /** A subscription accepted retries that could never run, and its event expired without the handler's error. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, job, subscribe } from 'holdfast'
+import { event, job, subscribe } from 'holdfast'
+import { contract } from 'holdfast/services'
 import { z } from 'zod'
 import { totalDelayMs } from '../../../../packages/holdfast/src/core/model/retry-policy.ts'
 import { openRigs } from '../../../conformance/attempts/rig.ts'

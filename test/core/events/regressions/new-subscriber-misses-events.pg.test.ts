@@ -88,7 +88,7 @@ describe('a new subscriber', { concurrency: 4 }, () => {
         await tx.query('select from seen')
         begun.resolve()
         await activated.promise
-        await shop.outbox(none).placed(tx, { key: 'k', n: 2 })
+        await shop.outbox(none)(tx, 'placed', { key: 'k', n: 2 })
       })
       await begun.promise
 
@@ -108,7 +108,7 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     await shop.start('orders', none)
     const [emitted, finish] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const open = shop.orders.transaction(LONG, async (tx) => {
-      await shop.outbox(none).placed(tx, { key: 'k', n: 0 })
+      await shop.outbox(none)(tx, 'placed', { key: 'k', n: 0 })
       emitted.resolve()
       await finish.promise
     })
@@ -140,7 +140,7 @@ describe('a new subscriber', { concurrency: 4 }, () => {
         await shop.orders.transaction(LONG, async (tx) => {
           const text = 'update seen set n = n + 1 where key = $1 returning n'
           const { rows } = await tx.query<{ n: number }>(text, [key])
-          await outbox.placed(tx, { key, n: rows[0]?.n ?? 0 })
+          await outbox(tx, 'placed', { key, n: rows[0]?.n ?? 0 })
         })
       }
     }

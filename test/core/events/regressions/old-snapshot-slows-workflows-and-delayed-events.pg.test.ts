@@ -32,6 +32,7 @@ import {
   until,
 } from '../../../support/event-world.ts'
 import { flushStatistics } from '../../../support/statistics.ts'
+import { workOf } from '../../../../packages/holdfast/src/services/context/service-work.ts'
 
 const url = await freshPostgresUrl()
 // One connection, because a backend keeps its read statistics private until it flushes them.
@@ -99,7 +100,7 @@ async function measurePolls(): Promise<Record<string, number>> {
         database,
         watermarkOf,
       ),
-    metrics: () => measureDatabase(database, system, producer, 10_000),
+    metrics: () => measureDatabase(database, workOf(system, producer), 10_000),
   }
   const read: Record<string, number> = {}
   for (const [name, poll] of Object.entries(polls)) {

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { command, contract, event, service, sql, subscribe, system } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import { command, contract, edge, event, query, service, subscribe } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { command, contract, edge, query, service } from 'holdfast/services'
 import { z } from 'zod'
 import {
   database,

@@ -4,18 +4,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  external,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { event, subscribe, withPrepare } from 'holdfast'
+import { command, contract, edge, external, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { runScript } from '../../../support/scripted-simulation.ts'
 

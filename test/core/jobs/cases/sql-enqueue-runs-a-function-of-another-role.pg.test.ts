@@ -1,7 +1,7 @@
 /** `hf.enqueue` used the caller's search path, so it preferred a `to_json(text)` in `public` to the built-in function. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nodeWorld } from '../../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
 import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'

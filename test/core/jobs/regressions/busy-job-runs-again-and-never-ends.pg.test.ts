@@ -1,8 +1,7 @@
 /** A job that blocked the event loop for longer than the fixed lease was taken over again and again. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import { Client } from 'pg'
 import { type AttemptRig, openRigs } from '../../../conformance/attempts/rig.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'

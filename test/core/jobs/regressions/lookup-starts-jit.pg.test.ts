@@ -1,8 +1,7 @@
 /** A lookup among all names had an estimated cost above `jit_above_cost`, so PostgreSQL compiled it on every call. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
-import { connect } from 'holdfast/node'
+import { connect, job } from 'holdfast'
 import pg from 'pg'
 import type { Executor } from '../../../../packages/holdfast/src/core/db/connection.ts'
 import { countRows } from '../../../../packages/holdfast/src/core/jobs/search.ts'

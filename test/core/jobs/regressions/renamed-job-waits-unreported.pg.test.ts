@@ -4,8 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, schedule } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, schedule, startWorker } from 'holdfast'
 import { z } from 'zod'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'

@@ -4,8 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { workflow } from 'holdfast'
-import { startWorker, type WorkerOptions } from 'holdfast/node'
+import { startWorker, type WorkerOptions, workflow } from 'holdfast'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'

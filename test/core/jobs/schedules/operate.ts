@@ -11,17 +11,16 @@ import type { AdminOperations } from '../../../../packages/holdfast/src/core/ope
 import { Parameters } from '../../../../packages/holdfast/src/core/operate/parameters.ts'
 import { serviceContextOf } from '../../../../packages/holdfast/src/services/host/host.ts'
 import {
-  overrideOperations,
+  OVERRIDE_OPERATIONS,
   type OverrideResults,
 } from '../../../../packages/holdfast/src/core/operate/overrides/operations.ts'
-import { FEATURES } from '../../../../packages/holdfast/src/serve/extensions.ts'
 import type { JobRig } from '../rig.ts'
 
 type Results = ScheduleResults & OverrideResults
 
 const OPERATIONS: AdminOperations<Results> = {
   ...SCHEDULE_OPERATIONS,
-  ...overrideOperations(FEATURES),
+  ...OVERRIDE_OPERATIONS,
 }
 
 /** Runs one action. */

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { schedule, service, withPrepare } from 'holdfast'
+import { schedule, withPrepare } from 'holdfast'
+import { service } from 'holdfast/services'
 import type { ScheduleOptions } from '../../../../packages/holdfast/src/core/model/schedules/schedule.ts'
 import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import {

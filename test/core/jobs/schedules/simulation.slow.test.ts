@@ -3,18 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  schedule,
-  service,
-  subscribe,
-  system,
-  type System,
-  withPrepare,
-} from 'holdfast'
+import { event, schedule, subscribe, withPrepare } from 'holdfast'
+import { command, contract, edge, service, system, type System } from 'holdfast/services'
 import type { ScheduleOptions as NamedOptions } from '../../../../packages/holdfast/src/core/model/schedules/schedule.ts'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'

@@ -6,21 +6,9 @@ import assert from 'node:assert/strict'
 import { request } from 'node:http'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  HoldfastError,
-  query,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { event, HoldfastError, subscribe, type TelemetryEvent, withPrepare } from 'holdfast'
+import { command, contract, edge, query, serve, service, sql, system } from 'holdfast/services'
 import { judgeEvent } from 'holdfast/internal'
-import { serve, type TelemetryEvent } from 'holdfast/node'
 import { Client } from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'

@@ -2,21 +2,8 @@
  * `desk` has every feature that an operator can change, and its workflow and its event always fail.
  * `books` has none of them.
  */
-import {
-  command,
-  contract,
-  edge,
-  event,
-  HoldfastError,
-  job,
-  workflow,
-  schedule,
-  service,
-  sql,
-  subscribe,
-  type System,
-  system,
-} from 'holdfast'
+import { event, HoldfastError, job, workflow, schedule, subscribe } from 'holdfast'
+import { command, contract, edge, service, sql, type System, system } from 'holdfast/services'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { reconcile, recordsQuery, selectRecords } from 'holdfast/reconciliation'
 import { sharded } from 'holdfast/sharding'

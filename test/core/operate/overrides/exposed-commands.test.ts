@@ -3,28 +3,25 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { event, job, workflow, schedule, subscribe } from 'holdfast'
 import {
   command,
   contract,
   edge,
-  event,
   external,
-  job,
   query,
-  workflow,
-  schedule,
   type Service,
   service,
   sql,
-  subscribe,
   system,
-} from 'holdfast'
+} from 'holdfast/services'
 import { foreignService } from 'holdfast/auth'
 import { leader } from 'holdfast/leaders'
 import { findExposedCommands } from 'holdfast/internal'
 import { buildMap, type MapOptions } from 'holdfast-dev/map'
 import { z } from 'zod'
 import { listTargets } from '../../../../packages/holdfast/src/console/routes/overrides.ts'
+import { applicationOf } from '../../../../packages/holdfast/src/services/context/service-work.ts'
 
 const input = z.object({})
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
@@ -128,7 +125,9 @@ test('the lint reports the calls of a command without a key only if retried work
 })
 
 test('an override warns about the commands above and below the calls that it can reject', () => {
-  const warnings = new Map(listTargets(chain).map(({ name, warning }) => [name, warning]))
+  const warnings = new Map(
+    listTargets(applicationOf(chain)).map(({ name, warning }) => [name, warning]),
+  )
   for (const target of ['billing>crm', 'billing>crm.save', 'crm', 'crm.save', 'front>billing'])
     assert.match(warnings.get(target) ?? '', /billing>sms\.send, front>billing\.plain/, target)
   for (const target of ['front<crm.saved', 'billing.read', 'front'])

@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, edge, event, query, service, sql, subscribe, system } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { simulate, type WorkloadContext } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { sleep } from '../../../dev/sim/small-system.ts'

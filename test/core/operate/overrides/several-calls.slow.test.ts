@@ -3,20 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  type Call,
-  command,
-  contract,
-  edge,
-  event,
-  job,
-  query,
-  workflow,
-  service,
-  sql,
-  subscribe,
-  system,
-} from 'holdfast'
+import { event, job, workflow, subscribe } from 'holdfast'
+import { type Call, command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { type OverrideOptions, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { sleep } from '../../../dev/sim/small-system.ts'

@@ -3,20 +3,8 @@
  * They give up at their first failure, so any override that counted as one would lose an effect.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  type HandlerExecutor,
-  job,
-  query,
-  workflow,
-  service,
-  sql,
-  subscribe,
-  system,
-} from 'holdfast'
+import { event, type HandlerExecutor, job, workflow, subscribe } from 'holdfast'
+import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 /** One execution of some work. */

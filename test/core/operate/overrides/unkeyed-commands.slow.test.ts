@@ -4,21 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { event, schedule, subscribe, withPrepare } from 'holdfast'
 import {
   type Call,
   command,
   contract,
   edge,
-  event,
   query,
-  schedule,
   type Service,
   service,
   sql,
-  subscribe,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'

@@ -1,8 +1,7 @@
 /** On Bun and Deno, what needs the HTTP of Node.js is refused when it starts, and does not crash at the first call. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, service, sql, system } from 'holdfast'
-import { mount, serve } from 'holdfast/node'
+import { contract, mount, serve, service, sql, system } from 'holdfast/services'
 
 const shop = system('shop', {
   services: [service(contract('orders', {}), sql(), { handlers: {} })],

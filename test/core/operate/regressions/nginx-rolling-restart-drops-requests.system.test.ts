@@ -32,7 +32,8 @@ function block(text: string): string {
 const SYSTEM = `
   import { existsSync } from 'node:fs'
   import { setTimeout as sleep } from 'node:timers/promises'
-  import { command, contract, dependency, edge, query, service, sql, system, withPrepare } from 'holdfast'
+  import { dependency, withPrepare } from 'holdfast'
+  import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
   import { z } from 'zod'
   const [input, output] = [z.object({}), z.string()]
   const db = (name) => sql({ migrations: new URL(name, import.meta.url) })

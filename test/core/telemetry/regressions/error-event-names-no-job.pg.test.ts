@@ -1,8 +1,8 @@
 /** The only event with the thrown error had no ID, step or attempt, so an error tracker could not name the work. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, job, schedule, subscribe, workflow } from 'holdfast'
-import { type ErrorContext, startWorker } from 'holdfast/node'
+import { type ErrorContext, event, job, schedule, startWorker, subscribe, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'

@@ -34,9 +34,9 @@ test('failed work is reported, and a rejected run is not', async (t) => {
   }
   const awaitAlarms = (names: string): Promise<unknown> =>
     eventually(async () => {
-      const [snapshot] = await worker.inspect()
+      const snapshot = await worker.inspect()
       return (
-        snapshot?.database?.jobs
+        snapshot.database?.jobs
           ?.flatMap((each) => (each.recentFailures > 0 ? each.job : []))
           .join() === names
       )

@@ -8,20 +8,9 @@ import { closeSync, openSync } from 'node:fs'
 import { test } from 'node:test'
 import { sql as statement } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  HoldfastError,
-  query,
-  workflow,
-  service,
-  sql,
-  subscribe,
-  system,
-} from 'holdfast'
-import { type LogRecord, serve, wrap } from 'holdfast/node'
+import { event, HoldfastError, type LogRecord, subscribe, workflow } from 'holdfast'
+import { command, contract, edge, query, serve, service, sql, system } from 'holdfast/services'
+import { wrap } from 'holdfast/calls'
 import { z } from 'zod'
 import { redactFields } from '../../../../packages/holdfast/src/core/telemetry/redact.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'

@@ -1,53 +1,44 @@
 /**
- * Checks which features `program.ts` loads. It runs on the sources, and in `npm run test:package` on the bundle.
+ * Checks what `program.ts` loads. It runs on the sources, and in `npm run test:package` on the bundle.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { freePorts } from '../../../support/free-ports.ts'
 import { COMPILE_CACHE } from '../../../support/node-options.ts'
 
-const ALWAYS_LOADED = ['jobs', 'loader', 'usage', 'workflows']
+/** In the bundle, a comment above each part names its source file. */
+function sourcesOf(url: string): readonly string[] {
+  if (!url.includes('/holdfast/dist/')) return /(?<=\/holdfast\/src\/).+/.exec(url) ?? []
+  return readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/(#region)? src\/).+/gm) ?? []
+}
 
-/** `nodeArguments` ends with the path of the program. */
-export async function checkLoadedFeatures(
+/** `nodeArguments` ends with the path of the program. Returns the URLs of the files that the import alone loads. */
+export async function checkLoadedModules(
   nodeArguments: readonly string[],
   DATABASE_URL: string,
-): Promise<void> {
-  const run = async (kind: string): Promise<{ features: readonly string[]; metrics: string }> => {
-    const env = {
-      ...COMPILE_CACHE,
-      DATABASE_URL,
-      PORT: '0',
-      HOLDFAST_ADMIN_PORT: '0',
-      HOLDFAST_ADMIN_TOKEN: 't'.repeat(32),
-      HOLDFAST_METRICS_PORT: String(await freePorts(1)),
-    }
-    const options = { env, timeout: 120_000 }
-    const { stdout } = await promisify(execFile)(
-      process.execPath,
-      [...nodeArguments, kind],
-      options,
-    )
-    const report: { folders: string[]; metrics: string; leaders: unknown } = JSON.parse(stdout)
-    assert.deepEqual(
-      report.leaders,
-      [],
-      'An operator action of a feature that was not loaded works.',
-    )
-    assert.deepEqual(
-      report.folders.filter((each) => each.startsWith('console')),
-      [],
-    )
-    const features = report.folders.flatMap((each) => /(?<=^features\/)[^/]+/.exec(each) ?? [])
-    return { features: [...new Set(features)].toSorted(), metrics: report.metrics }
+): Promise<readonly string[]> {
+  const env = {
+    ...COMPILE_CACHE,
+    DATABASE_URL,
+    HOLDFAST_ADMIN_PORT: '0',
+    HOLDFAST_ADMIN_TOKEN: 't'.repeat(32),
+    HOLDFAST_METRICS_PORT: String(await freePorts(1)),
   }
+  const options = { env, timeout: 120_000 }
+  const { stdout } = await promisify(execFile)(process.execPath, nodeArguments, options)
+  const { imported, started }: Record<'imported' | 'started', string[]> = JSON.parse(stdout)
 
-  assert.deepEqual((await run('worker')).features, ALWAYS_LOADED)
-  assert.deepEqual((await run('service')).features, ALWAYS_LOADED)
-  const { features, metrics } = await run('streams')
-  assert.deepEqual(features, ['event-sourcing', ...ALWAYS_LOADED])
-  assert.match(metrics, /stream="account"/)
-  // The next release no longer declares the stream, but its tables exist.
-  assert.deepEqual((await run('service')).features, features)
+  const sources = started.flatMap(sourcesOf)
+  assert.ok(sources.includes('core/worker/create-worker.ts'))
+  assert.deepEqual(
+    sources.filter((path) => path !== 'index.ts' && !path.startsWith('core/')),
+    [],
+  )
+  assert.deepEqual(
+    started.filter((url) => /\/(undici|commander|busboy)\//.test(url)),
+    [],
+  )
+  return imported
 }

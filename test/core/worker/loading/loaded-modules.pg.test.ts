@@ -1,13 +1,13 @@
 /**
- * A process loads the code of a feature only if it needs it (ADR 0106).
+ * A user of the library does not pay for services (ADR 0137).
  */
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { checkLoadedFeatures } from './check.ts'
+import { checkLoadedModules } from './check.ts'
 
-test('a service and a worker load only the features that they use or whose tables exist', async () => {
+test('a worker loads only the core', async () => {
   const program = join(import.meta.dirname, 'program.ts')
 
-  await checkLoadedFeatures(['--conditions=holdfast-src', program], await freshPostgresUrl())
+  await checkLoadedModules(['--conditions=holdfast-src', program], await freshPostgresUrl())
 })

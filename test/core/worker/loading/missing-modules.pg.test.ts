@@ -12,10 +12,9 @@ import { freshPostgresUrl } from '../../../support/databases.ts'
 import { project } from '../../../support/sim-project.ts'
 
 const SHOP = `
-  import { command, contract, service, sql, system } from 'holdfast'
+  import { command, contract, serve, service, sql, system } from 'holdfast/services'
   import { withUpload } from 'holdfast/http'
-  import { serve } from 'holdfast/node'
-  import { httpNetwork } from '${new URL('calls/http/network.ts', import.meta.resolve('holdfast/node')).pathname}'
+  import { httpNetwork } from '${new URL('calls/http/network.ts', import.meta.resolve('holdfast')).pathname}'
   import { z } from 'zod'
   const http = { route: 'POST /files', upload: { maxBytes: 100, contentTypes: ['text/plain'] } }
   const files = contract('files', { add: command({ input: z.object({}), output: z.int(), http }) })

@@ -1,18 +1,8 @@
 /**
  * One service, `shop`, that runs workflows and jobs in the test kit.
  */
-import {
-  command,
-  contract,
-  event,
-  type Job,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  type Workflow,
-  type WorkflowWriter,
-} from 'holdfast'
+import { event, type Job, type SqlExecutor, type Workflow, type WorkflowWriter } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { startTestSystem, type TestSystemOptions } from 'holdfast-dev/testing'
 import { z } from 'zod'
 

@@ -3,7 +3,8 @@
  * Release 3 is the documented repair, and renames the workflows. Both have a refinement that stored inputs fail.
  */
 import assert from 'node:assert/strict'
-import { job, service, sql, system, workflow } from 'holdfast'
+import { job, workflow } from 'holdfast'
+import { service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
 import type { World } from '../../../../packages/holdfast/src/core/base/world/world.ts'
@@ -24,6 +25,7 @@ import { Interpreter } from './interpreter.ts'
 import type { Seen } from './ledger.ts'
 import { type Run, SECONDS } from './program.ts'
 import { isInSpareReplay } from './spare-replays.ts'
+import { workOf } from '../../../../packages/holdfast/src/services/context/service-work.ts'
 
 /** The retries of every step without its own. */
 export const RETRY = { maxAttempts: 3, maxDelay: '8s', maxDuration: '20s' } as const
@@ -119,12 +121,8 @@ export function declareRelease(
     jobs: Object.values(jobs),
     workflows: Object.values(workflows),
   })
-  return {
-    workflowOf,
-    jobs,
-    service: declared,
-    system: system('programs', { services: [declared, bankService] }),
-  }
+  const programs = system('programs', { services: [declared, bankService] })
+  return { workflowOf, jobs, service: declared, system: programs, work: workOf(programs, declared) }
 }
 
 /** Starts a worker. @throws HF_WORKFLOW_RELEASE_REFUSED */

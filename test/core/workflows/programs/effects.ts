@@ -2,14 +2,8 @@
  * Turns an `Effect` into a step, a transaction, a call or a job that sends its request to the bank.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import {
-  command,
-  compensation,
-  contract,
-  edge,
-  type HandlerExecutor,
-  type WorkflowSteps,
-} from 'holdfast'
+import type { HandlerExecutor, WorkflowSteps } from 'holdfast'
+import { command, compensation, contract, edge } from 'holdfast/services'
 import { z } from 'zod'
 import type { WireHandler } from '../../../../packages/holdfast/src/core/base/world/network.ts'
 import type { EndingContext } from '../../../../packages/holdfast/src/core/model/attempt-ending.ts'

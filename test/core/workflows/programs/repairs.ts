@@ -5,11 +5,11 @@
  * them is left out, and apply it when all are named.
  */
 import assert from 'node:assert/strict'
-import type { Risk } from 'holdfast/node'
+import type { Risk } from 'holdfast'
 import { isHoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
 import {
-  FEATURES,
   type OperationResults,
+  SERVICE_OPERATIONS,
 } from '../../../../packages/holdfast/src/serve/extensions.ts'
 import type { WorkflowSummary } from '../../../../packages/holdfast/src/core/workflows/admin.ts'
 import {
@@ -20,7 +20,7 @@ import { type Deployment, openJob, openRun } from './clients.ts'
 import type { Ledger } from './ledger.ts'
 import { wordOf } from './program.ts'
 
-const OPERATIONS = registerOperations(FEATURES)
+const OPERATIONS = registerOperations(SERVICE_OPERATIONS)
 
 /** The reason of every change. */
 export const REASON = 'asked the bank'

@@ -3,8 +3,9 @@
  * killed whenever it runs the step of the one with the ID `poison`.
  */
 import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/serve/connections.ts'
-import { workflow, service, system } from 'holdfast'
+import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { workflow } from 'holdfast'
+import { service, system } from 'holdfast/services'
 import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'

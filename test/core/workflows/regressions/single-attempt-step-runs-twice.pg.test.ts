@@ -1,8 +1,7 @@
 /** A graceful deploy sent a payment with `maxAttempts: 1` twice, both times with `attempt === 1`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { startWorker, workflow } from 'holdfast'
 import { z } from 'zod'
 import { runCli } from '../../../support/command-line.ts'
 import { untilAborted } from '../../../conformance/attempts/rig.ts'

@@ -1,7 +1,7 @@
 /**
  * A release of `trips` that declares no workflows, and so does not fit the rig's unfinished runs.
  */
-import { contract, service, sql, system, type System } from 'holdfast'
+import { contract, service, sql, system, type System } from 'holdfast/services'
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 

@@ -2,7 +2,8 @@
  * The market with a `receipts` service, which adds what the console's tests need and the market
  * lacks: dead letters, a projection that fails, and a log line with text from the request.
  */
-import { command, contract, event, HoldfastError, service, sql, subscribe, system } from 'holdfast'
+import { event, HoldfastError, subscribe } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import { orders } from '../../../../examples/market/orders/contract.ts'

@@ -1,5 +1,5 @@
 /** The entry point of the image. */
-import { serve } from 'holdfast/node'
+import { serve } from 'holdfast/services'
 import { shop } from './system.ts'
 
 const running = await serve(shop)

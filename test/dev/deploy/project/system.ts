@@ -1,16 +1,6 @@
 /** `orders` calls `stockLevels` and sends it events. The second name is not a DNS label. */
-import {
-  command,
-  contract,
-  edge,
-  event,
-  query,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { event, subscribe, withPrepare } from 'holdfast'
+import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Order = z.object({ id: z.string() })

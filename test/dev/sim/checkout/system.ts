@@ -1,6 +1,7 @@
 /**
  * A checkout workflow with every form of compensation, into which one realistic bug can be built.
  */
+import { workflow } from 'holdfast'
 import {
   command,
   compensation,
@@ -10,8 +11,7 @@ import {
   service,
   sql,
   system,
-  workflow,
-} from 'holdfast'
+} from 'holdfast/services'
 import type { FaultKind, Scenario, SimulationResult } from 'holdfast-dev/sim'
 import { z } from 'zod'
 

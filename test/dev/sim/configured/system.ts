@@ -1,7 +1,8 @@
 /**
  * A service whose query reports its configuration and the state of a dependency.
  */
-import { configuration, contract, dependency, query, service, sql, system } from 'holdfast'
+import { configuration, dependency } from 'holdfast'
+import { contract, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 export const probe = contract('probe', {

@@ -1,7 +1,7 @@
 /**
  * A service that keeps a counter in a module-level variable.
  */
-import { contract, query, service, sql, system } from 'holdfast'
+import { contract, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 export const counter = contract('counter', {

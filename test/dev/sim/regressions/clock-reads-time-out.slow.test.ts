@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, service, sql, system } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast/services'
 import { runScript } from '../../../support/scripted-simulation.ts'
 
 const idle = system('idle', { services: [service(contract('idle', {}), sql(), { handlers: {} })] })

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
 import { describe, test } from 'node:test'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { explain, type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import type { SimulationResult } from 'holdfast-dev/sim'
 import { isFull } from '../../../support/level.ts'

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 
 test('a signal that follows another one aborts after a garbage collection', async () => {

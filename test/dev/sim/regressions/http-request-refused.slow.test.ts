@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { project } from '../../../support/sim-project.ts'
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, service, sql, system } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast/services'
 import { STATEMENTS_PER_VACUUM } from '../../../../packages/dev/src/pglite/in-memory.ts'
 import { runScript } from '../../../support/scripted-simulation.ts'
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { symlink } from 'node:fs/promises'
 import { test } from 'node:test'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { project } from '../../../support/sim-project.ts'
 

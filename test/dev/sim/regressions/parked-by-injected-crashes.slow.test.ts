@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, schedule, service, system } from 'holdfast'
+import { schedule } from 'holdfast'
+import { contract, service, system } from 'holdfast/services'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { currentExecutionContext } from '../../../../packages/dev/src/sim/kernel/current-process.ts'
 import { Incarnation } from '../../../../packages/dev/src/sim/kernel/process.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { system } from 'holdfast'
+import { system } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
 import { scenario } from './sim-cannot-start-program-with-worker/app.sim.ts'
 

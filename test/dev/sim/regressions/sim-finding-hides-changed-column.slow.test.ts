@@ -1,7 +1,7 @@
 /** A finding shows the values that differ, however wide their row is. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, service, sql, system } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import type { Flow } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { sweepSome } from '../sweep/sweep-some.ts'

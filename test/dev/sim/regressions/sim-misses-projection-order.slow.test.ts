@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { command, contract, event, service, sql, system } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { type Scenario, simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'

@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
-import { dependency, job, replace, system } from 'holdfast'
+import { dependency, job, replace } from 'holdfast'
+import { system } from 'holdfast/services'
 import type { WorkloadContext } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { loadTarget } from '../../../../packages/dev/src/cli/sim/load-target.ts'
@@ -35,14 +36,14 @@ module.exports = { pool, order, label, note }`
 
 const WORKER = `
 const { pool, order, label, note } = require('./work.cjs')
-require('holdfast/node').startWorker({ pool, workflows: [order], dependencies: [label] }).then(
+require('holdfast').startWorker({ pool, workflows: [order], dependencies: [label] }).then(
   (worker) => process.on('SIGTERM', () => worker.drain().then(() => note(pool, 'drained')).then(() => process.exit())),
   (error) => { console.error(error.message); process.exit(1) },
 )`
 
 const WEB = `
 const { pool, order } = require('./work.cjs')
-const holdfast = require('holdfast/node').connect()
+const holdfast = require('holdfast').connect()
 async function start(id) {
   if (id === 'direct') return holdfast.workflows.start(order, id)
   const client = await pool.connect()
@@ -235,7 +236,7 @@ for (const [name, setup] of Object.entries(LIBRARIES))
       'schema.sql': SCHEMA,
       'stripe.js': "export const fetch = () => Response.json({ id: 'ch_1' })",
       'src/app.js': `import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { startWorker } from 'holdfast'
 import Stripe from 'stripe'
 const url = process.env.DATABASE_URL
 ${setup}

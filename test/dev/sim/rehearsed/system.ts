@@ -1,21 +1,8 @@
 /**
  * A sharded service whose entry points run the statement that they are sent, with the owner as `$1`.
  */
-import {
-  command,
-  contract,
-  event,
-  query,
-  workflow,
-  schedule,
-  service,
-  sql,
-  type SqlExecutor,
-  subscribe,
-  system,
-  type System,
-  withPrepare,
-} from 'holdfast'
+import { event, workflow, schedule, type SqlExecutor, subscribe, withPrepare } from 'holdfast'
+import { command, contract, query, service, sql, system, type System } from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 

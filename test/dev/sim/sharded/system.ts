@@ -3,22 +3,18 @@
  * ordered and delayed events, dead letters, and workflows that call, sleep and wait for an event.
  */
 import assert from 'node:assert/strict'
+import { event, on, workflow, type SqlExecutor, subscribe } from 'holdfast'
 import {
   command,
   compensation,
   contract,
   edge,
-  event,
   query,
-  on,
-  workflow,
   service,
   sql,
-  type SqlExecutor,
-  subscribe,
   system,
   type System,
-} from 'holdfast'
+} from 'holdfast/services'
 import { scatterGather, sharded } from 'holdfast/sharding'
 import type { Scenario, WorkloadContext } from 'holdfast-dev/sim'
 import { z } from 'zod'

@@ -1,7 +1,7 @@
 /** Sweeps only some of a scenario's disturbances, because a whole sweep for each test would take too long. */
 import assert from 'node:assert/strict'
 import { fileURLToPath } from 'node:url'
-import { system, type System } from 'holdfast'
+import { system, type System } from 'holdfast/services'
 import type { Flow, Scenario, SweepResult } from 'holdfast-dev/sim'
 import { loadTarget } from '../../../../packages/dev/src/cli/sim/load-target.ts'
 import { openPgliteMemory } from '../../../../packages/dev/src/pglite/index.ts'

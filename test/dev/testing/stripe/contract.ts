@@ -1,7 +1,7 @@
 /**
  * The part of Stripe's API that the shop uses.
  */
-import { command, contract, edge } from 'holdfast'
+import { command, contract, edge } from 'holdfast/services'
 import { z } from 'zod'
 
 export const stripe = contract('stripe', {

@@ -1,17 +1,9 @@
 /**
  * A shop that takes payments through the official Stripe SDK.
  */
-import {
-  command,
-  contract,
-  dependency,
-  external,
-  service,
-  sql,
-  system,
-  withPrepare,
-} from 'holdfast'
-import { classifyHttpError, wrap } from 'holdfast/node'
+import { dependency, withPrepare } from 'holdfast'
+import { command, contract, external, service, sql, system } from 'holdfast/services'
+import { classifyHttpError, wrap } from 'holdfast/calls'
 import { Stripe } from 'stripe'
 import { z } from 'zod'
 import { stripe, toStripe } from './contract.ts'

@@ -2,7 +2,8 @@
  * Runs releases of the `ledger` service side by side on one PostgreSQL database.
  */
 import assert from 'node:assert/strict'
-import type { Principal, SqlExecutor, System, TransactionContext } from 'holdfast'
+import type { SqlExecutor, TransactionContext } from 'holdfast'
+import type { Principal, System } from 'holdfast/services'
 import type { Projection } from 'holdfast/event-sourcing'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import type { ServiceContext } from '../../../../packages/holdfast/src/services/context/service-context.ts'

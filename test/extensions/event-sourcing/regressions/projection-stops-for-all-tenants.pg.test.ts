@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, service, sql, system } from 'holdfast'
+import { event } from 'holdfast'
+import { contract, service, sql, system } from 'holdfast/services'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import { nodeRandom } from '../../../../packages/holdfast/src/core/base/world/node.ts'

@@ -1,22 +1,12 @@
 /** No context returns the rows of a projection that is being rebuilt, whether or not it asks. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  command,
-  contract,
-  event,
-  query,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { event, type SqlExecutor, withPrepare } from 'holdfast'
+import { command, contract, query, serve, service, sql, system } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { recordsQuery, selectRecords } from 'holdfast/reconciliation'
 import { scatterGather, sharded } from 'holdfast/sharding'
-import { serve } from 'holdfast/node'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'

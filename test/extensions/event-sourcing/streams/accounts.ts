@@ -1,5 +1,6 @@
 /** The contracts, the stream and the follower that the stream tests share. */
-import { command, contract, edge, event, query, sql, type SqlExecutor } from 'holdfast'
+import { event, type SqlExecutor } from 'holdfast'
+import { command, contract, edge, query, sql } from 'holdfast/services'
 import {
   follow,
   type RecordedEvent,

@@ -1,7 +1,8 @@
 /** Tests that subscriptions, workflow steps and schedules append exactly once, in the simulator. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, event, workflow, schedule, service, subscribe, system } from 'holdfast'
+import { event, workflow, schedule, subscribe } from 'holdfast'
+import { command, contract, service, system } from 'holdfast/services'
 import { stream, type StreamWriter } from 'holdfast/event-sourcing'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'

@@ -1,7 +1,8 @@
 /** Tests that mistakes in the declarations of streams and followers are rejected. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, event, service } from 'holdfast'
+import { event } from 'holdfast'
+import { contract, edge, service } from 'holdfast/services'
 import { follow, stream } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import {

@@ -1,14 +1,14 @@
 /** Runs the owner of a stream and a follower on real databases, over an in-memory network. */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
+import type { SqlExecutor } from 'holdfast'
 import {
   type CommandContext,
   type QueryContext,
   type Service,
   service,
-  type SqlExecutor,
   system,
-} from 'holdfast'
+} from 'holdfast/services'
 import type { TransactionIsolation } from '../../../../packages/holdfast/src/core/model/executor.ts'
 import type { Follower, Stream } from 'holdfast/event-sourcing'
 import { encodePrincipal } from '../../../../packages/holdfast/src/core/runtime/principal.ts'

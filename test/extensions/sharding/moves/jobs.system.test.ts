@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, job, service, sql, type SqlExecutor, system } from 'holdfast'
+import { job, type SqlExecutor } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 import { assertCovered } from '../../../conformance/work-queue/rig.ts'

@@ -2,12 +2,8 @@
  * The system whose buckets the tests move: `wallets` is sharded, and `audit` records its events.
  */
 import { z } from 'zod'
-import {
-  command,
-  contract,
-  event,
-  query,
-} from '../../../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract, query } from '../../../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../../../packages/holdfast/src/core/model/event.ts'
 import { workflow } from '../../../../packages/holdfast/src/core/model/workflows/workflow.ts'
 import { service, type Service } from '../../../../packages/holdfast/src/services/model/service.ts'
 import { sharded } from '../../../../packages/holdfast/src/extensions/sharding/declarations/sharding.ts'

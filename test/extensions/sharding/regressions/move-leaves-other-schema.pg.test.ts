@@ -4,12 +4,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { globSync, readFileSync } from 'node:fs'
-import { FEATURES } from 'holdfast/internal'
 import { CORE_MIGRATIONS } from '../../../../packages/holdfast/src/core/db/schema.ts'
 import { createMover } from '../../../../packages/holdfast/src/extensions/sharding/moves/mover.ts'
 import { FRAMEWORK_TABLES } from '../../../../packages/holdfast/src/extensions/sharding/routing/bucket-tables.ts'
 import { engines } from '../../../support/databases.ts'
 import { type ExtraTables, MoveRig } from '../moves/rig.ts'
+import { ALL_TABLES } from '../../../../packages/holdfast/src/serve/extensions.ts'
 
 const REQUEST = { buckets: [1], to: 'b', method: 'held' } as const
 const PAYMENTS = 'create schema billing; create table billing.payment (owner text not null);'
@@ -24,7 +24,7 @@ test('every table of Holdfast is classified', () => {
   const created = [
     ...sources,
     ...CORE_MIGRATIONS.map(({ sql }) => sql),
-    ...FEATURES.flatMap(({ migrations }) => migrations.map(({ sql }) => sql)),
+    ...ALL_TABLES.flatMap(({ migrations }) => migrations.map(({ sql }) => sql)),
   ]
     .join()
     .matchAll(/create (?:unlogged )?table (?:if not exists )?hf\.(\w+)/g)

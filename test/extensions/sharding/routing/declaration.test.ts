@@ -4,19 +4,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import {
-  command,
-  contract,
-  edge,
-  event,
-  query,
-  on,
-  workflow,
-  service,
-  sql,
-  subscribe,
-  subscribeBatch,
-} from 'holdfast'
+import { event, on, workflow, subscribe, subscribeBatch } from 'holdfast'
+import { command, contract, edge, query, service, sql } from 'holdfast/services'
 import { follow, projection, stream, streamHistory } from 'holdfast/event-sourcing'
 import { recordsQuery, selectRecords } from 'holdfast/reconciliation'
 import { sharded } from 'holdfast/sharding'

@@ -6,12 +6,10 @@ import { mkdtempDisposable, readdir } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, test } from 'node:test'
-import { serve } from 'holdfast/node'
-import { outboxOf } from '../../../../packages/holdfast/src/core/transaction/external-transaction.ts'
+import { connectSystem, serve } from 'holdfast/services'
 import { diagnose } from '../../../../packages/holdfast/src/cli/doctor/doctor.ts'
 import { readConfig } from '../../../../packages/holdfast/src/services/config/config.ts'
-import { FEATURES } from 'holdfast/internal'
-import { readGauges } from '../../../../packages/holdfast/src/core/metrics/gauges.ts'
+import { readGauges } from '../../../../packages/holdfast/src/services/metrics/gauges.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { PARK_OUTBOX_SQL } from '../../../support/park-outbox.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
@@ -20,7 +18,7 @@ import { freshPostgresUrl } from '../../../support/databases.ts'
 import { linkTemplate } from '../../../support/pglite-template.ts'
 import { carts as contract, cartsEdge as carts, shop } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
-import { manualWorld } from '../../../support/event-world.ts'
+import { EXTENSIONS } from '../../../../packages/holdfast/src/serve/extensions.ts'
 
 const FOLDER = 'test/extensions/sharding/routing/carts'
 
@@ -70,7 +68,7 @@ describe('operating a sharded service', () => {
     await linkTemplate(directory.path)
     const running = await serve(shop, { environment: { PORT: '0', HOLDFAST_DIR: directory.path } })
     try {
-      const gauges = readGauges(shop, await running.inspect(), FEATURES).filter(
+      const gauges = readGauges(shop, await running.inspect(), EXTENSIONS).filter(
         ({ metric }) => metric === 'shardUp',
       )
       assert.deepEqual(
@@ -105,8 +103,12 @@ describe('operating a sharded service', () => {
     )
   })
 
-  test('a transaction outside a handler cannot emit events, because it has no fence', () => {
-    assert.throws(() => outboxOf(contract, { system: shop, world: manualWorld() }), /is sharded/)
+  test('a transaction outside a handler cannot emit events, because it has no fence', async () => {
+    const tx = { query: () => assert.fail() }
+    await assert.rejects(
+      connectSystem(shop).in(tx).emit(contract.announced, { customer: 'ada', note: '' }),
+      /is sharded/,
+    )
   })
 })
 

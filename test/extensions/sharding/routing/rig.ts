@@ -3,11 +3,11 @@
  * between, and take down.
  */
 import assert from 'node:assert/strict'
-import type { Call, Service } from 'holdfast'
+import type { Call, Service } from 'holdfast/services'
 import { createClient } from '../../../../packages/holdfast/src/calls/client/client.ts'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/serve/connections.ts'
+import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
 import type { ConnectionPool } from '../../../../packages/holdfast/src/core/db/connection.ts'
 import type { Database } from '../../../../packages/holdfast/src/core/db/database.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'

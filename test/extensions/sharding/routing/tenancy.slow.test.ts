@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { command, contract, query, service, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { scatterGather, sharded } from 'holdfast/sharding'
 import { jwt } from 'holdfast/jwt'
 import { startTestSystem } from 'holdfast-dev/testing'

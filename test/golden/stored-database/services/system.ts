@@ -1,19 +1,14 @@
 /** The recorded work of two services. Its names, steps and effects must stay as they are. */
 import {
-  command,
-  contract,
-  edge,
   event,
+  type HandlerExecutor,
   job,
   schedule,
-  service,
-  sql,
   subscribe,
-  system,
   withPrepare,
   workflow,
 } from 'holdfast'
-import type { HandlerExecutor, System } from 'holdfast'
+import { command, contract, edge, service, sql, system, type System } from 'holdfast/services'
 import { z } from 'zod'
 import { failIfRecording, hangIfRecording, Payload, payload, write } from '../effects.ts'
 

@@ -1,7 +1,8 @@
 /**
  * A shop whose edge to the price service caches prices for one second.
  */
-import { withPrepare, command, contract, edge, query, service, sql, system } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Price = z.object({ cents: z.int() })

@@ -4,17 +4,8 @@
  * The shop stores the purchases and calls another service to award the points. The parcels service
  * receives events about each purchase from two services.
  */
-import {
-  withPrepare,
-  command,
-  contract,
-  edge,
-  event,
-  service,
-  sql,
-  system,
-  subscribe,
-} from 'holdfast'
+import { withPrepare, event, subscribe } from 'holdfast'
+import { command, contract, edge, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Purchase = z.object({ id: z.string(), member: z.string() })

@@ -1,7 +1,8 @@
 /**
  * A job imports the lines of a file, and then bills for it.
  */
-import { command, contract, job, service, sql, system } from 'holdfast'
+import { job } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const LINES = 2

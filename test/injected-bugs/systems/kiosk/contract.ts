@@ -1,7 +1,8 @@
 /**
  * The contracts of a kiosk with customer cards and of its bookkeeping service.
  */
-import { command, contract, event, query } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 const Card = z.object({ id: z.string(), name: z.string() })

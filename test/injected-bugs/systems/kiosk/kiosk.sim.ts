@@ -1,7 +1,7 @@
 /**
  * Customers compete for card names and limited stock while a reader pages through the sales.
  */
-import type { Outcome } from 'holdfast'
+import type { Outcome } from 'holdfast/services'
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { kiosk } from './contract.ts'
 

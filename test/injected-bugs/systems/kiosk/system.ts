@@ -4,7 +4,8 @@
  *
  * Each line that an injected bug replaces must occur exactly once in this file.
  */
-import { withPrepare, edge, service, sql, system, subscribe } from 'holdfast'
+import { withPrepare, subscribe } from 'holdfast'
+import { edge, service, sql, system } from 'holdfast/services'
 import { books, kiosk } from './contract.ts'
 
 /**

@@ -4,7 +4,8 @@
  * A holder can be paused between checking the clock and writing, so the lease alone is not enough.
  * The vault must check the fencing token (Kleppmann, "How to do distributed locking", 2016).
  */
-import { withPrepare, command, contract, edge, type Service, service, sql, system } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { command, contract, edge, type Service, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })

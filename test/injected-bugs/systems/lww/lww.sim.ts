@@ -2,7 +2,7 @@
  * A client alternates between two replicas, and writes a new word to each once the previous word
  * has reached it.
  */
-import type { Outcome } from 'holdfast'
+import type { Outcome } from 'holdfast/services'
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { east, west } from './system.ts'
 

@@ -5,18 +5,8 @@
  * Each write gets a higher version than the value it replaces, which preserves causal order.
  * Timestamps from two different clocks would not.
  */
-import {
-  command,
-  contract,
-  event,
-  query,
-  type Service,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  subscribe,
-} from 'holdfast'
+import { event, type SqlExecutor, subscribe } from 'holdfast'
+import { command, contract, query, type Service, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Word = z.object({ text: z.string(), version: z.number(), place: z.string() })

@@ -1,7 +1,7 @@
 /**
  * Twelve clients increment a counter while it moves to another shard.
  */
-import type { Outcome } from 'holdfast'
+import type { Outcome } from 'holdfast/services'
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { directory, old, young } from './system.ts'
 

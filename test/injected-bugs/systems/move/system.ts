@@ -4,16 +4,8 @@
  * The new shard must know which commands the old shard has applied, or a retried command is counted
  * twice. The old shard must accept no writes after it has been copied.
  */
-import {
-  command,
-  contract,
-  query,
-  type Service,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-} from 'holdfast'
+import type { SqlExecutor } from 'holdfast'
+import { command, contract, query, type Service, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })

@@ -2,7 +2,8 @@
  * A service that retries calls to a dependency, used to measure retry load while half of the calls
  * fail.
  */
-import { withPrepare, contract, edge, external, query, service, sql, system } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { contract, edge, external, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const look = query({ input: z.object({ n: z.int() }), output: z.object({ n: z.int() }) })

@@ -1,7 +1,7 @@
 /**
  * A box office that gives each ticket a unique number.
  */
-import { command, contract, service, sql, system } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 export const office = contract('office', {

@@ -1,7 +1,8 @@
 /**
  * The contract of a cash register. Each operation exposes a different kind of framework bug.
  */
-import { command, contract, event } from 'holdfast'
+import { event } from 'holdfast'
+import { command, contract } from 'holdfast/services'
 import { z } from 'zod'
 
 const Deposit = z.object({

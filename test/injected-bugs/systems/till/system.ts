@@ -2,7 +2,8 @@
  * A cash register, and an audit service that must receive every deposit once, in order for each
  * account.
  */
-import { service, sql, system, subscribe } from 'holdfast'
+import { subscribe } from 'holdfast'
+import { service, sql, system } from 'holdfast/services'
 import { audit, till } from './contract.ts'
 
 const tillService = service(till, sql({ migrations: new URL('./migrations/', import.meta.url) }), {

@@ -2,7 +2,7 @@
  * Customers retry deposits and withdrawals, reuse IDs with different inputs, and send commands that
  * are not idempotent.
  */
-import type { Outcome } from 'holdfast'
+import type { Outcome } from 'holdfast/services'
 import type { WorkloadContext, Scenario } from 'holdfast-dev/sim'
 import { till } from './contract.ts'
 

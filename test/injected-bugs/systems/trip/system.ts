@@ -4,7 +4,8 @@
  *
  * This is a typical hand-written saga, whose only state is the idempotency key of each step.
  */
-import { withPrepare, command, contract, edge, service, sql, system } from 'holdfast'
+import { withPrepare } from 'holdfast'
+import { command, contract, edge, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const Trip = z.object({ id: z.string() })

@@ -12,22 +12,22 @@ import { ExpressAdapter } from '@nestjs/platform-express'
 import { FastifyAdapter } from '@nestjs/platform-fastify'
 import express from 'express'
 import Fastify from 'fastify'
+import type { Environment } from 'holdfast'
 import {
   command,
   contract,
-  type Environment,
+  mount,
   query,
   service,
   sql,
   type System,
   system,
-} from 'holdfast'
+} from 'holdfast/services'
 import { applicationUser } from 'holdfast/auth'
 import { expressMiddleware, keepRawBody } from 'holdfast/express'
 import { fastifyPlugin } from 'holdfast/fastify'
 import { honoMiddleware } from 'holdfast/hono'
 import { HoldfastModule } from 'holdfast/nestjs'
-import { mount } from 'holdfast/node'
 import { Hono } from 'hono'
 import { z } from 'zod'
 import { assertResponse, createEnvironment, eventually, post } from './support.ts'

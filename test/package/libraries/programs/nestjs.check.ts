@@ -10,7 +10,7 @@ import {
 } from '@nestjs/common'
 import { APP_GUARD, ModuleRef, NestFactory } from '@nestjs/core'
 import { FastifyAdapter } from '@nestjs/platform-fastify'
-import { contract, query, service, sql, system } from 'holdfast'
+import { contract, query, service, sql, system } from 'holdfast/services'
 import { HoldfastModule, HoldfastService } from 'holdfast/nestjs'
 import { z } from 'zod'
 import { AppModule, Users } from './mail.module.ts'

@@ -1,8 +1,8 @@
 /** A system does not start with the versions in `REFUSED`, and its error says what to install. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, event, service, sql, subscribe, system } from 'holdfast'
-import { serve } from 'holdfast/node'
+import { event, subscribe } from 'holdfast'
+import { contract, serve, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { createEnvironment } from './support.ts'
 

@@ -1,7 +1,8 @@
 /** One instance: a library worker with the application's own routes, and two services that talk over HTTP. */
 import { randomUUID } from 'node:crypto'
 import { createServer } from 'node:http'
-import { serve, startWorker } from 'holdfast/node'
+import { startWorker } from 'holdfast'
+import { serve } from 'holdfast/services'
 import pg from 'pg'
 import { release } from './effects.ts'
 import { shop } from './services/system.ts'

@@ -3,8 +3,8 @@
  * library.
  */
 import { scope } from 'arktype'
-import { command, contract, type Schema, service, sql, system } from 'holdfast'
-import { serve } from 'holdfast/node'
+import type { Schema } from 'holdfast'
+import { command, contract, serve, service, sql, system } from 'holdfast/services'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'

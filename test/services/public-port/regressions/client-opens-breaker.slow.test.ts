@@ -8,16 +8,10 @@ import { z } from 'zod'
 import { createClient } from '../../../../packages/holdfast/src/calls/client/client.ts'
 import { EVENTS_PATH } from '../../../../packages/holdfast/src/core/http/headers.ts'
 import { HoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
-import {
-  type PrepareContext,
-  withPrepare,
-} from '../../../../packages/holdfast/src/core/model/handler.ts'
-import {
-  command,
-  contract,
-  event,
-  query,
-} from '../../../../packages/holdfast/src/calls/model/contract.ts'
+import type { PrepareContext } from '../../../../packages/holdfast/src/services/model/operation-handler.ts'
+import { withPrepare } from '../../../../packages/holdfast/src/core/model/handler.ts'
+import { command, contract, query } from '../../../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../../../packages/holdfast/src/core/model/event.ts'
 import { edge } from '../../../../packages/holdfast/src/calls/model/edge.ts'
 import { external } from '../../../../packages/holdfast/src/services/model/system.ts'
 import { service } from '../../../../packages/holdfast/src/services/model/service.ts'

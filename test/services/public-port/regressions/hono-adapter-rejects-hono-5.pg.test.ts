@@ -1,9 +1,8 @@
 /** `holdfast/hono` threw on import, because the installed Hono was newer than the versions that it listed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, query, service, sql, system } from 'holdfast'
+import { contract, mount, query, service, sql, system } from 'holdfast/services'
 import { honoMiddleware } from 'holdfast/hono'
-import { mount } from 'holdfast/node'
 import { Hono } from 'hono'
 import { z } from 'zod'
 import manifest from '../../../../package.json' with { type: 'json' }

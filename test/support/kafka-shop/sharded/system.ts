@@ -1,5 +1,6 @@
 /** A sharded `ledger` that consumes the topic `sharded.in`. */
-import { contract, external, service, sql, subscribe, system, type System } from 'holdfast'
+import { subscribe } from 'holdfast'
+import { contract, external, service, sql, system, type System } from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { declareShop } from '../system.ts'
 

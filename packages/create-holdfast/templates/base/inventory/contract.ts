@@ -1,4 +1,4 @@
-import { command, compensation, contract, query } from 'holdfast'
+import { command, compensation, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 export const inventory = contract('inventory', {

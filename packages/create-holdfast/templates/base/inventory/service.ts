@@ -1,4 +1,4 @@
-import { service } from 'holdfast'
+import { service } from 'holdfast/services'
 import { inventory } from './contract.ts'
 import { database, findStock, returnStock, takeStock } from './database.ts'
 

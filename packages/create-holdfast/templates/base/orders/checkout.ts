@@ -1,4 +1,5 @@
-import { edge, workflow } from 'holdfast'
+import { workflow } from 'holdfast'
+import { edge } from 'holdfast/services'
 import { inventory } from '../inventory/contract.ts'
 import { payments } from '../payments/contract.ts'
 import { Order, orders } from './contract.ts'

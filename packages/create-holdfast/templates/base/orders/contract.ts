@@ -1,4 +1,4 @@
-import { command, contract, query } from 'holdfast'
+import { command, contract, query } from 'holdfast/services'
 import { z } from 'zod'
 
 export const Order = z.object({

@@ -1,4 +1,5 @@
-import { sql, type SqlExecutor } from 'holdfast'
+import type { SqlExecutor } from 'holdfast'
+import { sql } from 'holdfast/services'
 import type { Order, Status } from './contract.ts'
 
 export const database = sql({ migrations: new URL('./migrations/', import.meta.url) })

@@ -1,4 +1,4 @@
-import { service } from 'holdfast'
+import { service } from 'holdfast/services'
 import { checkout, toInventory, toPayments } from './checkout.ts'
 import { orders } from './contract.ts'
 import { database, findOrder, insertOrder } from './database.ts'

@@ -1,4 +1,4 @@
-import { command, contract } from 'holdfast'
+import { command, contract } from 'holdfast/services'
 import { z } from 'zod'
 
 /** The part of a payment provider's HTTP API that this system uses. */

@@ -1,16 +1,21 @@
 /**
- * Runs an application in this process, as `node` would, and takes over its call of `mount` or
- * `serve`. The application therefore needs no code for development.
+ * Runs an application in this process, as `node` would, and takes over its call of `startWorker`, `mount`
+ * or `serve`. The application therefore needs no code for development.
  */
 import Module from 'node:module'
 import { basename } from 'node:path'
 import {
   afterUnref,
+  guardPgPools,
   HoldfastError,
   interceptServe,
+  interceptWorker,
   paint,
   print,
   type RunningSystem,
+  type RunningWorker,
+  toServiceSnapshot,
+  workerSystem,
 } from 'holdfast/internal'
 import { onSignal } from '../signals.ts'
 import type { Application } from './target.ts'
@@ -39,7 +44,7 @@ export async function runApplication(
   const ended = new Promise<undefined>((resolve) =>
     process.once('beforeExit', () => resolve(undefined)),
   )
-  const detail = `${basename(application.file)} has not started a system with \`mount\` or \`serve\``
+  const detail = `${basename(application.file)} has not called \`startWorker\`, \`mount\` or \`serve\``
   const cancelHint = afterUnref(HINT_AFTER_MS, () =>
     print(paint('yellow', `${detail} yet. ${NOT_STARTED_FIX}`, process.stderr), process.stderr),
   )
@@ -62,7 +67,7 @@ export async function runApplication(
 function interceptOneSystem(start: StartSystem): Promise<RunningSystem> {
   const { promise, resolve } = Promise.withResolvers<RunningSystem>()
   let isTaken = false
-  interceptServe(async (system, ...rest) => {
+  const startOnce: StartSystem = async (system, ...rest) => {
     if (isTaken) {
       throw new HoldfastError('HF_USAGE', {
         detail: `\`holdfast dev\` runs one system, but the application also starts '${system.name}'`,
@@ -78,8 +83,43 @@ function interceptOneSystem(start: StartSystem): Promise<RunningSystem> {
       isTaken = false
       throw error
     }
-  })
+  }
+  interceptServe(startOnce)
+  interceptWorker((...args) => startAsSystem(startOnce, ...args))
   return promise
+}
+
+/** The development tools are written for systems, so they see a worker as one with a single service. */
+async function startAsSystem(
+  start: StartSystem,
+  ...[options, proceed]: Parameters<Parameters<typeof interceptWorker>[0]>
+): Promise<RunningWorker> {
+  const { promise: started, resolve } = Promise.withResolvers<RunningWorker>()
+  const { environment, onTelemetry, onLog, onSpan } = options
+  const given = {
+    ...(environment && { environment }),
+    ...(onTelemetry && { onTelemetry }),
+    onLog,
+    onSpan,
+  }
+  guardPgPools()
+  const running = await start(workerSystem(options), given, async (changed) => {
+    const worker = await proceed({
+      ...options,
+      ...changed,
+      databaseCredentials: options.databaseCredentials,
+    })
+    resolve(worker)
+    return {
+      origin: '',
+      services: [],
+      adminOrigin: worker.adminOrigin,
+      inspect: async () => [toServiceSnapshot(await worker.inspect())],
+      drain: () => worker.drain(),
+    }
+  })
+  const worker = await started
+  return { ...worker, drain: (limits) => worker.drain(limits).then(() => running.drain()) }
 }
 
 /**

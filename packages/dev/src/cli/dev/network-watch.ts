@@ -63,6 +63,9 @@ export function watchNetworkAccess(report: (access: NetworkAccess) => void): () 
   }
 }
 
+/** The folders from which Holdfast calls the database driver and its other clients. Their traffic is ignored. */
+const OWN_CLIENTS = /\/(core\/db|calls\/http|extensions)\//
+
 function createCheck(report: (access: NetworkAccess) => void): (api: string) => void {
   const reported = new Set<string>()
   const transactions = new WeakSet<object>()
@@ -74,9 +77,7 @@ function createCheck(report: (access: NetworkAccess) => void): (api: string) => 
     const [nearest] = frames.filter(
       (frame) => !frame.includes('/node_modules/') || isFrameworkFrame(frame),
     )
-    // Ignore Holdfast's own traffic. The database driver and Holdfast's clients are always called
-    // from its adapters.
-    if (nearest !== undefined && isFrameworkFrame(nearest) && nearest.includes('/adapters/')) return
+    if (nearest !== undefined && isFrameworkFrame(nearest) && OWN_CLIENTS.test(nearest)) return
     const isUserCode = nearest !== undefined && !isFrameworkFrame(nearest)
     // A request that was already reported goes on to open a socket and write to it, without the
     // user's code on the stack. Do not report those steps again.

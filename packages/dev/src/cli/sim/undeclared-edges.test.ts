@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract, edge, query, type Service, service, sql, system } from 'holdfast'
+import { contract, edge, query, type Service, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { findUndeclaredEdgesInSimulation } from './undeclared-edges.ts'
 

@@ -8,10 +8,10 @@ import { z } from 'zod'
 import {
   command,
   contract,
-  event,
   type Operations,
   query,
 } from '../../../../holdfast/src/calls/model/contract.ts'
+import { event } from '../../../../holdfast/src/core/model/event.ts'
 import { compensation } from '../../../../holdfast/src/calls/model/compensation.ts'
 import { edge } from '../../../../holdfast/src/calls/model/edge.ts'
 import { service } from '../../../../holdfast/src/services/model/service.ts'

@@ -1,7 +1,7 @@
 /**
  * Finds the commands without an idempotency key that retried work may repeat.
  */
-import type { System } from 'holdfast'
+import type { System } from 'holdfast/services'
 import { findExposedCommands } from 'holdfast/internal'
 import type { Causes } from '../graph.ts'
 import type { Finding } from './finding.ts'

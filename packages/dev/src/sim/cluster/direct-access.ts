@@ -2,21 +2,24 @@
  * Lets a workload use the databases directly: for its own SQL, for jobs, workflows and events, and for the operation of
  * `holdfast overrides set --yes`.
  */
-import { type Duration, isHoldfastError, type System } from 'holdfast'
+import { type Duration, isHoldfastError } from 'holdfast'
+import type { System } from 'holdfast/services'
 import {
+  applicationOf,
   assert,
-  durationMs,
   createHoldfast,
+  durationMs,
   type Holdfast,
-  serviceOfSubject,
-  type TelemetryListener,
-  FEATURES,
   openDatabase,
   registerOperations,
   runOperation,
   type Service,
+  SERVICE_OPERATIONS,
+  serviceOfSubject,
   serviceOfTarget,
   sleep,
+  type TelemetryListener,
+  workOf,
 } from 'holdfast/internal'
 
 import { createConnectionPool, type DatabaseServer } from '../database/server.ts'
@@ -53,12 +56,13 @@ export function createOverrider(
       .filter(({ service: owner }) => owner === service.name)
       .map((server) => openDatabase(createConnectionPool(server, client), world))
     const [database] = databases
-    const operation = registerOperations(FEATURES).get('overrides.set')
+    const operation = registerOperations(SERVICE_OPERATIONS).get('overrides.set')
     assert(database !== undefined && operation !== undefined, 'a service has a database')
+    const work = workOf(system, service)
     const parameters = { ...options, target, yes: true, actor: 'workload', reason: 'simulation' }
     for (let attempt = 1; ; attempt += 1) {
       try {
-        await runOperation(operation, { system, service, world, database, databases }, parameters)
+        await runOperation(operation, { work, world, database, databases }, parameters)
         return await sleep(world.timers, durationMs(options.for))
       } catch (error) {
         if (!isHoldfastError(error) || error.code === 'HF_USAGE' || attempt === RETRY.attemptsMax)
@@ -83,12 +87,13 @@ export function createWorkClient(
   },
 ): Holdfast {
   const { world } = client
+  const application = applicationOf(system)
   return createHoldfast({
-    system,
+    application,
     waits: { world: { clock: world.clock, timers: client.pollTimers } },
     onTelemetry: (_subject, event) => observers.onTelemetry(event),
     async transact(subject, work) {
-      const [service, { job }] = [serviceOfSubject(system, subject), subject]
+      const [service, { job }] = [serviceOfSubject(application, subject), subject]
       const own = [...servers.values()].filter((each) => each.service === service)
       const server =
         own.find(({ name }) =>

@@ -12,17 +12,21 @@ import {
   checkReplacements,
   type ConnectionPool,
   createErrorHook,
-  createServiceHost,
   devHooks,
-  inProcessNetwork,
   interceptProcess,
-  type Network,
+  interceptWorkerStart,
+  type LaunchedWorker,
+  launchWorker,
+  openDatabase,
   type Service,
-  type ServiceHost,
   type SimulatedProcess,
   type SimulatedWorker,
   type TelemetryEvent,
   type TelemetryListener,
+  watchPgPools,
+  type WorkerSimulator,
+  workerSystem,
+  workOf,
 } from 'holdfast/internal'
 import { readSettings } from '../database/postgres-wire/wire-connection.ts'
 import { markFrameworkStatement } from '../database/program-statements.ts'
@@ -52,7 +56,7 @@ function findCurrent(): EmbeddedHoldfast | undefined {
 }
 
 /** Holdfast in one incarnation of a program. */
-export class EmbeddedHoldfast implements SimulatedProcess {
+export class EmbeddedHoldfast implements SimulatedProcess, WorkerSimulator {
   /** The starts of the program's workers, including those that have ended. */
   readonly starts: Promise<unknown>[] = []
   readonly #incarnation: Incarnation
@@ -71,6 +75,7 @@ export class EmbeddedHoldfast implements SimulatedProcess {
   /** The hooks have no effect outside a program, so they stay installed. */
   static #installHooks(): void {
     interceptProcess(findCurrent)
+    interceptWorkerStart(findCurrent)
     devHooks.simulatedTimers = () => findCurrent() && currentExecutionContext()?.world.timers
     devHooks.beforeClientTransaction = () => {
       const current = findCurrent()
@@ -82,23 +87,11 @@ export class EmbeddedHoldfast implements SimulatedProcess {
     }
   }
 
-  startWorker(worker: SimulatedWorker): Promise<ServiceHost> {
-    const started = this.#start(worker)
+  startWorker(worker: SimulatedWorker): Promise<LaunchedWorker> {
+    watchPgPools()
+    const started = this.#launch(worker)
     this.starts.push(started)
     return started
-  }
-
-  async #start(worker: SimulatedWorker): Promise<ServiceHost> {
-    // As in production, a worker delivers its events to itself, without a port.
-    const network = inProcessNetwork(this.#incarnation.world.network)
-    const address = { host: 'localhost', port: 0 }
-    const { origin } = await network.listen(address, async (request) => host.handle(request))
-    const host: ServiceHost = this.#createHost(worker, network, origin)
-    await host.start().catch(async (error: unknown) => {
-      await Promise.allSettled([host.drain()])
-      throw error
-    })
-    return host
   }
 
   connect(driver: object | undefined): ConnectionPool {
@@ -118,17 +111,19 @@ export class EmbeddedHoldfast implements SimulatedProcess {
     )
   }
 
-  #createHost(
-    { driver, onError, onTelemetry, ...settings }: SimulatedWorker,
-    network: Network,
-    origin: string,
-  ): ServiceHost {
-    const [incarnation, options, { system }] = [this.#incarnation, this.#options, settings]
+  async #launch({ driver, options: given, ...settings }: SimulatedWorker): Promise<LaunchedWorker> {
+    const [incarnation, options, { onError, onTelemetry }] = [
+      this.#incarnation,
+      this.#options,
+      given,
+    ]
+    // The simulator's faults and checks are written for services, so they see the worker as one.
+    const system = workerSystem(given)
     const [service] = system.services
     assert(service !== undefined, 'a worker has one service')
-    checkReplacements(system, settings.replacements)
+    checkReplacements([service], settings.replacements)
     options.onWorker?.(options.server, service)
-    const world = { ...incarnation.world, network, timers: incarnation.pollTimers }
+    const world = { ...incarnation.world, timers: incarnation.pollTimers }
     const parts = options.features.reduce<ServiceParts>(
       (equipped, feature) => feature.equip?.(equipped, incarnation) ?? equipped,
       { service, system, world, connections: this.connect(driver), watch: (handle) => handle },
@@ -138,13 +133,12 @@ export class EmbeddedHoldfast implements SimulatedProcess {
     const errorHook = onError && createErrorHook(onError, instruments.logs)
     // The scenario's replacements take precedence over the program's own.
     const candidates = [...(options.replacements ?? []), ...(settings.replacements ?? [])]
-    return createServiceHost({
+    return launchWorker(workOf(system, withStatementStacks(parts.service)), {
       ...settings,
-      ...parts,
       ...instruments,
-      service: withStatementStacks(parts.service),
-      migrations: [],
-      resolve: () => origin,
+      world: parts.world,
+      connections: parts.connections,
+      database: openDatabase(parts.connections, parts.world),
       errorHook,
       onTelemetry(event) {
         instruments.onTelemetry(event)

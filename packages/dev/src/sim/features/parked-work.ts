@@ -2,7 +2,7 @@
  * Injected faults can stop a process so often that correct work is parked. The simulator then
  * retries it, as an operator would.
  */
-import { FEATURES, type TelemetryEvent } from 'holdfast/internal'
+import { ALL_TABLES, type TelemetryEvent } from 'holdfast/internal'
 import { isParked, PARKED_TEXT } from '../checks/verdict/cause.ts'
 import type { DatabaseServer } from '../database/server.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
@@ -19,7 +19,7 @@ export function retryParkedWork(
     if (event.type !== 'error' || !isParked(event.error)) return
     for (const server of findDatabases(event.service)) {
       retryWhenIdle(scheduler, server, () => {
-        for (const { table, retry } of FEATURES.flatMap(({ dueWork }) => dueWork ?? []))
+        for (const { table, retry } of ALL_TABLES.flatMap(({ dueWork }) => dueWork ?? []))
           if (retry !== undefined && server.hasTable(table)) server.write(retry, [PARKED_TEXT])
       })
     }

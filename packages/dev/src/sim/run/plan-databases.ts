@@ -3,15 +3,14 @@
  * them. The user's files are read once for all runs.
  */
 import {
+  type FeatureTables,
   HoldfastError,
+  type Migration,
   readMigrations,
   readSchema,
   type Service,
   type System,
-  type Migration,
-  FEATURES,
-  type FeatureTables,
-  featureTablesFor,
+  tablesFor,
 } from 'holdfast/internal'
 import { possibleInstanceNames, validateServiceOptions } from '../cluster/instances.ts'
 import type { SimulateOptions } from './options.ts'
@@ -103,7 +102,7 @@ function assertUniqueNames(names: readonly string[], noun: string): void {
 /** A database has the tables of the features that either version of its service uses. */
 function planFeatures(service: Service, previous: System | undefined): readonly FeatureTables[] {
   const tablesOf = (version: Service = service): readonly FeatureTables[] =>
-    featureTablesFor(FEATURES, { service: version, hasReplicas: false })
+    tablesFor({ service: version, hasReplicas: false })
   const earlier = tablesOf(previous?.services.find(({ name }) => name === service.name))
   return tablesOf().map((each, index) => (each.isUsed ? each : (earlier[index] ?? each)))
 }

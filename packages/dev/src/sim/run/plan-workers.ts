@@ -4,7 +4,7 @@
  * With the declarations, the scenario can be validated, and the workers' tables become part of the snapshot from which
  * every run starts. This run always has seed 0 and no faults, so every process gets the same result.
  */
-import { FEATURES, featureTablesFor, type System } from 'holdfast/internal'
+import { type System, tablesFor } from 'holdfast/internal'
 import type { DatabasePlan, PreparedDatabase } from '../cluster/prepared-database.ts'
 import type { Workers } from '../cluster/workers.ts'
 import { withWatchdog } from '../node/patch/watchdog.ts'
@@ -56,7 +56,7 @@ export async function planWorkers(
     return {
       ...plan,
       worker,
-      features: featureTablesFor(FEATURES, { service: worker, hasReplicas: false }),
+      features: tablesFor({ service: worker, hasReplicas: false }),
     }
   })
 }

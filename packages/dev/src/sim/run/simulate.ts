@@ -216,7 +216,7 @@ async function warmUp(pool: InstancePool, kind: WarmupKind): Promise<void> {
 /** Checks the options that name handlers and dependencies. */
 function validateNames(system: System, options: RunOptions): void {
   validateAllow(system, options)
-  checkReplacements(system, options.replacements)
+  checkReplacements(system.services, options.replacements)
 }
 
 function assertHasWorkload({ workload }: RunOptions): void {

@@ -16,17 +16,16 @@
 import { job, schedule, workflow } from 'holdfast'
 import {
   command,
-  FEATURES,
-  featureTablesFor,
-  workerSystem,
   contract,
   event,
   type Schema,
   service,
   sql,
+  subscribe,
   type System,
   system,
-  subscribe,
+  tablesFor,
+  workerSystem,
 } from 'holdfast/internal'
 import type { Postgres } from '../database/postgres.ts'
 import type { WorkloadContext } from '../cluster/workload.ts'
@@ -129,8 +128,7 @@ export async function collectFrameworkStatements(
   const texts = new Set<string>()
   const warmup = WARMUPS[kind]
   const [warmupService] = warmup.system.services
-  const features =
-    warmupService && featureTablesFor(FEATURES, { service: warmupService, hasReplicas: false })
+  const features = warmupService && tablesFor({ service: warmupService, hasReplicas: false })
   const [database] = await pool.resetDatabases([{ migrations: [], features }])
   if (database === undefined || warmupService === undefined) return []
   const { name } = warmupService

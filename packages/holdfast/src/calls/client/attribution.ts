@@ -19,7 +19,7 @@
  *       reclassified.
  */
 import type { Code } from '../../core/base/errors/code.ts'
-import type { OutcomeClass } from '../policy/outcome-class.ts'
+import type { OutcomeClass } from '../../core/http/status.ts'
 import type { EdgeRuntime, CallFailure, CallContext, Interceptor } from './types.ts'
 import { isInputFault } from '../protocol/input-fault.ts'
 

@@ -9,7 +9,7 @@
  */
 import { catalog } from '../../core/base/errors/catalog.ts'
 import type { Code, Effect } from '../../core/base/errors/code.ts'
-import type { OutcomeClass } from '../policy/outcome-class.ts'
+import type { OutcomeClass } from '../../core/http/status.ts'
 
 /** The codes whose class does not follow from their status and effect. */
 const CLASS_BY_CODE: Readonly<Partial<Record<Code, OutcomeClass>>> = {

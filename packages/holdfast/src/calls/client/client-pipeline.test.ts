@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Deadline } from '../../core/base/time/deadline.ts'
-import { createServiceCallFactory } from './client.ts'
+import { createServiceCallFactory } from '../../services/context/service-calls.ts'
 import { clientStages } from './client-pipeline.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
 import { edge } from '../model/edge.ts'
-import { Refused } from '../model/outcome.ts'
+import { Refused } from '../../core/model/refused.ts'
 import { runInContext } from '../../core/telemetry/context.ts'
 import { newTrace } from '../../core/telemetry/trace-context.ts'
 import type { ManualWorld } from '../../../../../test/support/manual-world.ts'
@@ -29,6 +29,7 @@ import {
   startScripted,
   neverRespond,
 } from '../../../../../test/support/scripted-server.ts'
+import { workOf } from '../../services/context/service-work.ts'
 
 const authorized = json(200, { authId: 'a1' })
 
@@ -377,9 +378,11 @@ function createServiceContext(
   world: ManualWorld,
   service: ReturnType<typeof paymentsService>,
 ): Parameters<typeof createServiceCallFactory>[0] {
+  const declared = paymentsSystem(paymentsService())
   return {
     service,
-    system: paymentsSystem(paymentsService()),
+    system: declared,
+    work: workOf(declared, service),
     world,
     // A client needs no database. The test fails if it uses one.
     database: undefined as never,

@@ -3,12 +3,12 @@
  * over an edge.
  */
 import type { CallerInput, CallerOutput } from '../model/contract.ts'
-import type { Call, CallOptions } from '../../core/model/handler.ts'
+import type { CallOptions } from '../model/call.ts'
 import type { EdgeOperation } from '../model/edge.ts'
 import type { EdgePolicy, HedgePolicy } from '../model/policy.ts'
 import type { ExternalCredentials } from '../model/external-credentials.ts'
-import { isThirdParty } from '../../services/model/foreign-service.ts'
-import { type Outcome, Refused } from '../model/outcome.ts'
+import type { Outcome } from '../model/outcome.ts'
+import { Refused } from '../../core/model/refused.ts'
 import type { TelemetryListener } from '../../core/telemetry/events.ts'
 import type { Tracer } from '../../core/telemetry/tracer.ts'
 import type { BreakerListener } from '../policy/circuit-breaker.ts'
@@ -18,7 +18,6 @@ import type { Claim } from '../../core/transaction/inbox.ts'
 import type { Abort } from '../../core/base/world/network.ts'
 import { TimedSignal } from '../../core/base/world/wait.ts'
 import type { World } from '../../core/base/world/world.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
 import type {
   CallContext,
   EdgeRuntime,
@@ -37,9 +36,10 @@ import type { Degradation } from '../protocol/degraded.ts'
 import { ANONYMOUS } from '../../core/http/headers.ts'
 import { PositionSession } from '../positions/session.ts'
 import { type ReceiptSet, unknownWrites } from '../positions/receipts.ts'
-import { backgroundReceipts, backgroundTokenOf } from './positions.ts'
+import { backgroundReceipts } from './positions.ts'
 import { IdempotencyKeyDeriver } from './derived-keys.ts'
 import type { HeldCalls } from './held-calls.ts'
+import type { Call } from '../model/call.ts'
 
 /** Creates a client for a program that is not a Holdfast service. */
 export function createClient(options: ClientOptions, tracer?: Tracer): Call {
@@ -125,29 +125,6 @@ export interface CallFactory {
 export interface Permits {
   readonly target: string
   readonly taken: number
-}
-
-/** Creates the call factory of a service. */
-export function createServiceCallFactory(serviceContext: ServiceContext): CallFactory {
-  const { service, system, world, resolve, unreachable, onTelemetry, credentials } = serviceContext
-  const declared = new Set(service.uses.flatMap((edge) => Object.values<unknown>(edge)))
-  const declares = (reference: EdgeOperation): boolean => declared.has(reference)
-  const isExternal = (target: string): boolean => isThirdParty(system, target)
-  const hooks = unreachable === undefined ? {} : { unreachable }
-  return createCallFactory({
-    name: service.name,
-    world,
-    resolve,
-    ...hooks,
-    onTelemetry,
-    tracer: serviceContext.tracer,
-    declares,
-    isExternal,
-    credentials,
-    overrides: serviceContext.operatorOverrides,
-    inheritsPrincipal: true,
-    initialToken: backgroundTokenOf(serviceContext),
-  })
 }
 
 /**

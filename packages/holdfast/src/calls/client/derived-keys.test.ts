@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import type { CallOptions } from '../../core/model/handler.ts'
+import type { CallOptions } from '../model/call.ts'
 import { command, contract } from '../model/contract.ts'
 import { edge } from '../model/edge.ts'
 import { IdempotencyKeyDeriver } from './derived-keys.ts'

@@ -27,7 +27,7 @@
  */
 import { createHash } from 'node:crypto'
 import { ownerOf } from '../../core/runtime/principal.ts'
-import type { CallOptions } from '../../core/model/handler.ts'
+import type { CallOptions } from '../model/call.ts'
 import type { EdgeOperation } from '../model/edge.ts'
 import { IDEMPOTENCY_SCOPES } from '../../core/model/principal.ts'
 import { invalidDeclaration } from '../../core/model/options.ts'

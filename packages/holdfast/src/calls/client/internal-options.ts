@@ -2,7 +2,7 @@
  * The options of a call that only Holdfast can set. They are stored under a symbol that no entry
  * point exports, so an application cannot attach them to a key that it forwards from a user.
  */
-import type { CallOptions } from '../../core/model/handler.ts'
+import type { CallOptions } from '../model/call.ts'
 
 /** What Holdfast knows about a call that it makes itself. */
 export interface InternalOptions {

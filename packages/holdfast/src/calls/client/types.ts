@@ -4,7 +4,7 @@
  */
 import type { Code } from '../../core/base/errors/code.ts'
 import { HoldfastError, type HoldfastErrorOptions } from '../../core/base/errors/error.ts'
-import type { CallOptions } from '../../core/model/handler.ts'
+import type { CallOptions } from '../model/call.ts'
 import type { Criticality } from '../../core/model/criticality.ts'
 import type { EdgeOperation } from '../model/edge.ts'
 import type { Principal } from '../../core/model/principal.ts'
@@ -21,7 +21,7 @@ import type { BreakerPermit, CircuitBreaker } from '../policy/circuit-breaker.ts
 import type { Endpoint } from '../policy/balancer.ts'
 import type { Hedge } from '../policy/hedge.ts'
 import type { LatencyEwma } from '../policy/latency-ewma.ts'
-import type { OutcomeClass } from '../policy/outcome-class.ts'
+import type { OutcomeClass } from '../../core/http/status.ts'
 import type { RandomSource } from '../../core/base/async/jitter.ts'
 import type {
   Abort,
@@ -37,7 +37,7 @@ import type { Upstream } from './upstream.ts'
 import { classifyFailure } from './classify-outcome.ts'
 import type { Degradation } from '../protocol/degraded.ts'
 import type { PositionToken } from '../positions/token.ts'
-import type { Credentials } from '../../services/context/service-context.ts'
+import type { ExternalCredentials } from '../model/external-credentials.ts'
 
 /**
  * Returns the origin (`http://host:port`) of a callee's only instance, or the origins of all its
@@ -474,3 +474,9 @@ export function classifyTimeout(
 export function classifyResult(result: CallResult): OutcomeClass {
   return result.kind === 'ok' || result.kind === 'refused' ? result.kind : result.class
 }
+
+/**
+ * Maps external services to the secret headers to send to them. The headers never appear in logs,
+ * output or diagrams.
+ */
+export type Credentials = ReadonlyMap<string, ExternalCredentials>

@@ -21,7 +21,8 @@ import type {
   Refusals,
 } from '../model/contract.ts'
 import type { Callable, Edge, EdgeOperation } from '../model/edge.ts'
-import type { CallOptions, Refuse, ResultOf } from '../../core/model/handler.ts'
+import type { CallOptions } from '../model/call.ts'
+import type { Refuse, ResultOf } from '../model/refusal.ts'
 import type { InputOf, Schema } from '../../core/model/schema.ts'
 import type { Outcome } from '../model/outcome.ts'
 import type { TelemetryListener } from '../../core/telemetry/events.ts'

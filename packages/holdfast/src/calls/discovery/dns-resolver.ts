@@ -13,7 +13,6 @@ import { NODATA, NOTFOUND, Resolver } from 'node:dns/promises'
 import { isError } from '../../core/base/errors/is-error.ts'
 import type { Lookup, LookupResult } from './discovery.ts'
 import type { EndpointConfig } from './endpoint-config.ts'
-import type { SystemOptions } from '../../services/host/run-system.ts'
 import { formatOrigin } from '../../core/http/node/origin.ts'
 
 /** The subset of the Node.js `Resolver` that this module uses. */
@@ -35,7 +34,9 @@ export interface DnsClient {
 const SERVER_MS_MAX = 1_000
 
 /** Returns a factory of lookups that query the system's name servers. */
-export function createDnsDiscovery(): SystemOptions['lookup'] {
+export function createDnsDiscovery(): (
+  target: Extract<EndpointConfig, { kind: 'dns' | 'srv' }>,
+) => Lookup {
   const dns = new Resolver({ timeout: SERVER_MS_MAX, tries: 2 })
   return (target) => (target.kind === 'dns' ? dnsLookup(target, dns) : srvLookup(target, dns))
 }

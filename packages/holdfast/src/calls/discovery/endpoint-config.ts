@@ -59,3 +59,6 @@ function parseBaseUrl(text: string): string | undefined {
   if (url.username !== '' || url.password !== '') return undefined
   return `${url.origin}${url.pathname.replace(/\/$/, '')}`
 }
+
+/** An endpoint configuration that requires service discovery. */
+export type DiscoveryConfig = Exclude<EndpointConfig, { readonly kind: 'origins' }>

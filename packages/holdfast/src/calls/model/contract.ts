@@ -25,7 +25,7 @@ import {
 import { deepFreeze } from '../../core/model/freeze.ts'
 import { type FieldName, ROUTE_OPTIONS, type RouteOptions } from './http-route.ts'
 import { type Freshness, parseFreshness } from './freshness.ts'
-import { assertKnownOptions, assertOneOf } from '../../core/model/options.ts'
+import { assertKnownOptions } from '../../core/model/options.ts'
 import {
   checkIdempotencyScope,
   type IdempotencyScope,
@@ -40,7 +40,9 @@ import {
 } from '../../core/model/schema.ts'
 import type { Sendable } from '../../core/model/sendable.ts'
 import { type Streaming, unwrapOutput } from './streamed-output.ts'
-import { assertTopicName, type TopicSource } from '../../core/model/topic-message.ts'
+import { type EventGroup, NAME_PATTERN, type NamedOperation } from '../../core/model/event.ts'
+import { RETENTION_MS_DEFAULT } from '../../core/model/limits.ts'
+import type { Event } from '../../core/model/event.ts'
 
 /**
  * The business errors that an operation declares: the schema of each error's data, by error code.
@@ -133,68 +135,6 @@ export interface Query<
   readonly http: HttpRoute | undefined
 }
 
-/** A record of something that happened, which is delivered to every subscriber. */
-export interface Event<P extends Schema = Schema> {
-  readonly kind: 'event'
-  readonly payload: P
-  /** Returns the ordering key. Events with the same key reach each subscriber in commit order. */
-  readonly orderingKey: ((payload: never) => string) | undefined
-  /**
-   * The version of the payload schema. It increases with each change that an older subscriber
-   * cannot read.
-   */
-  readonly version: number
-  readonly upcast: Upcasters
-  readonly backlog: ResolvedBacklog
-  /** The Kafka topic on which the event is published for other programs. */
-  readonly publishTo?: string
-  /** Present if the event was declared with `topic`. */
-  readonly topic?: TopicSource
-}
-
-/**
- * Limits on the events that wait in the outbox for one subscriber, and what happens when a limit is
- * reached.
- */
-export interface BacklogOptions {
-  /**
-   * The maximum number of waiting events on the edge, including dead letters.
-   *
-   * @defaultValue 1,000,000
-   */
-  readonly maxEvents?: number
-  /** The maximum age of the oldest deliverable event. @defaultValue no limit */
-  readonly maxAge?: Duration
-  /**
-   * What happens to a new event when a limit is reached. `'reject'` fails the transaction that
-   * emits it. `'drop'` commits the transaction, and this subscriber never receives the event.
-   *
-   * @defaultValue 'reject'
-   */
-  readonly overflow?: 'reject' | 'drop'
-}
-
-/** Backlog limits with the defaults applied. */
-export interface ResolvedBacklog {
-  readonly eventsMax: number
-  readonly ageMsMax: number
-  readonly overflow: 'reject' | 'drop'
-}
-
-/**
- * For each older version that is still supported, a function that converts its payload to the next
- * version.
- */
-export type Upcasters = Readonly<Record<number, (payload: unknown) => unknown>>
-
-/** A command, query or event together with its name and the name of its contract. */
-export type NamedOperation<Op, Name extends string = string> = Op & {
-  readonly contract: string
-  readonly name: Name
-  /** Present if the contract declares a principal. Only then do calls carry one. */
-  readonly acceptsPrincipal?: true
-}
-
 /**
  * The operations of a contract, by name. The type constrains only `kind`. With a fuller type, the
  * compiler would infer an omitted `refuses` or `output` from it, and a command inside `contract({ …
@@ -211,7 +151,7 @@ export type Operation = NamedOperation<Command | Query | Event>
  * Any contract, as the framework sees it. The metadata is stored under a key that cannot conflict
  * with an operation name.
  */
-export interface Contract {
+export interface Contract extends EventGroup {
   readonly '~contract': {
     readonly name: string
     readonly operations: Readonly<Record<string, Operation>>
@@ -293,12 +233,6 @@ interface IdempotencyOptions<I extends Schema> {
    */
   readonly retention?: Duration
 }
-
-/**
- * The default retention of idempotency keys, in milliseconds. It outlasts any retry, redrive or
- * dispute.
- */
-export const RETENTION_MS_DEFAULT: number = 366 * 86_400_000
 
 const HTTP_OPTIONS: readonly string[] = [
   'route',
@@ -414,123 +348,6 @@ export function query<
   // `Route` is inferred only if `http` is present.
   return declared as Query<I, O, R> & Routed<Route>
 }
-
-/**
- * Declares an event. Each subscriber receives events with the same `orderingKey` in commit order.
- * Without an `orderingKey`, no order is guaranteed.
- *
- * @throws HF_DECLARATION_INVALID if `version` is not an integer from 1 to 1,000, or if the
- *   upcasters do not form an unbroken chain to it.
- * @example
- * const placed = event({ payload: Order, version: 2, upcast: { 1: (old) => withCurrency(old) } })
- */
-export function event<P extends Schema>(options: {
-  /** The schema of the payload. */
-  readonly payload: P
-  /**
-   * Returns the ordering key. Events with the same key are delivered in commit order.
-   *
-   * @defaultValue no ordering
-   */
-  readonly orderingKey?: (payload: OutputOf<P>) => string
-  /**
-   * The version of the payload schema. Increase it with each change that an older subscriber cannot
-   * read.
-   *
-   * @defaultValue 1
-   */
-  readonly version?: number
-  /**
-   * For each older version, a function that converts its payload to the next version.
-   *
-   * @defaultValue none, so only the current version is accepted
-   */
-  readonly upcast?: Upcasters
-  /**
-   * Limits on the events that wait for an unavailable subscriber.
-   *
-   * @defaultValue 1,000,000 events, after which emitting fails
-   */
-  readonly backlog?: BacklogOptions
-  /**
-   * The name of a Kafka topic on which the event is also published for other programs, at least once,
-   * as a CloudEvent with the ordering key as its key (`docs/operate/kafka.md`).
-   *
-   * @defaultValue none
-   */
-  readonly publishTo?: string
-}): Event<P> {
-  assertKnownOptions('event', options, [
-    'payload',
-    'orderingKey',
-    'version',
-    'upcast',
-    'backlog',
-    'publishTo',
-  ])
-  const { payload, orderingKey, version = 1, upcast = {}, backlog = {}, publishTo } = options
-  if (publishTo !== undefined) assertTopicName('event: publishTo', publishTo)
-  const problem = checkVersions(version, upcast, 'an event')
-  if (problem !== undefined) throw new HoldfastError('HF_DECLARATION_INVALID', { detail: problem })
-  return {
-    kind: 'event',
-    payload,
-    orderingKey,
-    version,
-    upcast,
-    backlog: resolveBacklog(backlog),
-    ...(publishTo === undefined ? {} : { publishTo }),
-  }
-}
-
-/** The default backlog limit. It fits on a small disk and covers an outage of several hours. */
-const BACKLOG_EVENTS_DEFAULT = 1_000_000
-
-function resolveBacklog(backlog: BacklogOptions): ResolvedBacklog {
-  assertKnownOptions('event: backlog', backlog, ['maxEvents', 'maxAge', 'overflow'])
-  const { maxEvents = BACKLOG_EVENTS_DEFAULT, maxAge, overflow = 'reject' } = backlog
-  assertOneOf('event', 'backlog.overflow', overflow, ['reject', 'drop'])
-  if (!Number.isInteger(maxEvents) || maxEvents < 1) {
-    throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `event: backlog.maxEvents must be a positive integer, but is ${maxEvents}`,
-    })
-  }
-  return {
-    eventsMax: maxEvents,
-    ageMsMax: maxAge === undefined ? Infinity : durationMs(maxAge),
-    overflow,
-  }
-}
-
-/**
- * Describes what is wrong with the versions of an event or a stored input, if anything. Each version from the oldest
- * supported one needs an upcaster to the next.
- */
-export function checkVersions(
-  version: number,
-  upcast: Upcasters,
-  subject: string,
-): string | undefined {
-  if (!Number.isInteger(version) || version < 1 || version > VERSION_MAX) {
-    return `the version of ${subject} must be an integer from 1 to ${VERSION_MAX}, but is ${version}`
-  }
-  const upcastVersions = Object.keys(upcast).map(Number)
-  const oldest = Math.min(version, ...upcastVersions)
-  const missing = Array.from({ length: version - oldest }, (_, index) => oldest + index).find(
-    (each) => !(each in upcast),
-  )
-  if (missing !== undefined)
-    return `${subject} of version ${version} has no upcaster for version ${missing}. Add one to \`upcast\``
-  const tooNew = upcastVersions.find((each) => each >= version)
-  if (tooNew === undefined) return undefined
-  return `${subject} of version ${version} has an upcaster for version ${tooNew}, which is not an older version. Remove it or increase \`version\``
-}
-
-/** The highest event version. No real schema should change this often. */
-const VERSION_MAX = 1_000
-
-/** The names of contracts, operations and subscribers. */
-export const NAME_PATTERN: RegExp = /^[a-z][A-Za-z0-9]{0,62}$/
 
 /**
  * Declares a contract: the named set of commands, queries and events that a service provides.
@@ -689,15 +506,3 @@ export type RefusalOf<Op> = Op extends { readonly refuses: infer R extends Refus
       readonly [K in keyof R & string]: { readonly code: K; readonly data: OutputOf<R[K]> }
     }[keyof R & string]
   : never
-/** The payload type of an event, as it is passed to `emit`. */
-export type EmitPayload<E> = E extends { readonly payload: infer P extends Schema }
-  ? Sendable<InputOf<P>>
-  : never
-/** The payload type of an event, as a subscriber receives it after validation. */
-export type ReceivedPayload<E> = E extends { readonly payload: infer P extends Schema }
-  ? OutputOf<P>
-  : never
-/** Selects the operations of a contract that have the given kind. */
-export type OfKind<C extends Contract, Kind extends string> = {
-  [K in keyof C & string as C[K] extends { readonly kind: Kind } ? K : never]: C[K]
-}

@@ -13,7 +13,8 @@
  *       list is required unless the contract has just one operation.
  */
 import type { Duration } from '../../core/base/time/duration.ts'
-import type { HandlerOutput, Command, Contract, HandlerInput, OfKind, Query } from './contract.ts'
+import type { Command, Contract, HandlerInput, HandlerOutput, Query } from './contract.ts'
+import type { OfKind } from '../../core/model/event.ts'
 import type { Criticality } from '../../core/model/criticality.ts'
 import { deepFreeze } from '../../core/model/freeze.ts'
 import { assertKnownOptions } from '../../core/model/options.ts'

@@ -3,6 +3,7 @@
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { type Duration, durationMs } from '../../core/base/time/duration.ts'
+import type { ConsistencyLevel } from '../../core/telemetry/events.ts'
 
 /**
  * How up to date a query's response must be.
@@ -19,9 +20,6 @@ import { type Duration, durationMs } from '../../core/base/time/duration.ts'
  * If no replica qualifies, the primary serves the query.
  */
 export type Freshness = 'linearizable' | 'primary' | 'read-your-writes' | Duration | 'eventual'
-
-/** The kind of a `Freshness`. Every duration is `'bounded-staleness'`. */
-export type ConsistencyLevel = Exclude<Freshness, Duration> | 'bounded-staleness'
 
 /** The part of a contract that declares levels. */
 interface Declarations {

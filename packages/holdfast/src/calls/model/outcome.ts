@@ -29,26 +29,3 @@ export type Outcome<Op> =
     }
   | { readonly kind: 'failed'; readonly error: HoldfastError }
   | { readonly kind: 'unknown'; readonly error: HoldfastError }
-
-/**
- * The error that `call` throws when the service returns a declared business error. Use
- * `call.outcome` to receive it as a typed value instead.
- */
-export class Refused extends Error {
-  override readonly name: string = 'Refused'
-  readonly edge: string
-  readonly code: string
-  readonly data: unknown
-
-  constructor(edge: string, code: string, data: unknown) {
-    super(`${edge} refused: ${code}`)
-    this.edge = edge
-    this.code = code
-    this.data = data
-  }
-
-  /** Lets a workflow return the results of `Promise.allSettled`. */
-  toJSON(): Pick<Refused, 'name' | 'edge' | 'code' | 'data'> {
-    return { name: this.name, edge: this.edge, code: this.code, data: this.data }
-  }
-}

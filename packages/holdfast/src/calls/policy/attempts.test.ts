@@ -9,7 +9,8 @@ import {
 } from './attempts.ts'
 import { RetryBudget } from './retry-budget.ts'
 import { Hedge } from './hedge.ts'
-import { type OutcomeClass, OUTCOME_TRAITS } from './outcome-class.ts'
+import type { OutcomeClass } from '../../core/http/status.ts'
+import { OUTCOME_TRAITS } from './outcome-class.ts'
 import { seededRandom } from '../../../../../test/support/queue-simulator.ts'
 
 const middle = (): number => 0.5

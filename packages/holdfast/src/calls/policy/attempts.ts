@@ -31,11 +31,12 @@
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { BACKOFF_BASE_MS, BACKOFF_CAP_MS, FIRST_ATTEMPT_RATIO } from '../../core/model/limits.ts'
-import { backoffMs, jitterRetryAfterMs } from '../../core/base/async/backoff.ts'
+import { backoffMs, jitterRetryAfterMs } from './backoff.ts'
 import type { RetryBudget } from './retry-budget.ts'
 import type { RandomSource } from '../../core/base/async/jitter.ts'
 import type { Hedge } from './hedge.ts'
-import { type OutcomeClass, type OutcomeTraits, OUTCOME_TRAITS } from './outcome-class.ts'
+import type { OutcomeClass } from '../../core/http/status.ts'
+import { OUTCOME_TRAITS, type OutcomeTraits } from './outcome-class.ts'
 
 /**
  * The limits on one call's attempts. The budget and the hedge belong to the edge and outlive the

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { CircuitBreaker } from './circuit-breaker.ts'
-import { type OutcomeClass, OUTCOME_TRAITS } from './outcome-class.ts'
+import type { OutcomeClass } from '../../core/http/status.ts'
+import { OUTCOME_TRAITS } from './outcome-class.ts'
 
 const entries = Object.entries(OUTCOME_TRAITS)
 

@@ -20,7 +20,7 @@
  * estimates what this callee has stated explicitly.
  */
 import { assert } from '../../core/base/errors/assert.ts'
-import { jitterRetryAfterMs } from '../../core/base/async/backoff.ts'
+import { jitterRetryAfterMs } from './backoff.ts'
 import type { RandomSource } from '../../core/base/async/jitter.ts'
 
 /** Options for `RetryAfterHold`. */

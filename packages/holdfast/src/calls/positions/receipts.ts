@@ -13,9 +13,7 @@
  *   R3. A response lists additions and removals, so concurrent responses can arrive in any order.
  */
 import { hash } from 'node:crypto'
-
-/** How long after its event a receipt counts. */
-export const RECEIPT_LIFETIME_MS: number = 15 * 60_000
+import { RECEIPT_LIFETIME_MS } from '../../core/jobs/receipts.ts'
 
 /** The most receipts that a caller keeps, apart from one placeholder for each reader. */
 const KEPT_MAX = 32
@@ -35,9 +33,6 @@ export const NO_RECEIPTS = 'none'
 
 /** The suffix of a placeholder that applies to every reader. */
 const ANY_READER = '00000000'
-
-/** The SQL that turns the column `receipt` into a placeholder for every reader. */
-export const PLACEHOLDER_SQL: string = `rpad(left(receipt, ${TIME_DIGITS}), 40, '0')`
 
 /** Returns the placeholder for whatever a caller may have written until now, in any service. */
 export function unknownWrites(nowMs: number): string {

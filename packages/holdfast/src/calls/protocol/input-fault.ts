@@ -8,7 +8,7 @@
 import type { Code } from '../../core/base/errors/code.ts'
 import { isError } from '../../core/base/errors/is-error.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
-import { Refused } from '../model/outcome.ts'
+import { Refused } from '../../core/model/refused.ts'
 import { header } from '../../core/http/headers.ts'
 
 /** The value of the `holdfast-fault` header. */

@@ -3,14 +3,13 @@
  * Holdfast.
  */
 import { type FunctionsOf, wrapFunctions, type WrapOptions, type Wrapped } from '../client/wrap.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
-import { serviceCreating } from '../../core/worker/dependencies.ts'
 import type { Callable, Edge } from '../model/edge.ts'
 import type { Contract } from '../model/contract.ts'
 import type { DependencyContext } from '../../core/model/dependency.ts'
 import { invalidDeclaration } from '../../core/model/options.ts'
 import { createNodeTimerWheel, nodeClock, nodeRandom } from '../../core/base/world/node.ts'
 import { applicationTracer } from '../../core/telemetry/process/joining-tracer.ts'
+import type { Runtime } from '../../core/runtime/runtime.ts'
 
 /**
  * Wraps your own functions with the policies of an edge: deadline, retries with a budget, circuit
@@ -38,11 +37,11 @@ export function wrap<
   { context, ...options }: Partial<WrapOptions> & { readonly context?: DependencyContext } = {},
 ): Wrapped<C, keyof F> {
   if (context !== undefined) {
-    const { service, world, onTelemetry, tracer } = findCaller(context, edge, options)
+    const { work, world, onTelemetry, tracer } = findCaller(context, edge, options)
     return wrapFunctions(
       edge,
       functions,
-      { ...options, name: service.name, world, onTelemetry },
+      { ...options, name: work.name, world, onTelemetry },
       tracer,
     )
   }
@@ -60,15 +59,16 @@ function findCaller(
   context: DependencyContext,
   edge: Edge,
   { name, world, onTelemetry }: Partial<WrapOptions>,
-): ServiceContext {
+): Runtime {
   const where = `the wrapped functions of '${edge['~edge'].target}'`
-  const running = serviceCreating(context)
+  // Only `Dependencies` sets it, and `model` cannot import its type.
+  const running = context['~runtime'] as Runtime | undefined
   if (running === undefined)
     throw invalidDeclaration(where, "`context` must be the argument of a dependency's function")
   if ((name ?? world ?? onTelemetry) !== undefined)
     throw invalidDeclaration(where, '`context` replaces `name`, `world` and `onTelemetry`')
   // Edges are compared by target, because a simulation can evaluate their module more than once.
-  if (!running.service.uses.some((each) => each['~edge'].target === edge['~edge'].target))
+  if (running.work.callable?.some(({ target }) => target === edge['~edge'].target) !== true)
     throw invalidDeclaration(where, `add the edge to the \`uses\` of '${context.service}'`)
   return running
 }

@@ -49,7 +49,7 @@ export async function runDatabaseConsole({
     user: () => user,
   })
   try {
-    await backend.readSystem()
+    await backend.readApplication()
     const stopped = new Promise((resolve) =>
       process.once('SIGINT', resolve).once('SIGTERM', resolve),
     )

@@ -1,29 +1,29 @@
 /**
  * Runs the checks of `holdfast doctor` on the database of each service.
  */
-import { connectionsPerInstance } from '../../core/db/postgres/pool-size.ts'
-import { connectPostgres } from '../../core/db/postgres/pool.ts'
-import { detectPoolerMode } from '../../core/db/postgres/pooler-mode.ts'
-import { findListenProblem } from '../../core/db/postgres/listen-url.ts'
 import {
+  connectionsPerInstance,
   fitPoolSizeOf,
   listenUrlOf,
   postgresOptionsOf,
   replicaOptionsOf,
 } from '../../serve/connections.ts'
+import { connectPostgres } from '../../core/db/postgres/pool.ts'
+import { detectPoolerMode } from '../../core/db/postgres/pooler-mode.ts'
+import { findListenProblem } from '../../core/db/postgres/listen-url.ts'
 import type { Database } from '../../core/db/database.ts'
-import { type Distribution, distributionOf } from '../../core/db/distribution.ts'
+import { type Distribution, distributionOf } from '../../services/context/distribution.ts'
 import { findNonAtomicWrites } from '../../core/db/atomic-commit.ts'
 import { openDatabase } from '../../core/db/create-database.ts'
 import { verifySearchPath } from '../../core/db/schema-owner.ts'
 import type { Config } from '../../services/config/config.ts'
 import type { Service } from '../../services/model/service.ts'
 import type { System } from '../../services/model/system.ts'
-import { WORKER } from '../../services/model/worker-system.ts'
+import { WORKER } from '../../core/model/worker-name.ts'
 import type { Clock } from '../../core/base/world/world.ts'
 import { nodeRandom, nodeTimers } from '../../core/base/world/node.ts'
 import { featureTablesOf } from '../project/features.ts'
-import { isStoredSystem } from '../../console/stored-system.ts'
+import { isStoredSystem } from '../project/read-system.ts'
 import {
   type CheckResult,
   fail,
@@ -52,6 +52,7 @@ import { checkReplicas } from '../../extensions/replicas/commands/doctor.ts'
 import { checkWorkflows } from './workflows.ts'
 import { checkStandbys } from '../../extensions/quorum/commands/doctor.ts'
 import { checkTenancy } from './tenancy.ts'
+import { workOf } from '../../services/context/service-work.ts'
 
 /** What the checks need to know about the deployment. */
 export interface Deployment {
@@ -234,7 +235,7 @@ async function checkStoredWork(
       : checkOrphanedWork(database, declared, system),
   )
   if (isStored) return [orphaned, await runCheck('workflows', service.name, reportMissingCode)]
-  return [orphaned, ...(await checkWorkflows(database, service))]
+  return [orphaned, ...(await checkWorkflows(database, workOf(system, service)))]
 }
 
 async function checkCluster(

@@ -3,10 +3,11 @@
  * instance, or through the admin port of the `holdfast dev` that has the embedded databases open.
  */
 import { httpNetwork } from '../../calls/http/network.ts'
-import { nodeWorld, replicationUrlOf } from '../../serve/connections.ts'
+import { nodeWorld } from '../../core/base/world/node.ts'
+import { replicationUrlOf } from '../../serve/connections.ts'
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
-import { FEATURES, type OperationResults } from '../../serve/extensions.ts'
+import { type OperationResults, SERVICE_OPERATIONS } from '../../serve/extensions.ts'
 import { ShardOperator } from '../../extensions/sharding/rebalancing/operator.ts'
 import type { ShardDatabase } from '../../extensions/sharding/routing/membership.ts'
 import { registerOperations, runOperation } from '../../core/operate/registry.ts'
@@ -17,9 +18,11 @@ import { localServices, withShardDatabases } from '../project/databases.ts'
 import { readDevAdminFile } from './dev-admin-file.ts'
 import { connectToInstance, type RunOperation } from './remote.ts'
 import { projectConfig } from '../project/load-system.ts'
-import { assertHasCodeFor } from '../../console/stored-system.ts'
+import { workOf } from '../../services/context/service-work.ts'
+import { isStoredSystem } from '../project/read-system.ts'
+import { assertNeedsNoCode } from '../../console/stored-work.ts'
 
-const REGISTRY = registerOperations(FEATURES)
+const REGISTRY = registerOperations(SERVICE_OPERATIONS)
 
 /**
  * Runs `work` with a connection to one service.
@@ -108,10 +111,18 @@ async function runDirectly<T>(
         Object.assign({ replicationUrl: replicationUrlOf(config, service, each.name) }, each),
       ),
     })
-  const target = { system, service, world, database, databases, shardOperator }
+  const target = {
+    work: workOf(system, service),
+    system,
+    service,
+    world,
+    database,
+    databases,
+    shardOperator,
+  }
   try {
     return await work(async (name, parameters = {}) => {
-      assertHasCodeFor(system, name, parameters)
+      if (isStoredSystem(system)) assertNeedsNoCode(name, parameters)
       const operation = REGISTRY.get(name)
       assert(operation !== undefined, 'every operation is registered')
       // The name determines the result type.

@@ -3,13 +3,10 @@
  */
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { formatTimestamp } from '../../core/base/world/timestamp.ts'
-import {
-  listOverrideTargets,
-  type OverrideTarget,
-  serviceOfTarget,
-} from '../../core/operate/overrides/targets.ts'
+import { listOverrideTargets } from '../../core/operate/overrides/targets.ts'
+import type { OverrideTarget } from '../../core/runtime/override-target.ts'
+import { serviceOfTarget } from '../../services/context/override-targets.ts'
 import { NO_EXPIRY_MS } from '../../core/operate/overrides/store.ts'
-import { FEATURES } from '../../serve/extensions.ts'
 import { jobOperation } from '../../core/model/jobs/job.ts'
 import type { Service } from '../../services/model/service.ts'
 import type { System } from '../../services/model/system.ts'
@@ -23,6 +20,7 @@ import { runOnEachService, runOnService } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'
 import { localServices } from '../project/databases.ts'
 import { loadOrReadSystem } from '../project/read-system.ts'
+import { workOf } from '../../services/context/service-work.ts'
 
 interface Options extends AuthorOptions {
   readonly json?: boolean
@@ -62,7 +60,7 @@ export async function printOverridesOf(
 /** Prints what can be overridden. It needs no database. */
 export async function runTargets(folder: string, { json }: Options): Promise<void> {
   const system = await loadOrReadSystem(folder)
-  const targets = system.services.flatMap((service) => listOverrideTargets(service, FEATURES))
+  const targets = system.services.flatMap((service) => listOverrideTargets(workOf(system, service)))
   if (json) return printJson({ targets })
   const width = Math.max(...targets.map(({ name }) => name.length)) + 2
   for (const each of targets.toSorted((one, other) => (one.name < other.name ? -1 : 1)))

@@ -17,6 +17,8 @@ import type { ShardDatabase } from '../../extensions/sharding/routing/membership
 import { nodeClock, nodeRandom, nodeTimers } from '../../core/base/world/node.ts'
 import { featureTablesOf } from './features.ts'
 import { projectConfig } from './load-system.ts'
+import { WORKER } from '../../core/model/worker-name.ts'
+import { openApplicationDatabase } from '../../core/client/open-database.ts'
 
 interface OpenOptions {
   readonly creates?: boolean
@@ -102,7 +104,10 @@ async function withDatabase<T>(
 ): Promise<T> {
   const connections = await connect(config, service, { createIfMissing: creates, shard })
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-  const database = openDurableDatabase(connections, world, service.db)
+  const database =
+    service.name === WORKER
+      ? await openApplicationDatabase(connections, world)
+      : openDurableDatabase(connections, world, service.db)
   const verify = async (): Promise<void> => {
     await verifySearchPath(database, service.name)
     if (!creates && !(await hasHoldfastSchema(database)))

@@ -2,13 +2,12 @@
  * Says which of Holdfast's tables a service needs, as its host would decide.
  */
 import type { FeatureTables } from '../../core/db/migrations/framework-migrations.ts'
-import { FEATURES } from '../../serve/extensions.ts'
 import type { Config } from '../../services/config/config.ts'
-import { featureTablesFor } from '../../services/host/service-extension.ts'
 import type { Service } from '../../services/model/service.ts'
+import { tablesFor } from '../../serve/extensions.ts'
 
 /** Returns the value of the option `features` of `migrate`. */
 export function featureTablesOf(service: Service, config: Config): readonly FeatureTables[] {
   const hasReplicas = (config.replicaUrls.get(service.name)?.length ?? 0) > 0
-  return featureTablesFor(FEATURES, { service, hasReplicas, usesKafka: config.kafka !== undefined })
+  return tablesFor({ service, hasReplicas, usesKafka: config.kafka !== undefined })
 }

@@ -24,7 +24,7 @@ function createProject(name: string, text: string): string {
   return folder
 }
 
-const PREAMBLE = `import { command, contract, edge, system } from 'holdfast'
+const PREAMBLE = `import { command, contract, edge, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const pay = contract('pay', { charge: command({ input: z.object({}) }) })
@@ -91,7 +91,7 @@ test('a system loads without a scenario, and the templates of scenarios compile'
   assert.deepEqual(findCompileErrors('first-scenario', texts), [])
 })
 
-const SHOP = `import { system } from 'holdfast'\nexport const shop = system('shop', { services: [] })`
+const SHOP = `import { system } from 'holdfast/services'\nexport const shop = system('shop', { services: [] })`
 
 test('a named scenario uses the system in its folder, and a folder with two scenarios is rejected', async () => {
   const folder = createProject('two', SHOP)

@@ -4,18 +4,23 @@
 import { existsSync, statSync } from 'node:fs'
 import { readdir } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import { configOf, type ServeOptions } from '../../serve/serve.ts'
-import { isPool, readPool } from '../../core/client/application-pool.ts'
+import { configOf, type ServeOptions } from '../../serve/serve-options.ts'
+import { type DatabaseAddress, isPool, readPool } from '../../core/client/application-pool.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import type { Config } from '../../services/config/config.ts'
 import type { Environment } from '../../core/model/dependency.ts'
-import { findSystem, WORKER } from '../../services/model/worker-system.ts'
+import { findSystem } from '../../services/model/worker-system.ts'
+import { WORKER } from '../../core/model/worker-name.ts'
 import type { System } from '../../services/model/system.ts'
 import { importUserModule } from './import-user-module.ts'
+import { WORKER_VARIABLES } from '../../core/worker/worker-config.ts'
 
 const EXTENSIONS = ['ts', 'js', 'mjs', 'cjs']
 
-const optionsBySystem = new WeakMap<System, ServeOptions>()
+const projectsBySystem = new WeakMap<
+  System,
+  { readonly options: ServeOptions; readonly address: DatabaseAddress | undefined }
+>()
 
 /**
  * Loads the system that is declared in a folder, or in a file.
@@ -34,12 +39,7 @@ export async function loadSystem(path: string): Promise<System> {
     })
   const given: ServeOptions = Object(exports['serveOptions'])
   const pool = found.name === WORKER ? Object.values(exports).find(isPool) : undefined
-  const connection = pool && (await readPool(pool))
-  const environment = connection && {
-    ...(given.environment ?? process.env),
-    ...connection.environment,
-  }
-  optionsBySystem.set(found, { ...connection, ...given, ...(environment && { environment }) })
+  projectsBySystem.set(found, { options: given, address: pool && (await readPool(pool)) })
   return found
 }
 
@@ -49,7 +49,19 @@ export async function loadSystem(path: string): Promise<System> {
  * @throws HF_CONFIG_INVALID (effect none)
  */
 export function projectConfig(system: System, environment?: Environment): Config {
-  return configOf(system, { ...(environment && { environment }), ...optionsBySystem.get(system) })
+  const { options = {}, address } = projectsBySystem.get(system) ?? {}
+  const variables = options.environment ?? environment ?? process.env
+  if (system.name !== WORKER) return configOf(system, { ...options, environment: variables })
+  // As in `startWorker`, the application's other variables mean nothing here.
+  const known = Object.entries(variables).filter(
+    ([name]) => WORKER_VARIABLES.test(name) || name === 'HOLDFAST_DIR',
+  )
+  const own = { ...Object.fromEntries(known), ...(address && { DATABASE_URL: address.url }) }
+  const credentials = address && { databaseCredentials: address.credentials }
+  return {
+    ...configOf(system, { ...credentials, ...options, environment: own }),
+    driver: address?.driver,
+  }
 }
 
 /**

@@ -4,10 +4,11 @@
 import { connectService } from '../../serve/connections.ts'
 import { assert } from '../../core/base/errors/assert.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../core/base/world/node.ts'
-import { createTemplate, readStoredSystem } from '../../console/stored-system.ts'
 import { openDatabase } from '../../core/db/create-database.ts'
 import type { System } from '../../services/model/system.ts'
 import { lacksSystemFile, loadSystem, projectConfig } from './load-system.ts'
+import { workerSystem } from '../../services/model/worker-system.ts'
+import { readStoredWork } from '../../console/stored-work.ts'
 
 /**
  * Like `loadSystem`, but a folder without a system stands for the services in the database of `DATABASE_URL`.
@@ -17,17 +18,31 @@ import { lacksSystemFile, loadSystem, projectConfig } from './load-system.ts'
  */
 export async function loadOrReadSystem(path: string): Promise<System> {
   if (!process.env['DATABASE_URL'] || !lacksSystemFile(path)) return loadSystem(path)
-  const template = createTemplate()
+  const template = workerSystem({})
   const [worker] = template.services
   assert(worker !== undefined, 'a worker has a service')
   const connections = await connectService(projectConfig(template), worker, {})
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
   const database = openDatabase(connections, world)
   try {
-    const system = await readStoredSystem(database, { assumesWorker: true })
+    const stored = await readStoredWork(database, { assumesWorker: true })
     process.stderr.write(`${path} has no system.ts or jobs.ts, so only DATABASE_URL is used.\n`)
+    const services = stored.map(({ name, db, jobs }) =>
+      Object.assign({}, worker, { name, db, jobs }),
+    )
+    const system: StoredSystem = { ...template, services, isStored: true }
     return system
   } finally {
     await database.close()
   }
+}
+
+/** Its services have only the names that the database stores. */
+interface StoredSystem extends System {
+  readonly isStored: true
+}
+
+/** True if the system was read from the database. */
+export function isStoredSystem(system: System): boolean {
+  return 'isStored' in system
 }

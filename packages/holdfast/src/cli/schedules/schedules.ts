@@ -12,8 +12,8 @@ import { plural } from '../format.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService, runOnService, withOperations } from '../operations/connect.ts'
 import { paint, print, printJson } from '../output.ts'
-import { isStoredSystem, needsCodeError } from '../../console/stored-system.ts'
-import { loadOrReadSystem } from '../project/read-system.ts'
+import { isStoredSystem, loadOrReadSystem } from '../project/read-system.ts'
+import { needsCodeError } from '../../console/stored-work.ts'
 
 interface ListOptions {
   readonly json?: boolean

@@ -10,7 +10,7 @@ import { formatTimestamp } from '../../core/base/world/timestamp.ts'
 import { timelineOf, type TimelineStep } from '../../core/workflows/timeline.ts'
 import type { WorkflowResults } from '../../core/workflows/admin-operations.ts'
 import type { WorkflowSummary } from '../../core/workflows/admin.ts'
-import { isOverrideText } from '../../core/runtime/active-overrides.ts'
+import { isOverrideText } from '../../core/base/errors/code.ts'
 import { plural } from '../format.ts'
 import { paint } from '../output.ts'
 

@@ -1,7 +1,7 @@
 /**
  * The types of the console's routes for dead letters.
  */
-import type { OperationResults as Results } from '../../serve/extensions.ts'
+import type { WorkResults as Results } from '../../core/worker/operations.ts'
 import type { Change, ChangeResult, Gathered, NoParameters, Route } from './conventions.ts'
 
 /** The parameters and the response of each route. */

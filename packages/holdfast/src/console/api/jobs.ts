@@ -1,7 +1,7 @@
 /**
  * The types of the console's routes for jobs.
  */
-import type { OperationResults as Results } from '../../serve/extensions.ts'
+import type { WorkResults as Results } from '../../core/worker/operations.ts'
 import type {
   Change,
   ChangeResult,

@@ -2,7 +2,7 @@
  * The types of the console's routes for its first page, its charts and its groups of errors. A `name` is the stored
  * one: that of a job, `workflow:NAME` or `@SCHEDULE`.
  */
-import type { OperationResults as Results } from '../../serve/extensions.ts'
+import type { WorkResults as Results } from '../../core/worker/operations.ts'
 import type { Change, ChangeResult, Gathered, InService, Revised, Route } from './conventions.ts'
 
 /** The parameters and the response of each route. */

@@ -1,7 +1,7 @@
 /**
  * The types of the console's routes for workflows.
  */
-import type { OperationResults as Results } from '../../serve/extensions.ts'
+import type { WorkResults as Results } from '../../core/worker/operations.ts'
 import type { TimelineStep } from '../../core/workflows/timeline.ts'
 import type { Change, ChangeResult, InService, Paging, Revised, Route } from './conventions.ts'
 import type { WorkList } from './jobs.ts'

@@ -15,9 +15,9 @@ export const AUDIT_ROUTES: Handlers<AuditRoutes> = {
     permission: 'view',
     parameters: [],
     withoutPayloads: { ...GATHERED, entries: { service: 'show', actor: 'show', message: 'show' } },
-    run: async ({ system, read, clock, user, observed }) => {
+    run: async ({ application, read, clock, user, observed }) => {
       const sinceMs = clock.wallMs() - WINDOW_MS
-      const { items, unavailable } = await gather<AuditRow>(system.services, async (service) =>
+      const { items, unavailable } = await gather<AuditRow>(application.works, async (service) =>
         (await read(service, 'audit.list', { sinceMs })).map((entry) => ({
           atMs: entry.atMs,
           service,

@@ -2,8 +2,7 @@
  * The console's routes for dead letters.
  */
 import { plural } from '../../core/base/errors/plural.ts'
-import type { OperationResults } from '../../serve/extensions.ts'
-import { isStoredSystem } from '../stored-system.ts'
+import type { WorkResults } from '../../core/worker/operations.ts'
 import type {
   DeadLetterRoutes,
   DeadLetterGroup,
@@ -84,12 +83,12 @@ const EXPLAINED_GROUPS_MAX = 20
 async function listDeadLetters(
   context: RouteContext,
 ): Promise<DeadLetterRoutes['GET /api/dead-letters']['response']> {
-  const { system, read, observed, user } = context
+  const { application, hasDeclarations, read, observed, user } = context
   // With a broker, the consumer stores the dead letters.
-  const services = system.services.filter(
-    ({ name }) =>
-      isStoredSystem(system) ||
-      system.eventEdges.some(({ source, target }) => name === source || name === target),
+  const services = application.works.filter(
+    ({ name, eventEdges }) =>
+      !hasDeclarations ||
+      eventEdges.some(({ source, target }) => name === source || name === target),
   )
   const { items, unavailable } = await gather(services, async (service) =>
     mergeCauses(await read(service, 'deadLetters.causes'), user.canReadPayloads).map((cause) => ({
@@ -116,7 +115,7 @@ async function listDeadLetters(
   }
 }
 
-type Causes = OperationResults['deadLetters.causes']
+type Causes = WorkResults['deadLetters.causes']
 
 /** Adds up the causes that several shards have in common. A user who cannot select by cause gets one group. */
 function mergeCauses(causes: Causes, isByCause: boolean): Causes {

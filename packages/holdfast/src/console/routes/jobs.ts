@@ -54,7 +54,7 @@ export const JOB_ROUTES: Handlers<JobRoutes> = {
       ...(await listNewest(context, given, (service, query) =>
         context.read(service, 'jobs.search', query),
       )),
-      names: context.system.services.flatMap(({ jobs }) =>
+      names: context.application.works.flatMap(({ jobs }) =>
         jobs.flatMap(({ name, workflow }) => (workflow === undefined ? name : [])),
       ),
     }),

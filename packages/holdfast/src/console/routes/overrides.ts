@@ -1,22 +1,20 @@
 /**
  * The console's routes for overrides.
  */
-import { FEATURES } from '../../serve/extensions.ts'
-import { describeExposure, listOverrideTargets } from '../../core/operate/overrides/targets.ts'
+import { listOverrideTargets } from '../../core/operate/overrides/targets.ts'
 import { NO_EXPIRY_MS } from '../../core/operate/overrides/store.ts'
-import type { ServiceSnapshot } from '../../core/metrics/snapshot.ts'
-import type { System } from '../../services/model/system.ts'
+import type { WorkerSnapshot } from '../../core/metrics/snapshot.ts'
 import {
   describeLimits,
   describeSelector,
   type OperatorOverride,
   partOf,
 } from '../../core/runtime/active-overrides.ts'
-import { isStoredSystem } from '../stored-system.ts'
 import type { OverrideRoutes, Override, OverrideTarget } from '../api/overrides.ts'
 import type { Gathered } from '../api/conventions.ts'
 import { gather, type RouteContext } from '../context.ts'
 import { change, GATHERED, type Handlers } from '../route.ts'
+import type { Application } from '../../core/runtime/work.ts'
 
 const OVERRIDE = ['service', 'target', 'tenant', 'caller', 'reason']
 
@@ -52,7 +50,7 @@ export const OVERRIDE_ROUTES: Handlers<OverrideRoutes> = {
     },
     run: async (context) => {
       const { items, unavailable } = await listOverrides(context)
-      return { overrides: items, targets: listTargets(context.system), unavailable }
+      return { overrides: items, targets: listTargets(context.application), unavailable }
     },
   },
   'POST /api/overrides/set': {
@@ -77,19 +75,19 @@ export const OVERRIDE_ROUTES: Handlers<OverrideRoutes> = {
 
 /** Returns the overrides that the instances enforce, or without instances those that are stored. */
 export async function listOverrides({
-  system,
+  application,
   read,
   observed,
 }: RouteContext): Promise<Gathered & { items: Override[] }> {
   if (observed !== undefined)
     return { items: listEnforcedOverrides(await observed.snapshots()), unavailable: [] }
-  return gather(system.services, async (service) =>
+  return gather(application.works, async (service) =>
     (await read(service, 'overrides.list')).overrides.map((each) => describe(service, each)),
   )
 }
 
 /** Returns the overrides that any instance enforces. */
-export function listEnforcedOverrides(snapshots: readonly ServiceSnapshot[]): Override[] {
+export function listEnforcedOverrides(snapshots: readonly WorkerSnapshot[]): Override[] {
   return [...Map.groupBy(snapshots, ({ service }) => service)].flatMap(([service, instances]) => {
     const reported = instances.flatMap(({ overrides = [] }) => overrides)
     return [...new Map(reported.map((each) => [each.id, each])).values()].map((each) => {
@@ -122,20 +120,18 @@ function describe(service: string, override: OperatorOverride): Override {
 }
 
 /** The page polls every second, and the warning of each target searches the whole system. */
-const targetsBySystem = new WeakMap<System, OverrideTarget[]>()
+const targetsByApplication = new WeakMap<Application, OverrideTarget[]>()
 
 /** Returns what can be overridden. */
-export function listTargets(system: System): OverrideTarget[] {
-  const targets = targetsBySystem.get(system) ?? buildTargets(system)
-  targetsBySystem.set(system, targets)
+export function listTargets(application: Application): OverrideTarget[] {
+  const targets = targetsByApplication.get(application) ?? buildTargets(application)
+  targetsByApplication.set(application, targets)
   return targets
 }
 
-function buildTargets(system: System): OverrideTarget[] {
-  return system.services
-    .flatMap((service) => listOverrideTargets(service, FEATURES))
-    .filter(({ kind }) => kind === 'job' || !isStoredSystem(system))
-    .map(
+function buildTargets(application: Application): OverrideTarget[] {
+  return application.works.flatMap((work) =>
+    listOverrideTargets(work).map(
       ({
         service,
         name,
@@ -160,9 +156,10 @@ function buildTargets(system: System): OverrideTarget[] {
           kind,
           filters,
           limits,
-          warning: describeExposure(system, name) ?? null,
+          warning: work.otherTargets?.().describeExposure(name) ?? null,
           effect: refusal === undefined ? effect : `It cannot be overridden: ${refusal}.`,
         }
       },
-    )
+    ),
+  )
 }

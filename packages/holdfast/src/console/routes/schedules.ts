@@ -47,13 +47,15 @@ export const SCHEDULE_ROUTES: Handlers<ScheduleRoutes> = {
 
 /** Returns a page of the schedules of each service. */
 async function listSchedules(
-  { system, read }: RouteContext,
+  { application, read }: RouteContext,
   given: Parameters,
 ): Promise<ScheduleRoutes['GET /api/schedules']['response']> {
   const [text, cursor] = [given.optionalText('text'), given.optionalText('cursor')]
   const needsAttention = given.oneOf('status', ['failing']) !== undefined
   const positions = decodeCursor(cursor)
-  const services = system.services.filter(({ name }) => cursor === undefined || positions.has(name))
+  const services = application.works.filter(
+    ({ name }) => cursor === undefined || positions.has(name),
+  )
   let stoppedEarly = false
   const { items, unavailable } = await gather(services, async (service) => {
     const after = positions.get(service)

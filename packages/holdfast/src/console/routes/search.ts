@@ -21,12 +21,12 @@ export const SEARCH_ROUTES: Handlers<SearchRoutes> = {
   },
 }
 
-async function search({ system, read }: RouteContext, given: Parameters): Promise<SearchPage> {
+async function search({ application, read }: RouteContext, given: Parameters): Promise<SearchPage> {
   const [text, cursor] = [given.text('q').trim(), given.optionalText('cursor')]
   const found: Pick<SearchPage, 'jobs' | 'runs'> = { jobs: [], runs: [] }
   // A source keeps its position until it has been searched to its end, so one that fails is tried again.
   const positions = decodeCursor(cursor)
-  const { items: reached, unavailable } = await gather(system.services, async (service) => {
+  const { items: reached, unavailable } = await gather(application.works, async (service) => {
     const sources = SEARCH_METHODS.flatMap((by) =>
       (['jobs', 'workflows'] as const).map((kind) => ({
         by,

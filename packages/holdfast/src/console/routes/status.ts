@@ -27,20 +27,20 @@ export const STATUS_ROUTES: Handlers<StatusRoutes> = {
 }
 
 async function describeStatus(context: RouteContext): Promise<ConsoleStatus> {
-  const { system, user, clock, read } = context
-  const queues = await gather(system.services, (service) => read(service, 'jobs.queues'))
-  const letters = await gather(system.services, (service) => read(service, 'deadLetters.count'))
+  const { application, user, clock, read } = context
+  const queues = await gather(application.works, (service) => read(service, 'jobs.queues'))
+  const letters = await gather(application.works, (service) => read(service, 'deadLetters.count'))
   const { runs = [], jobs = [] } = Object.groupBy(queues.items, ({ job }) =>
     job.startsWith(WORKFLOW_JOB_PREFIX) ? 'runs' : 'jobs',
   )
   return {
-    system: system.name,
+    system: application.name,
     mode: 'database',
     isReadOnly: !user.canChange,
     canReadPayloads: user.canReadPayloads,
     actor: user.name,
     nowAtMs: clock.wallMs(),
-    services: system.services.map(({ name }) => name),
+    services: application.works.map(({ name }) => name),
     unusedPages: [],
     counts: {
       deadLetters: letters.items.reduce((sum, { count }) => sum + count, 0),

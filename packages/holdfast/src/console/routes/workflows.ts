@@ -1,7 +1,7 @@
 /**
  * The console's routes for workflows.
  */
-import type { OperationResults } from '../../serve/extensions.ts'
+import type { WorkResults } from '../../core/worker/operations.ts'
 import { describeRepair } from '../../core/workflows/repair-report.ts'
 import { timelineOf } from '../../core/workflows/timeline.ts'
 import type { Parameters } from '../../core/operate/parameters.ts'
@@ -76,7 +76,7 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
       ...(await listNewest(context, given, (service, query) =>
         context.read(service, 'workflows.search', query),
       )),
-      names: context.system.services.flatMap(({ jobs }) =>
+      names: context.application.works.flatMap(({ jobs }) =>
         jobs.flatMap((job) => job.workflow ?? []),
       ),
     }),
@@ -208,7 +208,7 @@ const ENDINGS = {
   canceled: 'It was canceled',
 }
 
-function explain(run: OperationResults['workflows.show']): string {
+function explain(run: WorkResults['workflows.show']): string {
   const { status, failure, steps } = run
   const cause =
     ENDINGS[failure?.reason ?? 'failed'] + (failure?.step ? ` in '${failure.step}'` : '')

@@ -1,10 +1,11 @@
 /**
- * Reads the settings of the application's `pg.Pool`, with which Holdfast opens connections of its own.
+ * Finds the application's database, from its `pg.Pool` or from `DATABASE_URL`. Holdfast opens connections of its own
+ * with those settings.
  */
 import type { Pool, PoolConfig } from 'pg'
 import { HoldfastError } from '../base/errors/error.ts'
-import { APPLICATION_POOL, type InternalServeOptions } from '../../serve/internal-options.ts'
-import type { ServeOptions } from '../../serve/serve.ts'
+import { type CredentialsProvider, passwordFromFile } from '../db/postgres/credentials.ts'
+import type { Environment } from '../model/dependency.ts'
 
 /** The part of a `pg.Pool` that Holdfast reads. */
 export interface PoolSettings {
@@ -16,8 +17,68 @@ export function isPool(value: unknown): value is Pool {
   return 'totalCount' in Object(value) && typeof Object(value).options === 'object'
 }
 
-/** Returns the options of `serve` that lead to the database of a pool. @throws HF_CONFIG_INVALID (effect none) */
-export async function readPool(pool: PoolSettings): Promise<ServeOptions & InternalServeOptions> {
+/** How Holdfast's own connections reach the application's database. */
+export interface DatabaseAddress {
+  readonly url: string
+  readonly credentials: CredentialsProvider
+  /** The settings of `pg` that a URL cannot express. */
+  readonly driver: Pick<PoolConfig, 'ssl' | 'options' | 'stream'>
+  /** The most connections that the application's own pool opens. */
+  readonly applicationConnections: number
+}
+
+/** The options that say how to reach the database. */
+export interface DatabaseSource {
+  readonly pool?: PoolSettings | undefined
+  readonly environment?: Environment | undefined
+  readonly databaseCredentials?: CredentialsProvider | undefined
+}
+
+/** Finds the database of `pool`, or else that of `DATABASE_URL`. @throws HF_CONFIG_INVALID (effect none) */
+export async function locateDatabase(
+  owner: string,
+  source: DatabaseSource,
+): Promise<DatabaseAddress> {
+  const { pool, environment = process.env, databaseCredentials } = source
+  const address = pool ? await readPool(pool) : readUrl(owner, environment)
+  const passwordFile = environment['DATABASE_PASSWORD_FILE']
+  return {
+    ...address,
+    credentials: async () =>
+      (await (databaseCredentials ?? address.credentials)()) ??
+      (passwordFile ? passwordFromFile(passwordFile)() : undefined),
+  }
+}
+
+function readUrl(owner: string, environment: Environment): DatabaseAddress {
+  const problems: string[] = []
+  const url = readDatabaseUrl(environment, 'DATABASE_URL', problems)
+  if (url !== undefined)
+    return { url, credentials: () => undefined, driver: {}, applicationConnections: 0 }
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: problems[0] ?? `${owner} has no database`,
+    fix: "Pass the application's `pg.Pool` as `pool`, or set DATABASE_URL.",
+  })
+}
+
+/** Returns a variable, or `undefined` if it is unset or invalid. */
+export function readDatabaseUrl(
+  environment: Environment,
+  name: string,
+  problems: string[],
+): string | undefined {
+  const text = environment[name]
+  if (text === undefined || text === '') return undefined
+  // `pg` accepts forms that are not valid URLs, so the adapter checks the rest.
+  if (/^(?:(?:postgres|pg|tcp)[\w+]*:\/\/|socket:|\/)/i.test(text)) return text
+  problems.push(
+    `${name} must look like postgres://user:password@host:5432/name (its value is not shown)`,
+  )
+  return undefined
+}
+
+/** Returns the address of a pool's database. @throws HF_CONFIG_INVALID (effect none) */
+export async function readPool(pool: PoolSettings): Promise<DatabaseAddress> {
   if (!isPool(pool))
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: '`pool` is not a `pg.Pool`',
@@ -26,7 +87,7 @@ export async function readPool(pool: PoolSettings): Promise<ServeOptions & Inter
   const config: PoolConfig = pool.options
   const { connectionString, host = '', port = '', user = '', database = '', password } = config
   const address = new URLSearchParams({ host, port: String(port), user })
-  const { ssl, stream, max } = config
+  const { ssl, stream, max = 0 } = config
   const options = await readOptions(pool)
   const driver = {
     ...(ssl !== undefined && { ssl }),
@@ -34,18 +95,16 @@ export async function readPool(pool: PoolSettings): Promise<ServeOptions & Inter
     ...(stream && { stream }),
   }
   return {
-    environment: {
-      DATABASE_URL_WORKER: undefined,
-      DATABASE_URL:
-        withoutOptions(connectionString) ||
-        `postgres:///${encodeURI(database)}?${address.toString()}`,
-    },
+    url:
+      withoutOptions(connectionString) ||
+      `postgres:///${encodeURI(database)}?${address.toString()}`,
     // As in `pg`, a connection string replaces the other settings.
-    databaseCredentials: async () =>
+    credentials: async () =>
       connectionString || !password
         ? undefined
         : { password: typeof password === 'string' ? password : await password() },
-    [APPLICATION_POOL]: { driver, max },
+    driver,
+    applicationConnections: max,
   }
 }
 

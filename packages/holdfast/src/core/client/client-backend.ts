@@ -7,8 +7,7 @@ import type { World } from '../base/world/world.ts'
 import type { Executor } from '../db/connection.ts'
 import type { WaitContext } from '../jobs/waits.ts'
 import type { Job } from '../model/jobs/job.ts'
-import type { System } from '../../services/model/system.ts'
-import type { WorkerDeclarations } from '../../services/model/worker-system.ts'
+import type { Application, WorkerDeclarations } from '../runtime/work.ts'
 import type { TelemetryEvent } from '../telemetry/events.ts'
 import type { WithDatabase } from '../routes/respond-once.ts'
 
@@ -30,7 +29,8 @@ export type Transact = <T>(subject: Subject, work: (executor: Executor) => Promi
 
 /** How a client reaches its databases. */
 export interface Backend {
-  readonly system: System | undefined
+  /** Absent if the client knows only the declarations that it is given. */
+  readonly application: Application | undefined
   /** The subscriptions of workers in other processes. */
   readonly subscriptions?: WorkerDeclarations['subscriptions']
   /** Runs the function in a transaction, and commits. */
@@ -39,6 +39,11 @@ export interface Backend {
   readonly autocommit?: Transact
   /** Unless the tables are known to exist, creates them and returns the executor to use in place of the application's. */
   readonly prepare?: (subject: Subject, executor: Executor) => Promise<Executor> | undefined
+  /**
+   * Waits until the rows that committed with what was just read are visible too (`whenVisible`). `transaction` is that
+   * of the application, if the read was in one. @defaultValue they are
+   */
+  readonly awaitCommits?: (subject: Subject, transaction?: Executor) => Promise<void> | undefined
   /** For `respondOnce`. @defaultValue no database */
   readonly withDatabase?: WithDatabase
   /** Makes the workers of this process obey an override that has just committed. */

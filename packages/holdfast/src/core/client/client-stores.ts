@@ -9,7 +9,7 @@ import type { CallerStore, StoreTransaction, WithStore } from '../jobs/store.ts'
 import { createJobWait } from '../jobs/client.ts'
 import { EndWatcher, type WaitContext } from '../jobs/waits.ts'
 import { jobValues } from '../jobs/values.ts'
-import { JOBS_CHANNEL } from '../jobs/runtime.ts'
+import { JOBS_CHANNEL } from '../jobs/engine.ts'
 import { listDeclarations } from '../jobs/filter.ts'
 import { overrideWork } from '../jobs/overrides.ts'
 import { createWorkflowWait, jobsOf } from '../workflows/verbs.ts'
@@ -18,25 +18,28 @@ import type { AnyPrincipal } from '../model/principal.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { JobClient } from '../model/jobs/job-client.ts'
 import type { OverrideOptions, WorkOverride } from '../model/jobs/work-filter.ts'
-import type { System } from '../../services/model/system.ts'
-import { WORKER } from '../../services/model/worker-system.ts'
+import { WORKER } from '../model/worker-name.ts'
 import type { WorkflowClient } from '../model/workflows/workflow-client.ts'
 import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
 import { type Backend, CLIENT_WORLD, type Run, type Subject } from './client-backend.ts'
+import type { Application } from '../runtime/work.ts'
+
+/** Runs after a read, so that it reports no job as completed before the job's writes are visible. */
+export type AwaitCommits = (subject: Subject) => Promise<void> | undefined
 
 /** Returns the subject of a call. `'*'` needs a system in which at most one service has jobs. */
 function subjectOf(
-  system: System | undefined,
+  application: Application | undefined,
   jobs: readonly Job[],
   values: StoredValues,
 ): Subject {
-  const services = system?.services ?? []
+  const services = application?.works ?? []
   for (const { name, workflow = name, input, shardBy } of jobs) {
     if (input === undefined)
       throw values.invalidValue(`pass the declaration of '${name}', which has its input's schema`)
     if (shardBy !== undefined)
       throw values.invalidValue(
-        `'${workflow}' belongs to a sharded service, so only its handlers can use it`,
+        `'${workflow}' has a shard key, so only a handler on its shard can use it`,
       )
   }
   const ownerOf = (job: Job): string | undefined =>
@@ -47,7 +50,7 @@ function subjectOf(
   if (owners.size > 1) owners.delete(undefined)
   if (owners.size > 1 || (first === undefined && withJobs[0]?.db.sharding !== undefined))
     throw values.invalidValue(
-      'one call reaches only one service, which must not be sharded. Pass the declarations of that service',
+      'one call reaches only one database, which must not be sharded. Pass declarations that belong together',
     )
   const all = { name: '', ...(values === workflowValues && { workflow: '' }) }
   return { service: [...owners][0], job: first ?? all }
@@ -65,16 +68,17 @@ const executorOf = (run: Run, subject: Subject): Executor => ({
  * the current operation. Without one, the tenant of the current job, run or event is the default.
  */
 export function openStores(
-  system: System | undefined,
+  application: Application | undefined,
   run: Run,
   values: StoredValues,
+  awaitCommits: AwaitCommits,
   given?: AnyPrincipal,
 ): readonly [toChange: WithStore, toRead: WithStore] {
   const open = async (jobs: readonly Job[]): Promise<readonly [Subject, CallerStore]> => {
-    const subject = subjectOf(system, jobs, values)
+    const subject = subjectOf(application, jobs, values)
     const service = subject.service ?? WORKER
     const traceId = currentContext()?.trace.traceId
-    const declared = system?.services.find(({ name }) => name === service)?.jobs ?? []
+    const declared = application?.works.find(({ name }) => name === service)?.jobs ?? []
     const parser = jobs[0] ?? declared.find((each) => each.principal !== undefined)
     const principal = given && parser ? await values.checkPrincipal(parser, given) : given
     const confining: { readonly tenant?: unknown } | undefined = principal ?? currentPrincipal()
@@ -103,14 +107,18 @@ export function openStores(
     async (jobs, work) => work((await open(jobs))[1]),
     async (jobs, work) => {
       const [subject, store] = await open(jobs)
-      return run(subject, (tx) => work({ ...store, executor: producerOf(tx, subject) }))
+      const result = await run(subject, (tx) =>
+        work({ ...store, executor: producerOf(tx, subject) }),
+      )
+      await awaitCommits(subject)
+      return result
     },
   ]
 }
 
 /** Creates the members that a transaction does not have. */
 export function createOwnVerbs(
-  { system, onOverride, waits }: Backend,
+  { application, awaitCommits, onOverride, waits }: Backend,
   run: Run,
 ): {
   readonly jobs: Pick<JobClient, 'wait' | 'override'>
@@ -118,11 +126,13 @@ export function createOwnVerbs(
 } {
   const watchers = new Map<string | undefined, EndWatcher>()
   const build = (values: StoredValues, toJobs: (given: unknown) => readonly Job[]) => {
-    const [toChange, toRead] = openStores(system, run, values)
+    const [toChange, toRead] = openStores(application, run, values, (subject) =>
+      awaitCommits?.(subject),
+    )
     const contextOf = (jobs: readonly Job[]): WaitContext => {
       if (waits !== undefined) return waits
       const world = { clock: nodeClock, timers: nodeTimers }
-      const subject = subjectOf(system, jobs, values)
+      const subject = subjectOf(application, jobs, values)
       const watcher =
         watchers.get(subject.service) ?? new EndWatcher(world, executorOf(run, subject))
       watchers.set(subject.service, watcher)
@@ -136,7 +146,7 @@ export function createOwnVerbs(
       const [job, other] = toJobs(reference)
       if (job === undefined || other !== undefined)
         throw values.invalidValue('`override` takes exactly one declaration')
-      const subject = subjectOf(system, [job], values)
+      const subject = subjectOf(application, [job], values)
       const call = {
         values,
         service: subject.service,

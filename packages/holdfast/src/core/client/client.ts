@@ -20,23 +20,24 @@ import {
   type Emitted,
   type OnceResult,
   outboxOf,
+  type OwnOutbox,
   runOnce,
 } from '../transaction/external-transaction.ts'
 import { ApplicationOutbox, captureEvent } from '../transaction/outbox/application-outbox.ts'
 import { OUTBOX_CHANNEL } from '../transaction/outbox/next-due.ts'
 import { createJobWriter, type WithJob } from '../jobs/client.ts'
 import { jobValues } from '../jobs/values.ts'
-import { JOBS_CHANNEL } from '../jobs/runtime.ts'
+import { JOBS_CHANNEL } from '../jobs/engine.ts'
 import { createWorkflowWriter, type WithWorkflow } from '../workflows/verbs.ts'
 import { workflowValues } from '../workflows/values.ts'
 import type { AnyPrincipal } from '../model/principal.ts'
 import { assertKnownOptions } from '../model/options.ts'
-import type { EmitPayload, Event, NamedOperation } from '../../calls/model/contract.ts'
+import type { EmitPayload, Event, NamedOperation } from '../model/event.ts'
 import type { EventOptions } from '../model/handler.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { JobClient, JobWriter } from '../model/jobs/job-client.ts'
-import { sharesTables, WORKER, workerSystem } from '../../services/model/worker-system.ts'
-import type { System } from '../../services/model/system.ts'
+import { type Application, defineWork, sharesTables, type Work } from '../runtime/work.ts'
+import { WORKER } from '../model/worker-name.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import type { WorkflowClient, WorkflowWriter } from '../model/workflows/workflow-client.ts'
 import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
@@ -49,7 +50,7 @@ import {
   type Subject,
   type Transact,
 } from './client-backend.ts'
-import { createOwnVerbs, openStores } from './client-stores.ts'
+import { type AwaitCommits, createOwnVerbs, openStores } from './client-stores.ts'
 import { KeyCleanup } from '../routes/key-cleanup.ts'
 import { createRespondOnce, type RespondOnce } from '../routes/respond-once.ts'
 import { applicationTracer, findCallerTrace } from '../telemetry/process/joining-tracer.ts'
@@ -145,7 +146,7 @@ export interface HoldfastTransaction {
 
 /** Builds a client. */
 export function createHoldfast(backend: Backend): Holdfast {
-  const { system, transact, autocommit = transact, prepare } = backend
+  const { application, transact, autocommit = transact, prepare } = backend
   const outboxes = new Outboxes(backend)
   const cleanup = new KeyCleanup()
   const committing =
@@ -160,9 +161,10 @@ export function createHoldfast(backend: Backend): Holdfast {
       for (const event of events) backend.onTelemetry?.(subject, event)
       return result
     }
-  const single = jobsWith(system, committing(autocommit))
+  const awaitOwn: AwaitCommits = (subject) => backend.awaitCommits?.(subject)
+  const single = jobsWith(application, committing(autocommit), awaitOwn)
   const own = createOwnVerbs(backend, committing(transact))
-  const jobs = jobsWith(system, committing(transact))
+  const jobs = jobsWith(application, committing(transact), awaitOwn)
   return {
     jobs: {
       ...jobs,
@@ -174,7 +176,7 @@ export function createHoldfast(backend: Backend): Holdfast {
           entries,
         ),
     },
-    workflows: { ...workflowsWith(system, committing(transact)), ...own.workflows },
+    workflows: { ...workflowsWith(application, committing(transact), awaitOwn), ...own.workflows },
     emit: outboxes.emitWith(committing(transact)),
     respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined))),
     in(transaction, options = {}) {
@@ -186,13 +188,14 @@ export function createHoldfast(backend: Backend): Holdfast {
           findSimulatedProcess()?.onWritten(event),
         )
       }
+      const awaitCommits: AwaitCommits = (subject) => backend.awaitCommits?.(subject, executor)
       const inInbox = <T>(work: (tx: Executor, tenant: unknown) => Promise<T>): Promise<T> => {
         const actor: { readonly tenant?: unknown } | undefined = options.principal ?? currentActor()
         return run({ service: undefined }, (tx) => work(tx, actor?.tenant))
       }
       return {
-        jobs: jobsWith(system, run, options.principal),
-        workflows: workflowsWith(system, run, options.principal),
+        jobs: jobsWith(application, run, awaitCommits, options.principal),
+        workflows: workflowsWith(application, run, awaitCommits, options.principal),
         emit: outboxes.emitWith(run, options.principal),
         runOnce: (key, work) =>
           inInbox(async (tx, tenant) => {
@@ -207,8 +210,11 @@ export function createHoldfast(backend: Backend): Holdfast {
 }
 
 /** Returns the service whose database has a subject's work. @throws HF_JOB_INVALID, HF_WORKFLOW_INVALID */
-export function serviceOfSubject({ name, services }: System, { service, job }: Subject): string {
-  const found = services.find((each) =>
+export function serviceOfSubject(
+  { name, works }: { readonly name: string; readonly works: readonly Pick<Work, 'name' | 'db'>[] },
+  { service, job }: Subject,
+): string {
+  const found = works.find((each) =>
     service === undefined ? sharesTables(each) : each.name === service,
   )
   if (found !== undefined) return found.name
@@ -218,11 +224,16 @@ export function serviceOfSubject({ name, services }: System, { service, job }: S
   )
 }
 
-function jobsWith(system: System | undefined, run: Run, given?: AnyPrincipal): JobWriter {
+function jobsWith(
+  application: Application | undefined,
+  run: Run,
+  awaitCommits: AwaitCommits,
+  given?: AnyPrincipal,
+): JobWriter {
   const withJob: WithJob = async (reference, work) => {
     // Only `job` creates references.
     const job = reference as Job
-    const { subject, principal, trace, traceId } = await open(system, job, given, jobValues)
+    const { subject, principal, trace, traceId } = await open(application, job, given, jobValues)
     const service = subject.service ?? WORKER
     return run(subject, (tx, report) => {
       const executor = producerOf(tx, job)
@@ -239,15 +250,25 @@ function jobsWith(system: System | undefined, run: Run, given?: AnyPrincipal): J
       })
     })
   }
-  return createJobWriter(withJob, ...openStores(system, run, jobValues, given))
+  return createJobWriter(withJob, ...openStores(application, run, jobValues, awaitCommits, given))
 }
 
-function workflowsWith(system: System | undefined, run: Run, given?: AnyPrincipal): WorkflowWriter {
+function workflowsWith(
+  application: Application | undefined,
+  run: Run,
+  awaitCommits: AwaitCommits,
+  given?: AnyPrincipal,
+): WorkflowWriter {
   const withWorkflow: WithWorkflow = async (reference, work) => {
     // Only `workflow` creates references.
     const workflow = reference as Workflow
     const job = workflow.job ?? workflow
-    const { subject, principal, trace, traceId } = await open(system, job, given, workflowValues)
+    const { subject, principal, trace, traceId } = await open(
+      application,
+      job,
+      given,
+      workflowValues,
+    )
     const about = { service: subject.service ?? WORKER, workflow: workflow.name, step: undefined }
     return run(subject, (tx, report) => {
       const executor = producerOf(tx, job)
@@ -265,7 +286,10 @@ function workflowsWith(system: System | undefined, run: Run, given?: AnyPrincipa
       })
     })
   }
-  return createWorkflowWriter(withWorkflow, ...openStores(system, run, workflowValues, given))
+  return createWorkflowWriter(
+    withWorkflow,
+    ...openStores(application, run, workflowValues, awaitCommits, given),
+  )
 }
 
 function producerOf(executor: Executor, { service, name }: Job): Producer {
@@ -274,7 +298,7 @@ function producerOf(executor: Executor, { service, name }: Job): Producer {
 
 /** Checks a declaration, and finds out for whom the call acts. */
 async function open(
-  system: System | undefined,
+  application: Application | undefined,
   job: Job,
   given: AnyPrincipal | undefined,
   values: StoredValues,
@@ -283,9 +307,9 @@ async function open(
     throw values.invalidValue(`pass the declaration of '${job.name}', which has its input's schema`)
   if (job.shardBy !== undefined)
     throw values.invalidValue(
-      `'${job.workflow ?? job.name}' belongs to a sharded service, so only its handlers can use it`,
+      `'${job.workflow ?? job.name}' has a shard key, so only a handler on its shard can use it`,
     )
-  const owner = system?.services.find(({ jobs }) => jobs.some(({ name }) => name === job.name))
+  const owner = application?.works.find(({ jobs }) => jobs.some(({ name }) => name === job.name))
   // The current principal may have been parsed by another service's schema.
   const unparsed = given ?? (job.principal && currentPrincipal())
   const trace = findCallerTrace()
@@ -311,36 +335,28 @@ function assertMayCommit(): void {
   })
 }
 
-/** The function of an outbox for one event. */
-type EventOutbox = (
-  executor: Executor,
-  payload: unknown,
-  options?: EventOptions,
-) => Promise<Emitted>
-
-/** The outboxes of a system's services. They are kept, because each tracks the size of its backlog. */
+/** The outboxes of an application. They are kept, because each tracks the size of its backlog. */
 class Outboxes {
-  readonly #system: System | undefined
-  readonly #byService = new Map<string, Readonly<Record<string, EventOutbox>>>()
-  readonly #shared: ApplicationOutbox | undefined
+  readonly #works: readonly Work[]
+  readonly #byName = new Map<string, OwnOutbox>()
+  /** For the events that belong to no worker, in the tables that the workers share. */
+  readonly #shared: { readonly work: Work; readonly outbox: ApplicationOutbox } | undefined
 
-  constructor({ system, subscriptions }: Backend) {
-    this.#system = system
-    if (system !== undefined && subscriptions !== undefined)
-      throw new HoldfastError('HF_CONFIG_INVALID', {
-        detail: '`connect` has both `system` and `subscriptions`',
-        fix: 'Pass one of them. A system has the subscriptions of its services.',
-      })
+  constructor({ application, subscriptions }: Backend) {
+    this.#works = application?.works ?? []
     // A client runs no handler, so it needs neither their `db` nor the dependency that provides it.
     const routes = subscriptions?.map((each) => Object.assign({}, each, { db: undefined }))
-    const declared = system ?? workerSystem({ subscriptions: routes })
-    const service = declared.services.find(sharesTables)
+    const work = application
+      ? application.works.find(sharesTables)
+      : defineWork({ subscriptions: routes })
+    if (work === undefined) return
     // Holdfast cannot know whether the caller commits, and the insert notifies the relays.
     const silent = { onTelemetry: () => {}, wake: () => {} }
-    const tracer = service && applicationTracer(service.name)
-    this.#shared =
-      service &&
-      new ApplicationOutbox({ service, system: declared, world: CLIENT_WORLD, tracer, ...silent })
+    const tracer = applicationTracer(work.name)
+    this.#shared = {
+      work,
+      outbox: new ApplicationOutbox({ work, world: CLIENT_WORLD, tracer, ...silent }),
+    }
   }
 
   emitWith(run: Run, principal?: AnyPrincipal): EventWriter {
@@ -348,46 +364,48 @@ class Outboxes {
       event: NamedOperation<Event>,
       payload: unknown,
       options: EventOptions | undefined,
-      shared: ApplicationOutbox,
+      shared: { readonly work: Work; readonly outbox: ApplicationOutbox },
     ): Promise<Emitted> => {
       const captured = captureEvent(event, payload, options, principal)
+      shared.work.assertMayEmit?.(event)
       const wanted = { service: undefined }
       const [write] = await run(wanted, (tx) =>
-        shared.write(new Producer(tx, wanted, OUTBOX_CHANNEL), [captured]),
+        shared.outbox.write(new Producer(tx, wanted, OUTBOX_CHANNEL), [captured]),
       )
       assert(write !== undefined, 'the events of one contract are written together')
       write.afterCommit()
       return { dropped: write.dropped }
     }
     return async (event, payload, options) => {
-      if (this.#shared !== undefined && !this.#isInSystem(event))
+      const owner = this.#works.find(
+        ({ name, events }) =>
+          name === event?.contract && event.name in events['~contract'].operations,
+      )
+      if (owner === undefined && this.#shared !== undefined)
         return emitShared(event, payload, options, this.#shared)
-      const outbox = this.#find(event)
-      return run({ service: event.contract }, (executor) => outbox(executor, payload, options))
-    }
-  }
-
-  #isInSystem(event: NamedOperation<Event>): boolean {
-    const { services = [], external = [] } = this.#system ?? {}
-    return [...services, ...external].some(({ name }) => name === event?.contract)
-  }
-
-  #find({ contract, name }: NamedOperation<Event>): EventOutbox {
-    const system = this.#system
-    const service = system?.services.find((each) => each.name === contract)
-    if (system !== undefined && service !== undefined && !this.#byService.has(contract)) {
-      const logs: LogSink = { level: 'warn', write: ({ message }) => process.emitWarning(message) }
-      const tracer = applicationTracer(contract)
-      this.#byService.set(
-        contract,
-        outboxOf(service.contract, { system, tracer, logs, world: CLIENT_WORLD }),
+      const outbox = this.#outboxOf(owner, event)
+      return run({ service: event.contract }, (executor) =>
+        outbox(executor, event.name, payload, options),
       )
     }
-    const found = this.#byService.get(contract)?.[name]
-    if (found !== undefined) return found
-    throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `the client's system has no event '${contract}.${name}', so it can neither deliver nor cancel it`,
-      fix: 'Pass the system with that service and its subscribers, as in `connect({ system })`.',
-    })
+  }
+
+  #outboxOf(owner: Work | undefined, { contract, name }: NamedOperation<Event>): OwnOutbox {
+    if (owner === undefined)
+      throw new HoldfastError('HF_DECLARATION_INVALID', {
+        detail: `the client's system has no event '${contract}.${name}', so it cannot deliver it`,
+        fix: 'Pass the system that declares the event and its subscribers to `connectSystem`.',
+      })
+    if (owner.db.sharding !== undefined)
+      throw new HoldfastError('HF_DECLARATION_INVALID', {
+        detail: `'${owner.name}' is sharded, so only its handlers can emit its events`,
+        fix: 'Move the transaction into a command, which Holdfast routes and fences.',
+      })
+    const logs: LogSink = { level: 'warn', write: ({ message }) => process.emitWarning(message) }
+    const outbox =
+      this.#byName.get(owner.name) ??
+      outboxOf(owner, { tracer: applicationTracer(owner.name), logs, world: CLIENT_WORLD })
+    this.#byName.set(owner.name, outbox)
+    return outbox
   }
 }

@@ -16,23 +16,21 @@ import {
 } from '../base/world/node.ts'
 import type { ConnectionPool, Executor } from '../db/connection.ts'
 import type { Database } from '../db/database.ts'
-import { openDatabase } from '../db/create-database.ts'
 import { outsideTransaction } from '../db/transaction-context.ts'
 import { registerClient } from '../db/framework-schema.ts'
 import { assertKnownOptions } from '../model/options.ts'
-import type { System } from '../../services/model/system.ts'
-import { WORKER, type WorkerDeclarations } from '../../services/model/worker-system.ts'
+import { WORKER } from '../model/worker-name.ts'
+import type { Application, WorkerDeclarations } from '../runtime/work.ts'
 import { guardListener } from '../telemetry/guard-listener.ts'
 import type { TelemetryListener } from '../telemetry/events.ts'
-import { type PoolSettings, readPool } from './application-pool.ts'
+import { type DatabaseSource, locateDatabase, type PoolSettings } from './application-pool.ts'
 import { DatabaseCalls } from './database-calls.ts'
 import type { Subject, Transact } from './client-backend.ts'
 import { createHoldfast, type Holdfast } from './client.ts'
-import { APPLICATION_POOL } from '../../serve/internal-options.ts'
-import { type CredentialsProvider, passwordFromFile } from '../db/postgres/credentials.ts'
-import { connectPostgres } from '../db/postgres/pool.ts'
+import type { CredentialsProvider } from '../db/postgres/credentials.ts'
 import { ProducerTables } from './producer-tables.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
+import { loadDriver, openApplicationDatabase } from './open-database.ts'
 
 /** Options for `connect`. */
 export interface ConnectOptions {
@@ -42,8 +40,6 @@ export interface ConnectOptions {
    * @defaultValue the database of `DATABASE_URL`
    */
   readonly pool?: PoolSettings | undefined
-  /** The system of the services whose events `emit` emits. The events of workers need none. @defaultValue none */
-  readonly system?: System | undefined
   /**
    * The subscriptions of workers that may not have started yet. `emit` stores their events, and runs no handler.
    *
@@ -58,9 +54,6 @@ export interface ConnectOptions {
   readonly onTelemetry?: TelemetryListener | undefined
 }
 
-/** The options that say how to reach the database. */
-export type DatabaseOptions = Pick<ConnectOptions, 'pool' | 'environment' | 'databaseCredentials'>
-
 /** The result of `connect`. */
 export interface ConnectedHoldfast extends Holdfast {
   /** Waits for the calls in progress, and closes the connections. Later calls that need one throw HF_DRAINING. */
@@ -70,7 +63,6 @@ export interface ConnectedHoldfast extends Holdfast {
 /** The names in `ConnectOptions`. */
 export const CONNECT_OPTIONS: readonly string[] = [
   'pool',
-  'system',
   'subscriptions',
   'environment',
   'databaseCredentials',
@@ -103,6 +95,14 @@ export function interceptConnect(find: typeof findTestDatabase): void {
  */
 export function connect(options: ConnectOptions = {}): ConnectedHoldfast {
   assertKnownOptions('connect', options, CONNECT_OPTIONS)
+  return connectApplication(undefined, options)
+}
+
+/** Like `connect`, for a client that knows the workers, and so can also emit their own events. */
+export function connectApplication(
+  application: Application | undefined,
+  options: ConnectOptions,
+): ConnectedHoldfast {
   const own = new OwnDatabase(options)
   const tables = new ProducerTables((work) =>
     outsideTransaction(() => own.use(({ database }) => work(database))),
@@ -129,13 +129,19 @@ export function connect(options: ConnectOptions = {}): ConnectedHoldfast {
   const inTest = (): Transact | undefined =>
     (lastTestDatabase = findTestDatabase() ?? lastTestDatabase)
   const holdfast = createHoldfast({
-    system: options.system,
+    application,
     subscriptions: options.subscriptions,
     transact: (subject, work) =>
       inTest()?.(subject, work) ??
       use(subject, (calls) => calls.transact((executor) => work(unplaced(executor)))),
     autocommit: (subject, work) =>
       inTest()?.(subject, work) ?? use(subject, (calls) => work(unplaced(calls.autocommit))),
+    async awaitCommits(_subject, transaction) {
+      if (inTest() !== undefined) return
+      if (transaction === undefined)
+        await own.use(async ({ database }) => database.awaitCommits?.())
+      else await tables.awaitCommits(transaction)
+    },
     withDatabase: (work) =>
       inTest() === undefined
         ? use({ service: undefined }, (_, database) => work(database))
@@ -218,7 +224,7 @@ class OwnDatabase {
   async #open(): Promise<Opened> {
     const connections = await connectIdle('`connect`', this.#options, { poolSize: POOL_SIZE })
     const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
-    const database = openDatabase(connections, world)
+    const database = await openApplicationDatabase(connections, world)
     return { database, calls: new DatabaseCalls(database, POOL_SIZE - 1) }
   }
 }
@@ -226,27 +232,17 @@ class OwnDatabase {
 /** Creates a pool whose connections do not keep the process alive. @throws HF_CONFIG_INVALID (effect none) */
 export async function connectIdle(
   owner: string,
-  options: DatabaseOptions,
+  source: DatabaseSource,
   shape: { readonly poolSize: number; readonly schemaName?: string | undefined },
 ): Promise<ConnectionPool> {
-  const { pool, environment = process.env, databaseCredentials } = options
-  const settings = pool && (await readPool(pool))
-  const url = (settings?.environment ?? environment)['DATABASE_URL']
-  if (!url)
-    throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `${owner} has no database`,
-      fix: "Pass the application's `pg.Pool` as `pool`, or set DATABASE_URL.",
-    })
-  const passwordFile = environment['DATABASE_PASSWORD_FILE']
-  const driver: { stream?: () => Partial<Socket> } = settings?.[APPLICATION_POOL]?.driver ?? {}
+  const { url, credentials, ...address } = await locateDatabase(owner, source)
+  const driver: { stream?: () => Partial<Socket> } = Object(address.driver)
   const simulated = findSimulatedProcess()
   if (simulated !== undefined) return simulated.connect(driver)
-  return connectPostgres({
+  return (await loadDriver()).connectPostgres({
     url,
     ...shape,
-    credentials: async () =>
-      (await (databaseCredentials ?? (() => settings?.databaseCredentials?.(WORKER)))()) ??
-      (passwordFile ? passwordFromFile(passwordFile)() : undefined),
+    credentials,
     driver: {
       ...driver,
       stream() {

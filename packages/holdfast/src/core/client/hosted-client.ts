@@ -1,45 +1,46 @@
 /**
- * The client of a process that runs services or a worker. It uses their pools.
+ * The client of a process that runs a worker or services. It uses their pools.
  */
-import { HoldfastError } from '../base/errors/error.ts'
-import { distributionOf } from '../db/distribution.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
-import { refreshOverrides } from '../operate/overrides/watcher.ts'
-import { sharesTables } from '../../services/model/worker-system.ts'
-import type { System } from '../../services/model/system.ts'
-import { DatabaseCalls } from './database-calls.ts'
-import type { Subject } from './client-backend.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { WatchedOverrides } from '../operate/overrides/watcher.ts'
+import type { Application } from '../runtime/work.ts'
 import { createHoldfast, type Holdfast, serviceOfSubject } from './client.ts'
+import type { Subject } from './client-backend.ts'
+import { DatabaseCalls } from './database-calls.ts'
 
-/** Returns the client for the running services. It leaves about half of each pool to the work that they run. */
-export function createHostedClient(system: System, contexts: readonly ServiceContext[]): Holdfast {
-  const running = contexts.map((context) => {
-    const poolSize = context.database.share?.poolSize ?? 1
-    return { context, calls: new DatabaseCalls(context.database, Math.ceil(poolSize / 2)) }
-  })
-  const find = (subject: Subject): (typeof running)[number] => {
-    const name = serviceOfSubject(system, subject)
-    const found = running.find(({ context }) => context.service.name === name)
-    if (found !== undefined && found.context.shards === undefined) return found
-    throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `service '${name}' ${found ? 'is sharded' : 'does not run in this process'}`,
-      fix: 'Call one of its commands, which can start the work.',
-    })
+/** A worker of this process, as its client sees it. */
+export interface HostedWorker {
+  readonly runtime: Runtime
+  readonly overrides: WatchedOverrides
+}
+
+/**
+ * Returns the client for the running workers. It leaves about half of each pool to the work that they run.
+ *
+ * @param find - Returns the worker with a name, or without one the worker whose database `respondOnce` uses.
+ */
+export function createHostedClient(
+  application: Application,
+  find: (name: string | undefined) => HostedWorker,
+): Holdfast {
+  const workerOf = (subject: Subject): HostedWorker => find(serviceOfSubject(application, subject))
+  const callsByWorker = new Map<HostedWorker, DatabaseCalls>()
+  const callsOf = (subject: Subject): DatabaseCalls => {
+    const worker = workerOf(subject)
+    const { database } = worker.runtime
+    const calls =
+      callsByWorker.get(worker) ??
+      new DatabaseCalls(database, Math.ceil((database.share?.poolSize ?? 1) / 2))
+    callsByWorker.set(worker, calls)
+    return calls
   }
   return createHoldfast({
-    system,
-    transact: (subject, work) => find(subject).calls.transact(work),
-    autocommit: (subject, work) => work(find(subject).calls.autocommit),
-    async withDatabase(work) {
-      const context = contexts.find(({ service }) => sharesTables(service)) ?? contexts[0]
-      if (context !== undefined && distributionOf(context.service.db) === undefined)
-        return work(context.database)
-      throw new HoldfastError('HF_CONFIG_INVALID', {
-        detail: '`respondOnce` needs a service in this process that does not run on Citus',
-        fix: 'Move the route into a command with an idempotency key.',
-      })
-    },
-    onOverride: (subject) => refreshOverrides(find(subject).context),
-    onTelemetry: (subject, event) => find(subject).context.onTelemetry(event),
+    application,
+    transact: (subject, work) => callsOf(subject).transact(work),
+    autocommit: (subject, work) => work(callsOf(subject).autocommit),
+    awaitCommits: (subject) => workerOf(subject).runtime.database.awaitCommits?.(),
+    withDatabase: async (work) => work(find(undefined).runtime.database),
+    onOverride: (subject) => workerOf(subject).overrides.refresh(),
+    onTelemetry: (subject, event) => workerOf(subject).runtime.onTelemetry(event),
   })
 }

@@ -10,7 +10,7 @@
  *       build may be waiting for that transaction.
  *   R4. Only success is remembered.
  *   R5. Like a worker, a client refuses a database in which a write could commit apart from Holdfast's (`atomic-commit.ts`).
- *       Only `in(tx)` accepts Citus, and only where a distributed service has installed two-phase commit.
+ *       On Citus, the tables count as current only if every write to them commits in two phases.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { nodeClock, nodeTimers } from '../base/world/node.ts'
@@ -18,14 +18,25 @@ import { claimSchema } from '../db/schema-owner.ts'
 import { compareFramework, type FeatureTables } from '../db/migrations/framework-migrations.ts'
 import type { Database } from '../db/database.ts'
 import type { Executor } from '../db/connection.ts'
-import { findNonAtomicWrites, mayHaveNonAtomicWrites } from '../db/atomic-commit.ts'
-import { findSchema, qualify, USABLE_SCHEMAS_SQL } from '../db/framework-schema.ts'
+import {
+  commitsInTwoPhases,
+  findNonAtomicWrites,
+  mayHaveNonAtomicWrites,
+} from '../db/atomic-commit.ts'
+import {
+  findSchema,
+  inFrameworkSchema,
+  qualify,
+  USABLE_SCHEMAS_SQL,
+} from '../db/framework-schema.ts'
 import { migrate } from '../db/migrations/migrate.ts'
 import { readApplied } from '../db/migrations/migration-table.ts'
-import { jobsFeature } from '../jobs/feature.ts'
-import { workflowsFeature } from '../workflows/feature.ts'
-import { WORKER } from '../../services/model/worker-system.ts'
+import { WORKER } from '../model/worker-name.ts'
 import type { Subject } from './client-backend.ts'
+import { hasCitus } from '../db/distribution.ts'
+import { selectTables } from '../runtime/table-set.ts'
+import { WORK_TABLES, WORKFLOW_TABLES } from '../workflows/table-set.ts'
+import { JOB_TABLES } from '../jobs/table-set.ts'
 
 const WAIT_MS = 10_000
 
@@ -40,6 +51,8 @@ const IDENTIFY = `select current_database() || '/' || to_regclass('hf.migration'
  * application is likely to have locked this catalog.
  */
 const REFRESH_CATALOG = 'select 1 as found from pg_catalog.pg_ts_template limit 0'
+
+const AWAIT_COMMITS = 'select 1 as done from hf.await_commits()'
 
 const IS_READABLE = `select 1 as found where has_table_privilege('hf.migration', 'select')`
 
@@ -65,6 +78,7 @@ export class ProducerTables {
   readonly #ownChecks = new Map<string, Promise<unknown>>()
   readonly #verified = new Set<Connections>()
   #migratedMs = -Infinity
+  #isOnCitus: boolean | undefined
 
   constructor(withDatabase: WithDatabase) {
     this.#withDatabase = withDatabase
@@ -82,8 +96,8 @@ export class ProducerTables {
     const key = subject.job?.name ?? ''
     const checking =
       this.#ownChecks.get(key) ??
-      this.verify(executor, 'own')
-        .then(() => this.#check(subject.job, executor, (migrating) => migrating))
+      this.#check(subject.job, executor, (migrating) => migrating)
+        .then(() => this.verify(executor, 'own'))
         .finally(() => this.#ownChecks.delete(key))
     this.#ownChecks.set(key, checking)
     await checking
@@ -97,8 +111,8 @@ export class ProducerTables {
    */
   async prepare({ job }: Subject, executor: Executor): Promise<Executor> {
     if (executor['~schema'] !== undefined) return executor
-    await this.verify(executor, 'application')
     const migrated = await this.#check(job, executor, withinWait)
+    await this.verify(executor, 'application')
     if (migrated === undefined) {
       const isRecent = nodeClock.monotonicMs() - this.#migratedMs < OLD_SNAPSHOTS_MS
       if (!isRecent) this.#current.add(kindOf(job))
@@ -117,16 +131,25 @@ export class ProducerTables {
   /** Implements R5, and returns `executor`. @throws HF_CONFIG_INVALID, HF_DB_* (effect none) */
   async verify(executor: Executor, connections: Connections): Promise<Executor> {
     if (this.#verified.has(connections)) return executor
-    if (await mayHaveNonAtomicWrites(executor, connections === 'application')) {
+    if (await mayHaveNonAtomicWrites(executor)) {
       const refusal = await this.#withDatabase((database) =>
         database.transaction({ timeoutMs: WAIT_MS, readOnly: true }, (tx) =>
-          findNonAtomicWrites(tx, 'connect'),
+          findNonAtomicWrites(tx, 'connect', database.awaitCommits !== undefined),
         ),
       )
       if (refusal !== undefined) throw refusal
     }
     this.#verified.add(connections)
     return executor
+  }
+
+  /** On Citus, waits in the application's transaction until the workers have finished all earlier commits. */
+  async awaitCommits(executor: Executor): Promise<void> {
+    if (await this.#hasCitus(executor)) await inFrameworkSchema(executor).query(AWAIT_COMMITS, [])
+  }
+
+  async #hasCitus(executor: Executor): Promise<boolean> {
+    return (this.#isOnCitus ??= await hasCitus(executor))
   }
 
   /** Returns `undefined` if there was nothing to migrate. */
@@ -140,7 +163,11 @@ export class ProducerTables {
     const running = this.#migrating.get(kindOf(job))
     if (running !== undefined) return wait(running)
     const schema = await findExistingSchema(probe, job)
-    if (schema !== undefined && (await isMigrated(inSchema(probe, schema), job))) return undefined
+    const isCurrent =
+      schema !== undefined &&
+      (await isMigrated(inSchema(probe, schema), job)) &&
+      (!(await this.#hasCitus(probe)) || (await commitsInTwoPhases(probe)))
+    if (isCurrent) return undefined
     return wait(this.#migrating.get(kindOf(job)) ?? this.#migrate(job, schema))
   }
 
@@ -167,11 +194,8 @@ function kindOf(job: Subject['job']): string {
 }
 
 function tablesFor(job: Subject['job']): readonly FeatureTables[] {
-  return [jobsFeature, workflowsFeature].map(({ name, migrations }) => ({
-    name,
-    migrations,
-    isUsed: job !== undefined && (name === jobsFeature.name || job.workflow !== undefined),
-  }))
+  if (job === undefined) return selectTables(WORK_TABLES, [])
+  return selectTables(WORK_TABLES, [job.workflow === undefined ? JOB_TABLES : WORKFLOW_TABLES])
 }
 
 /** Returns `undefined` if the database has no schema of Holdfast (R2). */

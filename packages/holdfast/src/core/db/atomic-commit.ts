@@ -17,22 +17,20 @@ const UNDEFINED_FILE = '58P01'
 const FOREIGN_FIX =
   "Make each table read-only. With postgres_fdw, run: alter foreign table <name> options (add updatable 'false', add truncatable 'false'). Or revoke insert, update, delete and truncate from the named role, also on the table's parents and views. Write to the other server from a job or a subscriber, with its own connection"
 const CITUS_FIX =
-  "Declare the database with `distributed` from 'holdfast/citus' (docs/operate/scaling.md#citus). Or make the tables local with undistribute_table('<name>'), or revoke the named role's privileges to write to them"
+  "Restart a worker that has started before Citus was installed. With `serve`, declare the database with `distributed` from 'holdfast/citus' (docs/operate/citus.md). Or make the tables local with undistribute_table('<name>'), or revoke the named role's privileges to write to them"
 const DISTRIBUTED_FIX =
-  "Keep Holdfast's own tables local, and create the extension before the service starts instead of in a migration"
+  "Keep Holdfast's own tables local, create the extension before Holdfast starts, and run `holdfast migrate`"
 
-/**
- * Returns false if the database has neither Citus nor a foreign-data wrapper. With `acceptsTwoPhase`, Citus does not
- * count if distributed services have made every write to Holdfast's tables commit in two phases (`extensions/citus`).
- */
-export async function mayHaveNonAtomicWrites(
-  executor: Executor,
-  acceptsTwoPhase: boolean,
-): Promise<boolean> {
+/** Returns false if the database has no foreign-data wrapper, and either no Citus or `commitsInTwoPhases`. */
+export async function mayHaveNonAtomicWrites(executor: Executor): Promise<boolean> {
   const { rows } = await executor.query<{ wrapper: string | null }>(SELECT_SOURCES, [])
   const hasOnlyCitus = rows.length === 1 && rows[0]?.wrapper === null
-  if (!acceptsTwoPhase || !hasOnlyCitus) return rows.length > 0
-  return (await executor.query(SELECT_IF_TWO_PHASE, [])).rows.length === 0
+  return hasOnlyCitus ? !(await commitsInTwoPhases(executor)) : rows.length > 0
+}
+
+/** On Citus, returns true if every write to Holdfast's tables commits in two phases (`extensions/citus/install.ts`). */
+export async function commitsInTwoPhases(executor: Executor): Promise<boolean> {
+  return (await executor.query(SELECT_IF_TWO_PHASE, [])).rows.length > 0
 }
 
 /** Returns HF_CONFIG_INVALID if there are such tables. `subject` names the service and its shard. */
@@ -79,13 +77,22 @@ const SELECT_SOURCES = `
   select oid::text as wrapper from pg_foreign_data_wrapper where fdwhandler <> 0
   union all select null where to_regclass('pg_catalog.pg_dist_partition') is not null`
 
-/** Selects a row if Holdfast has a schema, and Citus manages the table `two_phase` in each of them. */
+/** Selects a row if Holdfast has a schema, and each of them has what makes Citus commit in two phases. */
 const SELECT_IF_TWO_PHASE = `
   select 1 as found
   from (${USABLE_SCHEMAS_SQL}) as usable
-  having bool_and(exists (
-    select from pg_catalog.pg_dist_partition
-    where logicalrelid = to_regclass(name || '.two_phase')))`
+  having bool_and(
+    -- Citus manages the table two_phase.
+    exists (
+      select from pg_catalog.pg_dist_partition
+      where logicalrelid = to_regclass(name || '.two_phase'))
+    -- Every other table has the trigger that writes to it. A migration commits before its tables get theirs.
+    and not exists (
+      select from pg_catalog.pg_class c
+      where relnamespace = to_regnamespace(name)
+        and relkind in ('r', 'p')
+        and relname <> 'two_phase'
+        and not exists (select from pg_catalog.pg_trigger where tgrelid = c.oid and tgname = 'two_phase')))`
 
 const canWrite = (relation: string): string =>
   `(has_any_column_privilege(actor.oid, ${relation}, 'insert, update')

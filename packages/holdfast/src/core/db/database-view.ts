@@ -3,7 +3,6 @@
  */
 import type { Statement } from './connection.ts'
 import type { Database, StatementOptions } from './database.ts'
-import { isWrite } from '../../extensions/quorum/quorum-database.ts'
 import type { Rows } from '../model/executor.ts'
 
 const TIMEOUT_MS_DEFAULT = 5_000
@@ -51,4 +50,15 @@ export class DatabaseView implements Database {
   }
 
   async close(): Promise<void> {}
+}
+
+/**
+ * Matches Holdfast's own statements that write, lock a row or call one of its functions. Handlers
+ * always run in a transaction, whose access mode is declared.
+ */
+const WRITES = /\b(?:insert\s+into|update|delete\s+from|for\s+(?:key\s+)?share)\b|\bhf\.\w+\(/i
+
+/** Returns true if one of Holdfast's own statements needs a read-write transaction. */
+export function isWrite(text: string): boolean {
+  return WRITES.test(text)
 }

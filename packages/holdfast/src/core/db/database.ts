@@ -10,7 +10,7 @@
  *       (`sqlstate.ts`).
  */
 import type { HandlerExecutor, Rows, SqlExecutor, TransactionIsolation } from '../model/executor.ts'
-import type { Statement } from './connection.ts'
+import type { Executor, Statement } from './connection.ts'
 import type { ConnectionShare, ShareClaim } from './connection-share.ts'
 
 /** A statement that is sent together with COMMIT. */
@@ -170,10 +170,27 @@ export interface Database {
   verifyQuorum?(): Promise<void>
   /** Present in a cluster. Waits until all servers have finished the earlier commits (`whenVisible`). */
   readonly awaitCommits?: (() => Promise<void>) | undefined
+  /** Present in a cluster. Adapts the transactions that the application's own client opens. */
+  readonly clientAdapter?: ClientAdapter | undefined
   /** Present in a cluster. Runs between Holdfast's migrations and the service's, with their lock. */
   prepareCluster?(
     withLock: <T>(work: (tx: Transaction) => Promise<T>) => Promise<T>,
     migrations: readonly { readonly sql: string }[],
   ): Promise<void>
   close(): Promise<void>
+}
+
+/** What a transaction of the application's own SQL client needs in a cluster. It bypasses Holdfast's connections. */
+export interface ClientAdapter {
+  /** Runs before the application's first statement. @throws HF_CONFIG_INVALID if the cluster cannot run it. */
+  setUp(
+    transaction: Executor,
+    settings: {
+      readonly isolation: string
+      readonly readOnly: boolean
+      readonly lockTimeoutMs: number
+    },
+  ): Promise<void>
+  /** Gives a server's error the SQLSTATE that one server would report. It changes the error. */
+  normalizeError(error: unknown): void
 }

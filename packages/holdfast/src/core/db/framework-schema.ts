@@ -11,7 +11,7 @@
  */
 import { assert } from '../base/errors/assert.ts'
 import { HoldfastError } from '../base/errors/error.ts'
-import { WORKER } from '../../services/model/worker-system.ts'
+import { WORKER } from '../model/worker-name.ts'
 import type { Executor } from './connection.ts'
 import type { Transaction } from './database.ts'
 import { markIfEmptied } from './emptied-schema.ts'

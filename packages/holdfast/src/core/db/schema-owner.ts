@@ -14,7 +14,7 @@
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import type { Database, Transaction } from './database.ts'
 import { inspectUnrecorded } from './emptied-schema.ts'
-import { WORKER } from '../../services/model/worker-system.ts'
+import { WORKER } from '../model/worker-name.ts'
 import {
   DEFAULT_SCHEMA,
   FIRST_SCHEMA_SQL,

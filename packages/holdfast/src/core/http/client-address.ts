@@ -85,3 +85,10 @@ function keyOf(address: bigint): string {
   const groups = [112n, 96n, 80n, 64n].map((shift) => ((address >> shift) & 0xffffn).toString(16))
   return `${groups.join(':')}::/64`
 }
+
+/** Returns true if only this machine can reach the address. */
+export function isLoopback(address: string): boolean {
+  return address === 'localhost' || isInRanges(address, LOOPBACK)
+}
+
+const LOOPBACK = ['127.0.0.0/8', '::1'].flatMap((range) => parseAddressRange(range) ?? [])

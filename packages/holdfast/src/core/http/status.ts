@@ -7,7 +7,6 @@
  */
 import type { Code } from '../base/errors/code.ts'
 import type { RetryHint } from '../base/errors/error.ts'
-import type { OutcomeClass } from '../../calls/policy/outcome-class.ts'
 
 /**
  * The error code and outcome class that the attempt scheduler, the circuit breaker and the caller
@@ -82,3 +81,59 @@ export function classifyStatus(status: number): ErrorClass | undefined {
   if (status >= 400 && status <= 499) return 'denied'
   return status >= 500 ? 'unknown' : undefined
 }
+
+/** The outcome of one attempt, as seen by the caller. */
+export type OutcomeClass =
+  /** The callee returned a successful response that matches its contract. */
+  | 'ok'
+  /** The callee returned a declared business error. */
+  | 'refused'
+  /**
+   * No part of the request can have reached the callee: connection refused, or a DNS or TLS
+   * failure.
+   */
+  | 'not-sent'
+  /**
+   * The callee guaranteed that the request had no effect: a 503 from admission control or while
+   * draining.
+   */
+  | 'rejected'
+  /**
+   * Like `rejected`, but the callee is serving other requests: a 503 or 504 from a Holdfast
+   * service's admission control.
+   */
+  | 'shed'
+  /** The caller exceeded a rate limit (429). */
+  | 'throttled'
+  /**
+   * The request conflicts with existing state (409), such as an earlier attempt that is still
+   * running. The callee is healthy.
+   */
+  | 'conflict'
+  /**
+   * A timeout, a connection reset after sending, or a 502 or 504 with no guarantee about the
+   * effect.
+   */
+  | 'ambiguous'
+  /**
+   * A timeout that was shorter than the callee's average latency, or that a public client
+   * shortened.
+   */
+  | 'short-timeout'
+  /**
+   * The callee failed because of this call's input, which does not indicate that it is unhealthy.
+   */
+  | 'bad-input'
+  /** The response violates the contract. */
+  | 'invalid'
+  /** The callee processed the request and failed (500). */
+  | 'failed'
+  /** The request was invalid (4xx). */
+  | 'client'
+  /** The caller canceled the call, or another attempt finished first. */
+  | 'cancelled'
+  /**
+   * The attempt was rejected locally: the circuit is open, the bulkhead is full, or the deadline
+   * has expired.
+   */
+  | 'local'

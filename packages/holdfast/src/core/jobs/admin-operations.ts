@@ -124,7 +124,7 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   'jobs.cancel': change(CHANGE, (call) => apply(call, 'cancel')),
   'jobs.queues': list([], async (call) => {
     const counts = await onEachDatabase(call, (each) =>
-      measureQueues(each, 'job', call.service.jobs, MEASURE_MS_MAX),
+      measureQueues(each, 'job', call.work.jobs, MEASURE_MS_MAX),
     )
     return Array.from(
       Map.groupBy(counts.flat(), ({ name }) => name),
@@ -286,7 +286,7 @@ async function isMoving(call: OperationCall): Promise<boolean> {
 }
 
 async function readSelection(call: OperationCall, database: Database): Promise<Selection> {
-  return { ...readFilter(call), thresholds: await readThresholds(database, call.service.jobs) }
+  return { ...readFilter(call), thresholds: await readThresholds(database, call.work.jobs) }
 }
 
 function readFilter({ parameters }: OperationCall): Selection {

@@ -24,7 +24,7 @@ import {
 } from '../runtime/background/background-operation.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
 import { lazyFunction } from '../runtime/lazy.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { awaitQueries } from '../transaction/own-client.ts'
 import { afterAttempt, park, parkUnknown, type RetryState } from '../queue/retries.ts'
 import { type AttemptRecord, originOf, toAttemptRecord } from '../queue/history.ts'
@@ -36,14 +36,12 @@ import { FunctionRunner, InterruptedError } from '../queue/function-runner.ts'
 import { release, type Release, UNTIL_PROCESS_ENDS } from '../queue/transitions.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import type { AttemptEnding } from '../model/attempt-ending.ts'
-import type { Call } from '../model/handler.ts'
-import type { Contract } from '../../calls/model/contract.ts'
+import type { EventGroup } from '../model/event.ts'
 import { type Job, jobOperation } from '../model/jobs/job.ts'
 import type { JobContext, JobTransactionOptions } from '../model/jobs/job-context.ts'
 import type { Principal } from '../model/principal.ts'
-import type { CallFactory } from '../../calls/client/client.ts'
+import type { Calls } from '../runtime/calls.ts'
 import { createPrepareContext } from '../transaction/prepare-context.ts'
-import { HeldCalls } from '../../calls/client/held-calls.ts'
 import { captureContext, currentContext } from '../telemetry/context.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { errorTypeOf } from '../telemetry/tracer.ts'
@@ -54,14 +52,15 @@ import { commitFenced, toWriteError, TRANSACTION_MS } from './fenced-commit.ts'
 import { fence, type FencedChange, type JobLease, toCompletion } from './lease.ts'
 import { withShortLockWaits } from './lock-waits.ts'
 import type { StatisticsRecorder } from './overview/recorder.ts'
-import { recordingCalls } from './receipts.ts'
 import { decodeValue, encodeProgress, encodeValue, fillInput, jobValues } from './values.ts'
 import { correctRetention } from './retention.ts'
 import { RELEASE_KEY_SQL } from './unique-keys.ts'
 import { WriteRetrier } from './write-retrier.ts'
+import { savingReceipts } from './receipts.ts'
+import type { Call } from '../model/service-types.ts'
 
 /** The context of a job's function, without the types of its declaration. */
-export type AnyJobContext = JobContext<Contract, unknown, unknown, unknown, unknown>
+export type AnyJobContext = JobContext<EventGroup, unknown, unknown, unknown, unknown>
 
 /** A job that this process has claimed. `tables.ts` describes the columns. */
 export interface ClaimedJob extends ClaimedItem {
@@ -96,8 +95,8 @@ export interface ClaimedJob extends ClaimedItem {
 /** What an attempt needs from its worker. */
 export interface AttemptOptions {
   /** In a sharded service, that of the job's bucket. */
-  readonly serviceContext: ServiceContext
-  readonly calls: CallFactory
+  readonly runtime: Runtime
+  readonly calls: Calls
   readonly job: Job
   readonly claimed: ClaimedJob
   /** A monotonic time before the claim. */
@@ -173,16 +172,16 @@ export class Attempt implements WorkAttempt {
   #unknownCommit: HoldfastError | undefined
 
   constructor(options: AttemptOptions, completeWithClaim: Slot['complete']) {
-    const { serviceContext, job, claimed } = options
+    const { runtime, job, claimed } = options
     this.options = options
     this.#completeWithClaim = completeWithClaim
     this.#commits = claimed.commits
     this.#failures = claimed.failures
-    this.#runner = new FunctionRunner(serviceContext, `job '${job.name}'`, claimed.id)
-    this.#retrier = new WriteRetrier(serviceContext, claimed.id)
-    this.#operation = startBackgroundOperation(serviceContext, {
+    this.#runner = new FunctionRunner(runtime, `job '${job.name}'`, claimed.id)
+    this.#retrier = new WriteRetrier(runtime, claimed.id)
+    this.#operation = startBackgroundOperation(runtime, {
       kind: 'jobs',
-      operation: jobOperation(serviceContext.service.name, job),
+      operation: jobOperation(runtime.work.name, job),
       spanName: `job ${job.name}`,
       attributes: { 'holdfast.job.id': claimed.id, 'holdfast.attempt': claimed.attempt },
       link: parseTraceparent(claimed.context.traceparent),
@@ -200,7 +199,7 @@ export class Attempt implements WorkAttempt {
 
   get lease(): JobLease {
     const { name, tenant, id, owner, bucket } = this.options.claimed
-    const leaseMs = leaseMsOf(this.options.serviceContext)
+    const leaseMs = leaseMsOf(this.options.runtime)
     return {
       name,
       tenant,
@@ -220,13 +219,13 @@ export class Attempt implements WorkAttempt {
   }
 
   interrupt(reason: Parameters<WorkAttempt['interrupt']>[0]): void {
-    const { serviceContext, claimed } = this.options
+    const { runtime, claimed } = this.options
     const { state, interruptions } = this.#runner
     if (reason === 'handover') this.#retrier.giveUpSoon()
     this.#isUnconfirmed ||= reason === 'unconfirmed'
     this.#operation.run(() => {
       if (reason === 'handover' && state === 'running' && !interruptions.has(reason))
-        createLogger(serviceContext).warn(
+        createLogger(runtime).warn(
           `job ${claimed.id} is being handed over to another worker before it has finished, ` +
             `and may ${this.#startsOnlyOnce ? 'be parked' : 'run again'}`,
         )
@@ -261,7 +260,7 @@ export class Attempt implements WorkAttempt {
   }
 
   async #run(): Promise<Outcome> {
-    const { serviceContext, job, claimed } = this.options
+    const { runtime, job, claimed } = this.options
     // Version 0.2 has counted crashes without storing a code.
     const lastCode = claimed.crashes > 0 ? 'HF_LEASE_EXPIRED' : claimed.errorCode
     if (
@@ -291,7 +290,7 @@ export class Attempt implements WorkAttempt {
       return this.#fail(input, { status: 'failed', error: claimed.finalError })
     if (claimed.isUnwanted) return this.#release({ status: 'canceled' })
     // If the process has been paused since the claim, another worker may already have the job.
-    const isLate = this.#elapsedMs() >= unconfirmedMsMax(serviceContext)
+    const isLate = this.#elapsedMs() >= unconfirmedMsMax(runtime)
     if (isLate || this.#runner.interruptions.size > 0) return this.#release({ status: 'ready' })
     try {
       const returned = this.#endings.accept(await this.#call(input, checkpoint))
@@ -483,8 +482,8 @@ export class Attempt implements WorkAttempt {
   }
 
   async #release(next: Release): Promise<Outcome> {
-    const { serviceContext, job, claimed } = this.options
-    const { database } = serviceContext
+    const { runtime, job, claimed } = this.options
+    const { database } = runtime
     const mayBeReplaced =
       job.onDuplicate === 'replace' && claimed.uniqueKey !== null && next.status === 'scheduled'
     const releaseUnlessReplaced = async (tx: Transaction): Promise<Outcome['status']> => {
@@ -505,18 +504,14 @@ export class Attempt implements WorkAttempt {
     const isFinal = status === 'failed' || status === 'canceled' || status === 'parked'
     const retry = next.isFailure === true ? 'retrying' : 'postponed'
     if (status === undefined)
-      this.#report(
-        'lease-lost',
-        this.#elapsedMs(),
-        describeLostLease(serviceContext, this.#isUnconfirmed),
-      )
+      this.#report('lease-lost', this.#elapsedMs(), describeLostLease(runtime, this.#isUnconfirmed))
     else
       this.#report(isFinal ? status : retry, this.#elapsedMs(), next.error || undefined, next.code)
     return { status, isFailure: false }
   }
 
   #createContext(input: unknown, checkpoint: unknown): AnyJobContext {
-    const { serviceContext, claimed } = this.options
+    const { runtime, claimed } = this.options
     const { id, idempotencyKey, attempt } = claimed
     const transaction: AnyJobContext['transaction'] = captureContext()((work, options) =>
       this.#transaction(work, options),
@@ -540,25 +535,25 @@ export class Attempt implements WorkAttempt {
       complete: (work, options) => this.#endings.add(new Completion(work, options)),
       ...this.#endings.context,
     } satisfies Partial<AnyJobContext>
-    const scope = { serviceContext, deadline: { remainingMs: () => TRANSACTION_MS.max } }
+    const scope = { runtime, deadline: { remainingMs: () => TRANSACTION_MS.max } }
     const call = lazyFunction(() => this.#createCall())
     return createPrepareContext(own, call, this.#runner.abort, scope)
   }
 
   #createCall(): Call {
-    const { serviceContext, job, claimed } = this.options
-    const calls = recordingCalls(this.options, (write) => this.#retrier.persist(write))
+    const { runtime, calls, job, claimed } = this.options
+    const saveReceipts = savingReceipts(this.options, (write) => this.#retrier.persist(write))
     const keys = {
-      scope: `job:${jobOperation(serviceContext.service.name, job)}`,
+      scope: `job:${jobOperation(runtime.work.name, job)}`,
       id: claimed.idempotencyKey,
       isResumable: job.checkpoint !== undefined,
     }
-    return calls.bind(this.#runner.abort, undefined, keys, new HeldCalls())
+    return calls.bind(this.#runner.abort, keys, saveReceipts)
   }
 
   /** Commits a transaction of the running function. After a timeout or at a shutdown, it can still save its work. */
   async #transaction<T>(given: Work<T>, options: JobTransactionOptions | undefined): Promise<T> {
-    const { serviceContext, job, claimed } = this.options
+    const { runtime, job, claimed } = this.options
     const runner = this.#runner
     assertOutsideTransaction("the job's `transaction` or `saveCheckpoint`")
     if (runner.state !== 'running' || runner.interruptions.has('lost')) throw runner.createError()
@@ -582,9 +577,7 @@ export class Attempt implements WorkAttempt {
         async (previous) => {
           // While the job's row is locked, the callback would only be rolled back again.
           if (isHoldfastError(previous, 'HF_DB_LOCK_TIMEOUT'))
-            await withShortLockWaits(serviceContext.database).queryAll([
-              fence(this.lease, ['lock']),
-            ])
+            await withShortLockWaits(runtime.database).queryAll([fence(this.lease, ['lock'])])
           return this.#commit({ name: 'transaction', timeoutMs: timeoutMsOf(job, options), work })
         },
         (error) =>
@@ -615,8 +608,8 @@ export class Attempt implements WorkAttempt {
   }
 
   #commit({ name, timeoutMs, work }: JobTransaction): Promise<FencedChange> {
-    const { serviceContext, job } = this.options
-    return commitFenced(serviceContext, {
+    const { runtime, job } = this.options
+    return commitFenced(runtime, {
       lease: this.lease,
       timeoutMs,
       ...describeTransaction(job, name),
@@ -627,7 +620,7 @@ export class Attempt implements WorkAttempt {
 
   /** Saves a change without a transaction of the application. */
   async #write(change: FencedChange): Promise<void> {
-    const database = withShortLockWaits(this.options.serviceContext.database)
+    const database = withShortLockWaits(this.options.runtime.database)
     try {
       await this.#retrier.persist(() => database.queryAll([fence(this.lease, change)]))
     } catch (error) {
@@ -636,7 +629,7 @@ export class Attempt implements WorkAttempt {
   }
 
   #retryState(): RetryState {
-    const { job, claimed, serviceContext } = this.options
+    const { job, claimed, runtime } = this.options
     const { retryingMs, retriedMs } = claimed
     const isFirst =
       (retryingMs === null || this.#hasAdvanced) && this.#failures === claimed.failures
@@ -645,13 +638,13 @@ export class Attempt implements WorkAttempt {
       failures: this.#failures,
       retryingMs: isFirst ? 0 : (retryingMs ?? 0) + this.#elapsedMs(),
       retriedMs: isFirst ? 0 : retriedMs + this.#elapsedMs(),
-      jitter: (1 + serviceContext.world.random.float()) / 2,
+      jitter: (1 + runtime.world.random.float()) / 2,
       hasUsedOnlyStart: this.#startsOnlyOnce,
     }
   }
 
   #toRecord(error: unknown): AttemptRecord {
-    const { serviceContext, claimed } = this.options
+    const { runtime, claimed } = this.options
     return toAttemptRecord(
       error,
       {
@@ -659,12 +652,12 @@ export class Attempt implements WorkAttempt {
         startedAtMs: claimed.nowMs + this.#recordedMs,
         durationMs: this.#elapsedMs() - this.#recordedMs,
       },
-      originOf(serviceContext, error, this.#operation.traceId),
+      originOf(runtime, error, this.#operation.traceId),
     )
   }
 
   #elapsedMs(): number {
-    return this.options.serviceContext.world.clock.monotonicMs() - this.options.claimedMs
+    return this.options.runtime.world.clock.monotonicMs() - this.options.claimedMs
   }
 
   #count(change: JobChange, ms: number | undefined, error: string | undefined): void {
@@ -678,12 +671,12 @@ export class Attempt implements WorkAttempt {
   }
 
   #report(change: JobChange, ms?: number, detail?: string, code?: Code): void {
-    const { serviceContext, job, claimed } = this.options
+    const { runtime, job, claimed } = this.options
     const { traceId } = this.#operation
     this.#count(change, ms, detail)
-    serviceContext.onTelemetry({
+    runtime.onTelemetry({
       type: 'job',
-      service: serviceContext.service.name,
+      service: runtime.work.name,
       job: job.name,
       id: claimed.id,
       change,

@@ -7,7 +7,7 @@
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { findDatabaseError } from '../db/sqlstate.ts'
 import type { FinalStatement, Transaction } from '../db/database.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { executeTransaction } from '../transaction/idempotent-transaction.ts'
 import { classifyError } from '../queue/classify-error.ts'
 import type { ClientSource } from '../model/own-client.ts'
@@ -47,15 +47,15 @@ export interface FencedTransaction<T> {
  * @throws the error of `work`; HF_DB_*; HF_ATTEMPT_TIMEOUT, whose effect is unknown if it occurred during COMMIT.
  */
 export async function commitFenced<T>(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   transaction: FencedTransaction<T>,
 ): Promise<T> {
-  const { database, service, sqlClient } = serviceContext
+  const { database, sqlClient } = runtime
   const { lease, timeoutMs, work, save } = transaction
   // Above read committed, a renewal of the lease during the transaction would be a serialization failure.
   // The transaction therefore locks the row first. The heartbeat skips a locked row, so the lease is extended before.
   const locksFirst =
-    (service.db.isolation ?? 'read committed') !== 'read committed' ||
+    (runtime.work.db.isolation ?? 'read committed') !== 'read committed' ||
     (sqlClient !== undefined && strictClients.has(sqlClient))
   let hasStarted = false
   const run: typeof work = async (tx, context) => {
@@ -71,24 +71,22 @@ export async function commitFenced<T>(
   try {
     if (locksFirst)
       await withShortLockWaits(database).queryAll([fence(lease, ['extend', timeoutMs, null])])
-    return await executeTransaction(serviceContext, timeoutMs, run, {
+    return await executeTransaction(runtime, timeoutMs, run, {
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
       storeReceipts: (receipts) => addReceipts(lease, receipts),
     })
   } catch (error) {
     if (error instanceof StrictClient && sqlClient !== undefined) {
       strictClients.add(sqlClient)
-      return commitFenced(serviceContext, transaction)
+      return commitFenced(runtime, transaction)
     }
-    throw hasStarted
-      ? await explainTimeout(serviceContext, transaction, error)
-      : toWriteError(error)
+    throw hasStarted ? await explainTimeout(runtime, transaction, error) : toWriteError(error)
   }
 }
 
 /** Replaces a timeout by an error that says whose fault it is. Any other error is returned unchanged. */
 async function explainTimeout<T>(
-  { database }: ServiceContext,
+  { database }: Runtime,
   { lease, timeoutMs, subject, advice }: FencedTransaction<T>,
   error: unknown,
 ): Promise<unknown> {

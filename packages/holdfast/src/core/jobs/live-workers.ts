@@ -11,7 +11,7 @@ import { queryWithRelaySettings } from '../db/planner-settings.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { HEARTBEAT_MS, ORPHAN_CUTOFF_SQL } from '../queue/orphans.ts'
 import type { Job } from '../model/jobs/job.ts'
 import { declareStatement } from './declarations.ts'
@@ -42,10 +42,10 @@ const HEARTBEAT = `
   on conflict do nothing ${sqlTag('job-poll')}`
 
 /** Creates the loop that confirms that this process runs these jobs. It wakes no idle worker. */
-export function createHeartbeat(context: ServiceContext, jobs: readonly Job[]): BackgroundWorker {
-  const { database, service } = context
+export function createHeartbeat(context: Runtime, jobs: readonly Job[]): BackgroundWorker {
+  const { database, work } = context
   const versions = JSON.stringify(Object.fromEntries(jobs.map((job) => [job.name, job.version])))
-  const declared = [service.name, versions, encodeLimits(context, jobs)]
+  const declared = [work.name, versions, encodeLimits(context, jobs)]
   const params = [hash('sha256', declared.join(''), 'base64url'), ...declared]
   return new BackgroundLoop(context, {
     name: 'worker heartbeat',

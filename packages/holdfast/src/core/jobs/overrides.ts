@@ -4,34 +4,14 @@
 import { uuid } from '../base/world/random.ts'
 import type { World } from '../base/world/world.ts'
 import type { Executor } from '../db/connection.ts'
-import type { OverrideTarget } from '../operate/overrides/targets.ts'
 import { setLastingOverride } from '../operate/overrides/operations.ts'
 import { assertKnownOptions } from '../model/options.ts'
-import { type Job, jobOperation } from '../model/jobs/job.ts'
+import type { Job } from '../model/jobs/job.ts'
 import type { OverrideOptions, WorkOverride } from '../model/jobs/work-filter.ts'
-import { WORKER } from '../../services/model/worker-system.ts'
+import { WORKER } from '../model/worker-name.ts'
 import { type Call, readTenant } from './filter.ts'
 import { withJsonRows } from './store.ts'
-
-/** Says what can be overridden for a job. */
-export function overrideTargetOf(service: string, job: Job): Omit<OverrideTarget, 'service'> {
-  return {
-    name: jobOperation(service, job),
-    kind: 'job',
-    declared: {
-      concurrency: Math.min(
-        job.concurrency.perInstance ?? Infinity,
-        job.concurrency.max ?? Infinity,
-      ),
-      rate: (1_000 * (job.rate?.max ?? Infinity)) / (job.rate?.perMs ?? 1),
-    },
-    filters: job.schedule === undefined ? ['tenant'] : [],
-    effect:
-      job.workflow === undefined
-        ? 'Running jobs continue. The others wait in the queue.'
-        : 'Steps in progress finish. The runs then wait, but their timeouts keep running.',
-  }
-}
+import { overrideTargetOf } from '../operate/overrides/targets.ts'
 
 /** Sets or clears the override of the application. @throws HF_USAGE (effect none) */
 export async function overrideWork(

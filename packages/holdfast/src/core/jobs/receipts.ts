@@ -6,18 +6,20 @@
  * Invariant: a receipt is stored with the transaction that emits its event, or before the call that returned it
  * resolves.
  */
-import { PLACEHOLDER_SQL, RECEIPT_LIFETIME_MS } from '../../calls/positions/receipts.ts'
 import { currentContext } from '../telemetry/context.ts'
 import { epochMs } from '../db/sql-times.ts'
 import type { Statement } from '../db/connection.ts'
-import { usesReceipts } from '../../services/context/receipts.ts'
-import type { Call } from '../model/handler.ts'
-import { backgroundReceipts } from '../../calls/client/positions.ts'
-import type { CallFactory } from '../../calls/client/client.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { withShortLockWaits } from './lock-waits.ts'
+import type { SaveReceipts } from '../runtime/calls.ts'
 
 type JobKey = Readonly<Record<'name' | 'tenant' | 'id', string>>
+
+/** How long after its event a receipt counts. */
+export const RECEIPT_LIFETIME_MS: number = 15 * 60_000
+
+/** Turns the column `receipt` into a placeholder for every reader. Its first 12 digits are its time. */
+const PLACEHOLDER_SQL = `rpad(left(receipt, 12), 40, '0')`
 
 /** The number of receipts that a row keeps. One placeholder stands for all older ones. */
 export const RECEIPTS_MAX = 16
@@ -53,37 +55,11 @@ export function addReceipts({ name, tenant, id }: JobKey, receipts: readonly str
   return { text: ADD_RECEIPTS, params: [name, tenant, id, receipts] }
 }
 
-/** Returns a `bind` function whose calls store their receipts. `persist` repeats a write while the database is down. */
-export function recordingCalls(
-  {
-    serviceContext: { system, world, database },
-    calls,
-    claimed,
-  }: {
-    readonly serviceContext: ServiceContext
-    readonly calls: CallFactory
-    readonly claimed: JobKey
-  },
+/** Returns the function that stores the receipts of an attempt's calls. `persist` repeats a write while the database is down. */
+export function savingReceipts(
+  { runtime, claimed }: { readonly runtime: Runtime; readonly claimed: JobKey },
   persist: (write: () => Promise<unknown>) => Promise<unknown>,
-): Pick<CallFactory, 'bind'> {
-  if (!usesReceipts(system)) return calls
-  return {
-    bind(abort, _listener, claim, held): Call {
-      const receipts = backgroundReceipts(world.clock)
-      const call = calls.bind(abort, { receipts }, claim, held)
-      let saved = receipts.all
-      const saveAfter = async <T>(result: Promise<T>): Promise<T> => {
-        await result.catch(() => undefined)
-        const { all } = receipts
-        const added = all.filter((each) => !saved.includes(each))
-        if (added.length > 0)
-          await persist(() => withShortLockWaits(database).queryAll([addReceipts(claimed, added)]))
-        saved = all
-        return result
-      }
-      const outcome: Call['outcome'] = (...args) => saveAfter(call.outcome(...args))
-      const plain = <Op>(...args: Parameters<typeof call<Op>>) => saveAfter(call(...args))
-      return Object.assign(plain, { outcome })
-    },
-  }
+): SaveReceipts {
+  return (receipts) =>
+    persist(() => withShortLockWaits(runtime.database).queryAll([addReceipts(claimed, receipts)]))
 }

@@ -1,7 +1,7 @@
 /**
  * Gives work the retention of the worker that runs it, if it was started from a declaration without `run`.
  */
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { ClaimedItem } from '../queue/kind.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { WriteRetrier } from './write-retrier.ts'
@@ -14,19 +14,19 @@ const SET_RETENTION = `
   where (name, tenant, id) = ($1, $2, $3::uuid)`
 
 interface ClaimedWork {
-  readonly serviceContext: ServiceContext
+  readonly runtime: Runtime
   readonly job: Job
   readonly claimed: ClaimedItem & { readonly context: { readonly assumedRetentionMs?: number } }
 }
 
 /** Replaces the retention that the producer has assumed. Returns `undefined` if that was right, which is usual. */
 export function correctRetention(
-  { serviceContext, job, claimed }: ClaimedWork,
+  { runtime, job, claimed }: ClaimedWork,
   retrier: WriteRetrier,
 ): Promise<unknown> | undefined {
   const { name, tenant, id, context } = claimed
   if ((context.assumedRetentionMs ?? job.retentionMs) === job.retentionMs) return undefined
   return retrier.persist(() =>
-    serviceContext.database.query(SET_RETENTION, [name, tenant, id, job.retentionMs]),
+    runtime.database.query(SET_RETENTION, [name, tenant, id, job.retentionMs]),
   )
 }

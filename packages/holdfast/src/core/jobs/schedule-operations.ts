@@ -17,7 +17,7 @@ import { listOverridesInForce, listPausedTargets } from '../operate/overrides/op
 import { jobOperation } from '../model/jobs/job.ts'
 import { parseTiming, slotsOf } from '../model/schedules/timing.ts'
 import { scheduleJobName } from '../model/schedules/schedule-job.ts'
-import type { Service } from '../../services/model/service.ts'
+import type { Work } from '../runtime/work.ts'
 import { deriveKey } from './idempotency-key.ts'
 import { findSchedules, parsePosition, toSchedulePage } from './schedule-list.ts'
 import {
@@ -108,13 +108,13 @@ const SELECT_DECLARED = `${SELECT_SCHEDULES} and name like '${scheduleJobName('%
 const NO_PROGRESS = { slot: null, lastSlot: null, unfinishedJob: null, lastError: null }
 
 async function listDeclared(call: OperationCall): Promise<readonly ScheduleStatus[]> {
-  const { service, database } = call
+  const { work, database } = call
   const { rows } = await database.query<StoredSchedule>(SELECT_DECLARED)
   const paused = await listPausedTargets(call)
-  const all = rows.map((each) => describe(service, each, paused))
-  for (const { name, cron, timeZone } of service.schedules) {
+  const all = rows.map((each) => describe(work, each, paused))
+  for (const { name, cron, timeZone } of work.schedules) {
     if (all.some((each) => each.name === name)) continue
-    const subject = { service: service.name, name, tenant: '', id: '' }
+    const subject = { service: work.name, name, tenant: '', id: '' }
     all.push({ ...subject, status: 'new', cron, timeZone, declared: null, ...NO_PROGRESS })
   }
   return all.toSorted((a, b) => (a.name < b.name ? -1 : 1))
@@ -127,7 +127,7 @@ async function listSchedules(call: OperationCall): Promise<ScheduleResults['jobS
   const pages = await onEachDatabase(call, (each) => findSchedules(each, request))
   const { items, next = null } = toSchedulePage(pages.flat(), PAGE_ROWS)
   const paused = await listPausedTargets(call)
-  const schedules = items.map((each) => describe(call.service, each, paused))
+  const schedules = items.map((each) => describe(call.work, each, paused))
   return { schedules, next }
 }
 
@@ -145,7 +145,7 @@ const SCAN = `
   ) as listed`
 
 async function searchSchedules(call: OperationCall): Promise<ScheduleResults['schedules.search']> {
-  const { parameters, service } = call
+  const { parameters, work } = call
   const text = parameters.optionalText('text')?.toLowerCase() ?? ''
   const needsAttention = parameters.flag('needsAttention') === true
   const rowsMax = needsAttention || text !== '' ? SCAN_ROWS : PAGE_ROWS
@@ -161,7 +161,7 @@ async function searchSchedules(call: OperationCall): Promise<ScheduleResults['sc
   const present = (row: StoredSchedule): ScheduleStatus => {
     const own = pauses.filter(({ tenant }) => tenant === '' || tenant === row.tenant)
     return describe(
-      service,
+      work,
       row,
       own.map(({ target }) => target),
     )
@@ -179,21 +179,17 @@ async function searchSchedules(call: OperationCall): Promise<ScheduleResults['sc
   }
 }
 
-function describe(
-  service: Service,
-  stored: StoredSchedule,
-  paused: readonly string[],
-): ScheduleStatus {
+function describe(work: Work, stored: StoredSchedule, paused: readonly string[]): ScheduleStatus {
   const { name, tenant, id, cron, timeZone, lastSlotMs } = stored
-  const job = service.jobs.find((each) => each.name === name)
+  const job = work.jobs.find((each) => each.name === name)
   const own = job?.schedule ?? stored
   const isInEffect = own.cron === cron && own.timeZone === timeZone
   return {
-    service: service.name,
+    service: work.name,
     name: name.replace(scheduleJobName(''), ''),
     tenant,
     id,
-    status: job ? statusOf(stored, paused.includes(jobOperation(service.name, job))) : 'undeclared',
+    status: job ? statusOf(stored, paused.includes(jobOperation(work.name, job))) : 'undeclared',
     cron,
     timeZone,
     declared: isInEffect ? null : { cron: own.cron, timeZone: own.timeZone },
@@ -223,18 +219,18 @@ const FIND_AUDITED = 'select 1 from hf.audit where id = $1::uuid'
 
 /** Enqueues extra slots of the selected schedule on the shard that has it. `count` says how many are new. */
 async function enqueue(
-  { service, world, databases, parameters, operator }: OperationCall,
+  { work, world, databases, parameters, operator }: OperationCall,
   action: string,
   selectSlots: (stored: StoredSchedule) => readonly number[],
 ): Promise<{ readonly slots: readonly number[]; readonly count: number }> {
   const name = parameters.text('name')
   const [tenant = '', id] = [parameters.optionalText('tenant'), parameters.optionalText('id')]
-  const job = service.jobs.find((each) => each.name === (id ? name : scheduleJobName(name)))
+  const job = work.jobs.find((each) => each.name === (id ? name : scheduleJobName(name)))
   if (job === undefined)
     throw usageError(
-      `the service '${service.name}' declares no ${id ? 'job' : 'schedule'} with this name`,
+      `the service '${work.name}' declares no ${id ? 'job' : 'schedule'} with this name`,
     )
-  const target = await findTarget(service, job)
+  const target = await findTarget(work, job)
   const item = tenant ? `${tenant}/${id}` : id
   const requestId = parameters.optionalText('requestId')
   const entryId = requestId === undefined ? operator.entryId : deriveKey(job.name, item, requestId)

@@ -14,13 +14,13 @@ import { formatTimestamp } from '../base/world/timestamp.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { type Job, jobOperation } from '../model/jobs/job.ts'
 import { parseTiming, slotsOf } from '../model/schedules/timing.ts'
 import { selectUnsettled, storeDeclared } from './declared-schedules.ts'
 import { sweepIntervalMs } from '../queue/poll.ts'
 import { JoinedSlots } from './replaced-timing.ts'
-import type { JobRuntime } from './runtime.ts'
+import type { JobEngine } from './engine.ts'
 import {
   advanceCursors,
   lockDue,
@@ -48,8 +48,8 @@ type Decision = SlotDecision & { readonly error?: string }
 
 /** Runs the schedules of the given jobs on one database. */
 export class JobScheduler implements BackgroundWorker {
-  readonly #context: ServiceContext
-  readonly #runtime: JobRuntime
+  readonly #context: Runtime
+  readonly #engine: JobEngine
   readonly #jobs: readonly Job[]
   readonly #loop: BackgroundLoop
   readonly #beginning: readonly ScheduleCursor[]
@@ -58,9 +58,9 @@ export class JobScheduler implements BackgroundWorker {
   /** The monotonic times of the last `lookForWork`, and of the start of the last step that has left no slot due. */
   readonly #lookMs = { asked: -Infinity, finished: -Infinity }
 
-  constructor(context: ServiceContext, runtime: JobRuntime, jobs: readonly Job[]) {
+  constructor(context: Runtime, engine: JobEngine, jobs: readonly Job[]) {
     this.#context = context
-    this.#runtime = runtime
+    this.#engine = engine
     this.#jobs = jobs
     this.#beginning = this.#jobs.map(({ name }) => ({ name, ms: 0, tenant: '', id: '' }))
     this.#cursors = this.#beginning
@@ -126,16 +126,16 @@ export class JobScheduler implements BackgroundWorker {
     // afterward.
     const overrides = this.#context.operatorOverrides?.find(
       this.#nowMs,
-      [jobOperation(this.#context.service.name, job)],
+      [jobOperation(this.#context.work.name, job)],
       undefined,
     )
     if (overrides?.some(({ stored }) => stored.limits.pause) === true) return false
-    const target = await findTarget(this.#context.service, job)
+    const target = await findTarget(this.#context.work, job)
     const steps = await this.#context.database.transaction(TIMEOUT, async (tx) => {
       const planned = this.#plan(target, await lockDue(tx, cursor))
       return planned.length > 0 ? saveSteps(tx, target, planned) : []
     })
-    if (steps.some((each) => each.job !== undefined)) this.#runtime.announce(target.job.name)
+    if (steps.some((each) => each.job !== undefined)) this.#engine.announce(target.job.name)
     this.#report(target, steps)
     return steps.length > 0
   }
@@ -174,7 +174,7 @@ export class JobScheduler implements BackgroundWorker {
   /** Reports only the first failure and the first skip of a batch, so that an outage cannot flood the log. */
   #report({ owner, job: { name, workflow } }: SlotTarget, steps: readonly ScheduleStep[]): void {
     const { onTelemetry } = this.#context
-    const service = this.#context.service.name
+    const service = this.#context.work.name
     const subject = { type: 'job', service, job: name, traceId: undefined } as const
     for (const { id, runId, replaces } of steps.flatMap(({ job }) => job ?? [])) {
       if (replaces !== undefined) onTelemetry({ ...subject, id: replaces, change: 'canceled' })

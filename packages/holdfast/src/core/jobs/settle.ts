@@ -13,7 +13,7 @@ import { Deadline } from '../base/time/deadline.ts'
 import type { Duration } from '../base/time/duration.ts'
 import { sleep } from '../base/world/wait.ts'
 import { findPendingEvents } from '../events/relay/pending.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { findRemainingWork } from '../queue/measure.ts'
 import { RENEWAL_MS_MAX } from '../queue/transitions.ts'
 import { assertKnownOptions, optionMs } from '../model/options.ts'
@@ -85,7 +85,7 @@ export function readTimeoutMs(where: string, options: SettleOptions = {}): numbe
 
 /** See `RunningWorker.settle`. */
 export async function settle(
-  context: ServiceContext,
+  context: Runtime,
   runner: JobRunner | undefined,
   options?: SettleOptions,
 ): Promise<SettleResult> {
@@ -106,7 +106,7 @@ export async function settle(
 }
 
 async function runRounds(
-  context: ServiceContext,
+  context: Runtime,
   { jobs, scheduler, worker }: JobRunner,
   timeoutMs: number,
 ): Promise<SettleResult['remaining']> {

@@ -6,7 +6,7 @@ import { uuid } from '../base/world/random.ts'
 import type { World } from '../base/world/world.ts'
 import { qualifyId } from '../runtime/tenant-id.ts'
 import type { Job } from '../model/jobs/job.ts'
-import type { Service } from '../../services/model/service.ts'
+import type { Work } from '../runtime/work.ts'
 import { deriveKey } from './idempotency-key.ts'
 import type { SlotJob, SlotTarget, StoredSchedule } from './schedule-store.ts'
 import { toTemplate } from './schedules.ts'
@@ -16,7 +16,7 @@ import { toTemplate } from './schedules.ts'
  *
  * @throws HF_JOB_INVALID if the input of a declared schedule is invalid.
  */
-export async function findTarget({ jobs, workflows }: Service, owner: Job): Promise<SlotTarget> {
+export async function findTarget({ jobs, workflows }: Work, owner: Job): Promise<SlotTarget> {
   const starts = owner.schedule?.starts
   const given = starts?.job ?? owner
   const listed = jobs.find(({ name }) => name === given.name)
@@ -36,7 +36,7 @@ export async function findTarget({ jobs, workflows }: Service, owner: Job): Prom
 
 /** Returns a new job or run for a slot. Its idempotency key, and the ID of a run, depend only on the slot. */
 export function toSlotJob(
-  { random, clock }: World,
+  { random, clock }: Pick<World, 'random' | 'clock'>,
   { owner, job }: SlotTarget,
   { location, tenant, id, bucket }: StoredSchedule,
   slotMs: number,

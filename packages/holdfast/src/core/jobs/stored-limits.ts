@@ -2,7 +2,7 @@
  * The limits that a worker records with its heartbeat, for operators who have only the database. No claim reads them.
  */
 import type { Database } from '../db/database.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { breakerThresholds } from '../queue/measure.ts'
 import { type Limits, limitsOf } from '../queue/limits.ts'
 import type { Job } from '../model/jobs/job.ts'
@@ -18,10 +18,10 @@ export interface StoredLimits extends Partial<Omit<Limits, 'name'>> {
 }
 
 /** Returns the `StoredLimits` of each name, as JSON. */
-export function encodeLimits(context: ServiceContext, jobs: readonly Job[]): string {
+export function encodeLimits(context: Runtime, jobs: readonly Job[]): string {
   const entries = jobs.map((job): [string, StoredLimits] => {
     const queue = toQueue(context, job)
-    const { name, ...limits } = limitsOf(queue, context.shards?.all.length ?? 1)
+    const { name, ...limits } = limitsOf(queue, placementOf(context).databases)
     return [name, { ...limits, perMs: job.rate?.perMs, targets: queue.overrideTargets }]
   })
   return JSON.stringify(Object.fromEntries(entries), (_key, value: unknown) =>

@@ -76,7 +76,7 @@ async function find<Row>(call: OperationCall, kind: WorkKind, columns: Columns) 
   if (text.value === '' || text.value.length > TEXT_CHARS_MAX)
     throw usageError(`the text of a search must have 1 to ${TEXT_CHARS_MAX} characters`)
   const [by, after] = [parameters.oneOf('by', SEARCH_METHODS), parameters.optionalText('after')]
-  const thresholds = await readThresholds(call.database, call.service.jobs)
+  const thresholds = await readThresholds(call.database, call.work.jobs)
   const all = { kind, bucketSql: isOwnedSql(), thresholds }
   if (by === 'id') {
     const pages = await onEachDatabase(call, (each) =>

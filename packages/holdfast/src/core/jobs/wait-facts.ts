@@ -127,7 +127,7 @@ export async function readWaitReasons(
     workers.push({ ...worker, queue, key })
   }
   const targets = new Set(workers.flatMap(({ limits }) => limits?.targets ?? []))
-  targets.add(storedTargetOf(call.service.name, name))
+  targets.add(storedTargetOf(call.work.name, name))
   const overrides = (await listOverridesInForce(call)).filter(
     (each) => targets.has(each.target) && ['', stored.account].includes(each.tenant),
   )

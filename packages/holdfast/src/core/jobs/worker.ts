@@ -5,20 +5,20 @@ import { assert } from '../base/errors/assert.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { epochMs } from '../db/sql-times.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { defaultSlots } from '../queue/limits.ts'
 import { describeExpiredLease } from '../queue/lease-duration.ts'
 import { PARKED_BY_CRASHES } from '../queue/crashes.ts'
-import type { QueueDefinition, WorkTable } from '../queue/kind.ts'
+import type { QueueDefinition, WorkAttempt, WorkTable } from '../queue/kind.ts'
 import { QueueWorker } from '../queue/worker.ts'
 import { type Job, jobOperation, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
-import type { CallFactory } from '../../calls/client/client.ts'
+import type { Calls } from '../runtime/calls.ts'
 import { reportError } from '../telemetry/report-error.ts'
-import { Attempt, type ClaimedJob, describeWork } from './attempt.ts'
+import { Attempt, type AttemptOptions, type ClaimedJob, describeWork } from './attempt.ts'
 import { implementSchedule } from './declared-schedules.ts'
 import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
 import type { StatisticsRecorder } from './overview/recorder.ts'
-import { JOBS_CHANNEL, type JobRuntime } from './runtime.ts'
+import { JOBS_CHANNEL, type JobEngine } from './engine.ts'
 
 const SELECT_PARENT = `
   select
@@ -43,20 +43,25 @@ export const JOB_TABLE: WorkTable = {
     and not exists (${SELECT_PARENT} for no key update skip locked)`,
 }
 
+/** Creates the attempt for a claimed run of a workflow. */
+export type CreateRunAttempt = (options: AttemptOptions) => WorkAttempt
+
 /** Creates the worker that claims and runs the given jobs. */
 export function createJobWorker(
-  context: ServiceContext,
-  calls: CallFactory,
-  runtime: JobRuntime,
+  context: Runtime,
+  calls: Calls,
+  engine: JobEngine,
   declared: readonly Job[],
   statistics: StatisticsRecorder | undefined,
+  createRunAttempt: CreateRunAttempt,
 ): QueueWorker<ClaimedJob> {
-  const service = context.service.name
+  const service = context.work.name
   const jobs = new Map(declared.map((job) => [job.name, implementSchedule(job)]))
   // A job that is declared without a database gets a plain SQL executor, whichever client its service uses.
-  const db = { ...context.service.db, wrapExecutor: (executor: unknown) => executor }
-  const withPlainSql = { ...context, service: { ...context.service, db } }
-  const slots = context.worker?.jobConcurrency
+  const db = { ...context.work.db, wrapExecutor: (executor: unknown) => executor }
+  const withPlainSql = { ...context, work: { ...context.work, db } }
+  const slots = context.settings?.jobConcurrency
+  const placement = placementOf(context)
   const perInstance = declared.flatMap(({ schedule, concurrency }) =>
     schedule ? [] : (concurrency.perInstance ?? []),
   )
@@ -71,19 +76,18 @@ export function createJobWorker(
       assert(job !== undefined, 'only declared jobs are claimed')
       const shared = job.service === undefined ? withPlainSql : context
       const own = job.db === undefined ? shared : { ...shared, sqlClient: job.db }
-      const keyless = (job.schedule && context.shards?.unsharded) ?? own
+      const keyless = job.schedule === undefined ? own : placement.keylessRuntime(own)
       // The bucket is negative for a job that was enqueued before the service was sharded. No bucket moves
       // until every job has one, so the transactions of such a job need no fence against a move.
-      const serviceContext = (bucket >= 0 && context.shards?.contextFor({ bucket })) || keyless
-      const options = { serviceContext, calls, job, claimed, claimedMs, shouldYield, statistics }
+      const runtime = bucket >= 0 ? placement.runtimeFor(keyless, { bucket }) : keyless
+      const options = { runtime, calls, job, claimed, claimedMs, shouldYield, statistics }
       if (job.workflow === undefined) return new Attempt(options, complete)
-      assert(runtime.createRunAttempt !== undefined, 'every feature is attached')
       statistics?.countStart(claimed, claimed.attempt === 1 && claimed.commits === 0)
-      return runtime.createRunAttempt(options)
+      return createRunAttempt(options)
     },
     onEnded({ name, parent }, { status }) {
-      if (status === 'ready') runtime.announce(name)
-      else if (status !== 'scheduled' && parent !== null) runtime.announce(parent.name)
+      if (status === 'ready') engine.announce(name)
+      else if (status !== 'scheduled' && parent !== null) engine.announce(parent.name)
     },
     onLeaseExpired({ name: job, id, status }, facts) {
       statistics?.count(job, 'errors')
@@ -109,17 +113,17 @@ export function createJobWorker(
       })
     },
   })
-  runtime.worker = worker
+  engine.wakeOnChanges(worker)
   return worker
 }
 
 /** Describes a job to the work queue. */
-export function toQueue({ service, worker }: ServiceContext, job: Job): QueueDefinition {
-  const perInstance = job.concurrency.perInstance ?? worker?.jobConcurrency
+export function toQueue({ work, settings }: Runtime, job: Job): QueueDefinition {
+  const perInstance = job.concurrency.perInstance ?? settings?.jobConcurrency
   return {
     ...job,
     concurrency: { ...job.concurrency, perInstance },
-    overrideTargets: overrideTargetsOf(service.name, job),
+    overrideTargets: overrideTargetsOf(work.name, job),
   }
 }
 

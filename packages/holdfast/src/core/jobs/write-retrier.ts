@@ -3,7 +3,7 @@
  */
 import { exponentialBackoffMs } from '../base/async/exponential-backoff.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { classifyError, errorCodeOf } from '../queue/classify-error.ts'
 import { HANDOVER_MS } from '../queue/function-runner.ts'
 import { createLogger } from '../telemetry/logger.ts'
@@ -15,7 +15,7 @@ const LOG_INTERVAL_MS = 60_000
 
 /** The retrier of one attempt of a job or a run. */
 export class WriteRetrier {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #id: string
   /** Each function ends a wait. */
   readonly #onClose: (() => void)[] = []
@@ -23,7 +23,7 @@ export class WriteRetrier {
   #loggedMs = -Infinity
 
   /** `id` identifies the job or the run in the log. */
-  constructor(context: ServiceContext, id: string) {
+  constructor(context: Runtime, id: string) {
     this.#context = context
     this.#id = id
   }

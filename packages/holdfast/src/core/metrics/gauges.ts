@@ -1,12 +1,12 @@
 /**
- * Converts snapshots of services to gauges.
+ * Converts the snapshot of a worker to gauges.
  *
  * Invariant G1: a value that could not be measured is left out. Reporting 0 would look healthy.
  */
-import type { System } from '../../services/model/system.ts'
 import type { GaugeKey, Labels } from './definitions.ts'
-import { declaredLeases, leaseLabel } from './series.ts'
-import type { DatabaseSnapshot, ServiceSnapshot } from './snapshot.ts'
+import { leaseLabel } from './series.ts'
+import type { WorkerSnapshot, WorkSnapshot } from './snapshot.ts'
+import { WORK_STATES } from '../queue/measure.ts'
 
 /** The current value of one series of a gauge. */
 export interface GaugeValue {
@@ -15,51 +15,51 @@ export interface GaugeValue {
   readonly value: number
 }
 
-type Report = (metric: GaugeKey, value: number, labels?: Labels) => void
+/** Receives the value of one series. */
+export type ReportGauge = (metric: GaugeKey, value: number, labels?: Labels) => void
 
-/** Reports the gauges of a feature. */
-export type GaugeReader = (snapshot: ServiceSnapshot, report: Report) => void
-
-/** Returns the gauges of the services in `snapshots`. */
-export function readGauges(
-  system: System,
-  snapshots: readonly ServiceSnapshot[],
-  features: readonly { readonly gauges?: GaugeReader }[],
+/** Returns what `read` reports, with the labels that all its series share. */
+export function collectGauges(
+  shared: Labels,
+  read: (report: ReportGauge) => void,
 ): readonly GaugeValue[] {
   const values: GaugeValue[] = []
-  for (const snapshot of snapshots) {
-    const shared = { system: system.name, service: snapshot.service }
-    const report: Report = (metric, value, labels) =>
-      void values.push({ metric, value, labels: { ...shared, ...labels } })
-    reportInstance(system, snapshot, report)
-    if (snapshot.database !== undefined) reportDatabase(snapshot.database, report)
-    for (const { gauges } of features) gauges?.(snapshot, report)
-  }
+  read(
+    (metric, value, labels) =>
+      void values.push({ metric, value, labels: { ...shared, ...labels } }),
+  )
   return values
 }
 
-function reportInstance(system: System, snapshot: ServiceSnapshot, report: Report): void {
-  const { pool, heldLeases } = snapshot
+/** Reports the gauges of a worker that can hold the given leases. */
+export function reportWorker(
+  snapshot: WorkerSnapshot,
+  leases: readonly string[],
+  report: ReportGauge,
+): void {
+  const { pool, heldLeases, database } = snapshot
   report('ready', Number(snapshot.phase === 'ready'))
-  report('inFlight', snapshot.inFlight)
   report('overrides', snapshot.overrides?.length ?? 0)
-  report('databaseUp', Number(snapshot.database !== undefined))
-  for (const { edge, closed, open, halfOpen } of snapshot.breakers) {
-    report('breakers', closed, { edge, state: 'closed' })
-    report('breakers', open, { edge, state: 'open' })
-    report('breakers', halfOpen, { edge, state: 'half-open' })
-  }
+  report('databaseUp', Number(database !== undefined))
   if (pool !== undefined) {
     report('poolUsed', pool.used)
     report('poolMax', pool.max)
     report('poolWaiting', pool.waiting)
   }
-  const service = system.services.find(({ name }) => name === snapshot.service)
-  for (const lease of service === undefined ? [] : declaredLeases(system, service))
+  for (const lease of leases)
     report('leasesHeld', heldLeases.filter((held) => leaseLabel(held) === lease).length, { lease })
+  if (database === undefined) return
+  reportDatabase(database, report)
+  for (const { job, ...counts } of database.jobs ?? []) {
+    report('queueAge', counts.ageMs / 1_000, { job })
+    report('stuckJobs', counts.stuck, { job })
+    report('recentFailures', counts.recentFailures, { job })
+    report('failingSchedules', counts.failingSchedules, { job })
+    for (const state of WORK_STATES) report('jobs', counts[state], { job, state })
+  }
 }
 
-function reportDatabase({ outbox, orphaned = [] }: DatabaseSnapshot, report: Report): void {
+function reportDatabase({ outbox, orphaned = [] }: WorkSnapshot, report: ReportGauge): void {
   for (const { name, count } of orphaned) report('orphanedWork', count, { queue: name })
   for (const { edge, event, pending, lagMs, deadLetters, overdue } of outbox) {
     report('pending', pending, { edge, event })

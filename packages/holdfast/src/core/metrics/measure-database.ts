@@ -1,6 +1,6 @@
 /**
- * Reads the backlogs and leases of a service from its database, in one round trip. Each feature
- * measures its own tables under the same rules.
+ * Reads the backlogs and leases of a worker from its database, in one round trip. Jobs and each extension
+ * measure their own tables under the same rules.
  *
  * Invariants:
  *   M1. The number of rows read is bounded, however many events there are. A count that
@@ -12,13 +12,11 @@ import { isOwnedSql } from '../db/bucket-fence.ts'
 import { RANK_SQL } from '../db/tables/work.ts'
 import { queryWithRelaySettings } from '../db/planner-settings.ts'
 import type { Rows } from '../model/executor.ts'
-import type { Service } from '../../services/model/service.ts'
-import type { System } from '../../services/model/system.ts'
+import type { Work } from '../runtime/work.ts'
 import { heldParams, heldSql, IS_DELAYED, IS_RECENT } from '../transaction/outbox/scan-bounds.ts'
 import { partitionsOf } from '../transaction/outbox/partition.ts'
 import { watermarksOf } from '../transaction/outbox/low-watermark.ts'
-import { objectivesCountedBy } from './objective-events.ts'
-import type { DatabaseSnapshot, LeaseSnapshot, OutboxSnapshot } from './snapshot.ts'
+import type { WorkSnapshot, LeaseSnapshot, OutboxSnapshot } from './snapshot.ts'
 
 /** The most rows that one index scan reads. */
 export const COUNT_MAX = 10_000
@@ -27,16 +25,15 @@ interface OutboxRow extends Omit<OutboxSnapshot, 'overdue'> {
   readonly overdue: number
 }
 
-/** Measures the database of a service. @throws HF_DB_* (effect none) after at most `timeoutMs`. */
+/** Measures the database of a worker. @throws HF_DB_* (effect none) after at most `timeoutMs`. */
 export async function measureDatabase(
   database: Database,
-  system: System,
-  service: Service,
+  work: Work,
   timeoutMs: number,
-): Promise<DatabaseSnapshot> {
-  const objectives = objectivesCountedBy(system, service.name).filter((one) => one.kind === 'lag')
-  const routes = system.eventEdges
-    .filter(({ source, target }) => source === service.name || target === service.name)
+): Promise<WorkSnapshot> {
+  const objectives = work.lagObjectives ?? []
+  const routes = work.eventEdges
+    .filter(({ source, target }) => source === work.name || target === work.name)
     .flatMap(({ name: edge, source, local, events }) =>
       events.map((name) => {
         const event = `${local?.contract ?? source}.${name}`

@@ -1,17 +1,13 @@
 /**
- * Creates the counters and histograms of a service from its declarations.
+ * Creates the counters and histograms of a worker from its declarations.
  *
  * Invariants:
- *   S1. Every series is created here, at zero, before the service starts. A query for an increase
+ *   S1. Every series is created here, at zero, before the worker starts. A query for an increase
  *       therefore sees the first error.
  *   S2. Nothing else creates a series, so no request can add one.
  */
-import { edgeOperations } from '../../calls/model/edge.ts'
-import type { Service } from '../../services/model/service.ts'
-import type { System } from '../../services/model/system.ts'
+import type { Work } from '../runtime/work.ts'
 import type { CounterKey, HistogramKey, Labels } from './definitions.ts'
-import { objectivesCountedBy } from './objective-events.ts'
-import { REQUEST_OUTCOMES } from './request-outcome.ts'
 
 /** Adds to a counter, or records a duration in seconds in a histogram. */
 export type Series = (value: number) => void
@@ -23,14 +19,10 @@ export interface MetricSink {
 }
 
 /** Series by the value of one label. */
-type Family = ReadonlyMap<string, Series>
+export type Family = ReadonlyMap<string, Series>
 
-/** The series of one service, by the names that its telemetry events use. */
-export interface ServiceSeries {
-  readonly operations: ReadonlyMap<string, { readonly outcomes: Family; readonly duration: Series }>
-  /** Counts the requests that matched no operation. */
-  readonly unmatched: Family
-  readonly calls: ReadonlyMap<string, CallSeries>
+/** The series of one worker, by the names that its telemetry events use. */
+export interface WorkSeries {
   /** The keys of these three are the result of `routeKey`. */
   readonly emitted: Family
   readonly deliveries: ReadonlyMap<string, { readonly outcomes: Family; readonly lag: Series }>
@@ -38,10 +30,6 @@ export interface ServiceSeries {
   readonly jobs: ReadonlyMap<string, JobSeries>
   readonly workflows: ReadonlyMap<string, Family>
   readonly leases: ReadonlyMap<string, Family>
-  readonly objectives: ReadonlyMap<string, Family>
-  /** The inner keys are `replica`, and the reasons for which the primary served a query. */
-  readonly reads: ReadonlyMap<string, Family>
-  readonly denials: Series
   readonly errors: Series
 }
 
@@ -50,24 +38,6 @@ interface JobSeries {
   readonly wait: Series
   readonly duration: Series
 }
-
-interface CallSeries {
-  readonly outcomes: Family
-  readonly duration: Series
-  readonly retries: Series
-  readonly rejections: Family
-  readonly degraded: Series
-  readonly transitions: Family
-}
-
-/** The value of the label `reason` for each code with which an edge's own policy ends a call. */
-export const REJECTION_REASONS: Readonly<Record<string, string>> = {
-  HF_CIRCUIT_OPEN: 'breaker',
-  HF_BULKHEAD_FULL: 'bulkhead',
-  HF_EDGE_THROTTLED: 'throttle',
-}
-
-const READ_ROUTES = ['replica', 'behind', 'unavailable', 'conflict', 'no-position']
 
 const JOB_CHANGES = [
   'enqueued',
@@ -96,63 +66,41 @@ export function routeKey(edge: string, event: string): string {
   return `${edge} ${event}`
 }
 
-/** Lists the leases that a service can hold. A relay's name stands for all its partitions. */
-export function declaredLeases(system: System, { name, leaders }: Service): readonly string[] {
-  const edges = system.eventEdges.filter(({ source, target }) => source === name || target === name)
-  return [...leaders.map((one) => `leader:${one.name}`), ...edges.map((one) => `relay:${one.name}`)]
+/** Lists the leases that a worker's relay can hold. Each name stands for all its partitions. */
+export function relayLeases({
+  name,
+  eventEdges,
+}: Pick<Work, 'name' | 'eventEdges'>): readonly string[] {
+  const edges = eventEdges.filter(({ source, target }) => source === name || target === name)
+  return edges.map((one) => `relay:${one.name}`)
 }
 
-/** Returns the name under which `declaredLeases` lists a lease. */
-export function leaseLabel(lease: string): string {
-  return lease.startsWith('relay:') ? lease.slice(0, lease.lastIndexOf(':')) : lease
-}
-
-/** Creates all counters and histograms of a service in `sink`. */
-export function createSeries(system: System, service: Service, sink: MetricSink): ServiceSeries {
-  const factory = new SeriesFactory(sink, { system: system.name, service: service.name })
-  const families = (
-    metric: CounterKey,
-    [label, declared]: readonly ['workflow' | 'lease' | 'objective', readonly string[]],
-    [inner, values]: readonly ['change' | 'outcome', readonly string[]],
-  ): ReadonlyMap<string, Family> =>
-    new Map(
-      declared.map((name) => [name, factory.family(metric, { [label]: name }, inner, values)]),
-    )
-  const objectives = objectivesCountedBy(system, service.name)
-  const leases = declaredLeases(system, service)
+/** Creates the counters and histograms of a worker that can hold the given leases. */
+export function createWorkSeries(
+  work: Work,
+  leases: readonly string[],
+  factory: SeriesFactory,
+): WorkSeries {
+  const workflowSeries = (workflow: string): Family =>
+    factory.family('workflowChanges', { workflow }, 'change', WORKFLOW_CHANGES)
+  const leaseSeries = (lease: string): Family =>
+    factory.family('leaseChanges', { lease }, 'change', ['acquired', 'lost', 'released'])
   return {
-    operations: createOperationSeries(service, factory),
-    unmatched: factory.family('requests', { method: '_OTHER' }, 'outcome', REQUEST_OUTCOMES),
-    calls: createCallSeries(service, factory),
-    ...createEventSeries(system, service, factory),
-    jobs: new Map(service.jobs.map(({ name }) => [name, createJobSeries(name, factory)])),
-    workflows: families(
-      'workflowChanges',
-      ['workflow', namesOf(service.workflows)],
-      ['change', WORKFLOW_CHANGES],
-    ),
-    leases: families(
-      'leaseChanges',
-      ['lease', leases],
-      ['change', ['acquired', 'lost', 'released']],
-    ),
-    objectives: families(
-      'objectiveEvents',
-      ['objective', namesOf(objectives)],
-      ['outcome', ['good', 'bad']],
-    ),
-    reads: createReadSeries(service, factory),
-    denials: factory.one('denials', {}),
+    ...createEventSeries(work, factory),
+    jobs: new Map(work.jobs.map(({ name }) => [name, createJobSeries(name, factory)])),
+    workflows: new Map(work.workflows.map(({ name }) => [name, workflowSeries(name)])),
+    leases: new Map(leases.map((name) => [name, leaseSeries(name)])),
     errors: factory.one('errors', {}),
   }
 }
 
-function namesOf(declarations: readonly { readonly name: string }[]): readonly string[] {
-  return declarations.map(({ name }) => name)
+/** Returns the name under which `relayLeases` lists a lease. */
+export function leaseLabel(lease: string): string {
+  return lease.startsWith('relay:') ? lease.slice(0, lease.lastIndexOf(':')) : lease
 }
 
-/** Adds the labels that all series of a service share. */
-class SeriesFactory {
+/** Adds the labels that all series of a worker share. */
+export class SeriesFactory {
   readonly #sink: MetricSink
   readonly #shared: Labels
 
@@ -170,20 +118,6 @@ class SeriesFactory {
   }
 }
 
-function createOperationSeries(
-  { name, handlers }: Service,
-  factory: SeriesFactory,
-): ServiceSeries['operations'] {
-  return new Map(
-    Object.keys(handlers).map((operation) => {
-      const method = `${name}/${operation}`
-      const outcomes = factory.family('requests', { method }, 'outcome', REQUEST_OUTCOMES)
-      const duration = factory.one('requestDuration', { rpcSystem: 'holdfast', method })
-      return [`${name}.${operation}`, { outcomes, duration }]
-    }),
-  )
-}
-
 function createJobSeries(job: string, factory: SeriesFactory): JobSeries {
   return {
     changes: factory.family('jobChanges', { job }, 'change', JOB_CHANGES),
@@ -192,58 +126,10 @@ function createJobSeries(job: string, factory: SeriesFactory): JobSeries {
   }
 }
 
-function createReadSeries(
-  { name, contract }: Service,
-  factory: SeriesFactory,
-): ServiceSeries['reads'] {
-  const reads = new Map<string, Family>()
-  for (const [query, operation] of Object.entries(contract['~contract'].operations)) {
-    if (operation.kind !== 'query') continue
-    if (operation.freshness === 'primary' || operation.freshness === 'linearizable') continue
-    const method = `${name}/${query}`
-    reads.set(`${name}.${query}`, factory.family('reads', { method }, 'route', READ_ROUTES))
-  }
-  return reads
-}
-
-function createCallSeries({ name, uses }: Service, factory: SeriesFactory): ServiceSeries['calls'] {
-  const calls = new Map<string, CallSeries>()
-  for (const { target, operation } of uses.flatMap(edgeOperations)) {
-    const edge = `${name}>${target}.${operation.name}`
-    // Two edges with different policies can lead to the same operation.
-    if (calls.has(edge)) continue
-    const method = `${target}/${operation.name}`
-    calls.set(edge, {
-      outcomes: factory.family('calls', { edge }, 'outcome', [
-        'ok',
-        'refused',
-        'failed',
-        'unknown',
-      ]),
-      duration: factory.one('callDuration', { rpcSystem: 'holdfast', method, edge }),
-      retries: factory.one('retries', { edge }),
-      rejections: factory.family(
-        'rejections',
-        { edge },
-        'reason',
-        Object.values(REJECTION_REASONS),
-      ),
-      degraded: factory.one('degraded', { edge }),
-      transitions: factory.family('transitions', { edge }, 'state', [
-        'closed',
-        'open',
-        'half-open',
-      ]),
-    })
-  }
-  return calls
-}
-
 function createEventSeries(
-  { eventEdges }: System,
-  { name }: Service,
+  { name, eventEdges }: Work,
   factory: SeriesFactory,
-): Pick<ServiceSeries, 'emitted' | 'deliveries' | 'consumed'> {
+): Pick<WorkSeries, 'emitted' | 'deliveries' | 'consumed'> {
   const byRoute = <T>(
     sides: readonly ('source' | 'target')[],
     create: (labels: Labels) => T,

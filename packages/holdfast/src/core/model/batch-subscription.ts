@@ -2,13 +2,13 @@
  * A batch subscription handles several events in one transaction (ADR 0029).
  */
 import type { AttemptEnding, EndingContext } from './attempt-ending.ts'
-import type { Contract, Event, NamedOperation } from '../../calls/model/contract.ts'
+import type { Event, EventGroup, NamedOperation } from './event.ts'
 import type { HandlerExecutor } from './executor.ts'
 import type { TransactionContext } from './handler.ts'
 import { assertCount, assertKnownOptions, invalidDeclaration } from './options.ts'
 import type { ClientOption, TransactionOf } from './own-client.ts'
 import type { PrincipalContext } from './principal.ts'
-import type { ShardKey } from '../../extensions/sharding/declarations/sharding-options.ts'
+import type { ShardKey } from './shard-key.ts'
 import {
   type ReceivedEvent,
   resolveClient,
@@ -21,7 +21,7 @@ import {
 } from './subscription.ts'
 
 /** The context of a batch subscription's handler. The whole batch shares `tx`. */
-export interface BatchContext<C extends Contract, E, Tx>
+export interface BatchContext<C extends EventGroup, E, Tx>
   extends Omit<TransactionContext<C, Tx>, 'principal'>, EndingContext {
   /**
    * From 1 to `maxSize` events that were not consumed before. Events with the same key are in
@@ -60,7 +60,7 @@ export const BATCH_SIZE_MAX = 100
  */
 export function subscribeBatch<
   E extends NamedOperation<Event>,
-  C extends Contract = Contract,
+  C extends EventGroup = EventGroup,
   Tx = HandlerExecutor,
   Key extends ShardKey = never,
   Db = undefined,

@@ -70,6 +70,8 @@ export interface DependencyContext {
    * A statement that changes the session fails with HF_DB_OUTSIDE_TRANSACTION. A sharded service has no pool.
    */
   readonly pool: PgPool
+  /** For Holdfast's own use: the running worker, to which `wrap` attributes its calls. */
+  readonly '~runtime'?: object | undefined
 }
 
 /** A declared dependency whose instances have the type `T`. */

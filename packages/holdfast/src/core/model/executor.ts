@@ -5,7 +5,7 @@
  * that client. A service can wrap it in its own query builder.
  */
 import { assertKnownOptions } from './options.ts'
-import type { Sharding } from '../../extensions/sharding/declarations/sharding-options.ts'
+import type { Sharding } from './service-types.ts'
 
 /**
  * The result of one statement. `rowCount` is the number of affected rows, even if none are

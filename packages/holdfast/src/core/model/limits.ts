@@ -45,3 +45,9 @@ export const BACKOFF_CAP_MS = 1_000
 export function backoffMsMax(retry: number): number {
   return exponentialBackoffMs(BACKOFF_BASE_MS, retry - 1, BACKOFF_CAP_MS)
 }
+
+/**
+ * The default retention of idempotency keys, in milliseconds. It outlasts any retry, redrive or
+ * dispute.
+ */
+export const RETENTION_MS_DEFAULT: number = 366 * 86_400_000

@@ -2,7 +2,6 @@
  * The option `db`, with which a job, a workflow, a schedule or a subscription writes through the application's own SQL client (ADR 0123).
  */
 import type { Dependency } from './dependency.ts'
-import type { DatabaseDeclaration } from './executor.ts'
 import { invalidDeclaration } from './options.ts'
 
 /**
@@ -113,11 +112,8 @@ export function dependencyOf(source: ClientSource): Dependency | undefined {
   return isDependency ? (db as Dependency) : undefined
 }
 
-/** The parts of a service that decide whether its work can have a `db`. */
+/** The declarations of one worker that can have a `db`, or provide one. */
 interface ClientUser {
-  readonly db: DatabaseDeclaration
-  readonly tenancy?: unknown
-  readonly streams: readonly unknown[]
   readonly dependencies: readonly Dependency[]
   readonly subscriptions: readonly {
     readonly event: { readonly contract: string; readonly name: string }
@@ -141,25 +137,11 @@ export function listClients({
   ].flatMap(({ name, db }) => (db === undefined ? [] : { name, source: db }))
 }
 
-/** Rejects `db` where a guarantee depends on Holdfast's own connections. @throws HF_DECLARATION_INVALID */
-export function assertClientsFit(where: string, service: ClientUser): void {
-  const { db, tenancy, streams, dependencies } = service
-  const [conflict] =
-    Object.entries({
-      'is sharded': db.sharding !== undefined,
-      'runs on Citus': db['~distribution'] !== undefined,
-      "has durability: 'quorum'": db.durability === 'quorum',
-      'has `tenancy`': tenancy !== undefined,
-      'has `streams`': streams.length > 0,
-    }).find(([, isTrue]) => isTrue) ?? []
-  for (const { name, source } of listClients(service)) {
-    if (conflict !== undefined)
-      throw invalidDeclaration(
-        where,
-        `'${name}' has the option \`db\`, but the service ${conflict}, so Holdfast must open its transactions. Remove \`db\``,
-      )
+/** @throws HF_DECLARATION_INVALID if a `db` is a dependency that is not listed. */
+export function assertClientsAreListed(where: string, user: ClientUser): void {
+  for (const { name, source } of listClients(user)) {
     const needed = dependencyOf(source)
-    if (needed !== undefined && !dependencies.some((each) => each.name === needed.name))
+    if (needed !== undefined && !user.dependencies.some((each) => each.name === needed.name))
       throw invalidDeclaration(
         where,
         `'${name}' has the dependency '${needed.name}' as its \`db\`. Add that to \`dependencies\``,

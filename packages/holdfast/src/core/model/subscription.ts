@@ -4,12 +4,12 @@
 import type { AttemptEnding, EndingContext } from './attempt-ending.ts'
 import type { ContentMode } from './broker-guarantees.ts'
 import {
-  type Contract,
   type Event,
+  type EventGroup,
   NAME_PATTERN,
   type NamedOperation,
   type ReceivedPayload,
-} from '../../calls/model/contract.ts'
+} from './event.ts'
 import type { HandlerExecutor, SqlExecutor } from './executor.ts'
 import {
   type BasePrepareContext,
@@ -18,11 +18,7 @@ import {
   toHandler,
   type TransactionContext,
 } from './handler.ts'
-import {
-  type LagTarget,
-  resolveLag,
-  type SubscriptionObjectives,
-} from '../../services/model/objective.ts'
+import { type LagTarget, resolveLag, type SubscriptionObjectives } from './lag-objective.ts'
 import { assertCount, assertKnownOptions, assertOneOf, invalidDeclaration } from './options.ts'
 import {
   type ClientOption,
@@ -34,12 +30,10 @@ import type { PrincipalContext, PrincipalOf } from './principal.ts'
 import { type RetryPolicy, totalDelayMs } from './retry-policy.ts'
 import type {
   EventShardKey,
-  SubscriptionNeedsShardBy,
-} from '../../extensions/sharding/declarations/sharding.ts'
-import type {
   ShardKey,
   ShardKeyFunction,
-} from '../../extensions/sharding/declarations/sharding-options.ts'
+  SubscriptionNeedsShardBy,
+} from './shard-key.ts'
 import { type QueueOptions, resolveQueueRetry } from './work-queue.ts'
 
 /** An event as its subscriber receives it. */
@@ -64,11 +58,11 @@ export interface EventPrepareContext<E, Tx = unknown>
   extends Pick<ReceivedEvent<E>, 'event' | 'id'>, BasePrepareContext<Tx>, EndingContext {}
 
 /** The context of a subscription's transaction phase. */
-export interface EventContext<C extends Contract, E, Tx>
+export interface EventContext<C extends EventGroup, E, Tx>
   extends ReceivedEvent<E>, TransactionContext<C, Tx>, EndingContext {}
 
 /** A declared subscription: an event and the handler that this service runs for it. */
-export interface Subscription<C extends Contract = Contract, Tx = unknown> {
+export interface Subscription<C extends EventGroup = EventGroup, Tx = unknown> {
   readonly event: NamedOperation<Event>
   readonly handler: Handler<never, never, void | AttemptEnding>
   /** Present only if it is declared. */
@@ -195,7 +189,7 @@ export type WithShardKey<Key> = [Key] extends [never] ? unknown : SubscriptionNe
  */
 export function subscribe<
   E extends NamedOperation<Event>,
-  C extends Contract = Contract,
+  C extends EventGroup = EventGroup,
   Tx = HandlerExecutor,
   Key extends ShardKey = never,
   Db = undefined,

@@ -5,22 +5,24 @@
 import type { World } from '../base/world/world.ts'
 import type { Database } from '../db/database.ts'
 import type { Operator } from '../db/audit.ts'
-import type { Service } from '../../services/model/service.ts'
-import type { System } from '../../services/model/system.ts'
-import type { ServiceDatabases } from '../../services/host/service-databases.ts'
+import type { Work } from '../runtime/work.ts'
 import type { Parameters } from './parameters.ts'
+import type { Runtime } from '../runtime/runtime.ts'
+import { OverrideWatcher } from './overrides/watcher.ts'
 
-/** The service on which an operation runs. */
+/** The worker on whose tables an operation runs. */
 export interface OperationTarget {
-  readonly system: System
-  readonly service: Service
-  readonly world: World
+  readonly work: Work
+  readonly world: Pick<World, 'clock' | 'timers' | 'random'>
   /** The only database, or the first shard. */
   readonly database: Database
   /** All databases, beginning with `database`. */
   readonly databases: readonly Database[]
-  /** Absent if the command line has opened the databases itself. */
-  readonly running?: ServiceDatabases
+  /** The worker of each database. Absent if the command line or the console has opened the databases itself. */
+  readonly running?: readonly {
+    readonly runtime: Runtime
+    readonly overrideWatcher: OverrideWatcher
+  }[]
 }
 
 /** One request that has passed the registry's checks. */
@@ -32,40 +34,40 @@ export interface OperationCall extends OperationTarget {
 }
 
 /** One operator action. Its parameters and its result are JSON. */
-export interface AdminOperation<Result = unknown> {
+export interface AdminOperation<Result = unknown, Call = OperationCall> {
   readonly isChange: boolean
   readonly parameters: readonly string[]
-  /** The result for a service that has never used the feature. @defaultValue HF_USAGE is thrown */
+  /** The result if the operation's tables do not exist. @defaultValue HF_USAGE is thrown */
   readonly withoutTables?: Result
-  readonly run: (call: OperationCall) => Promise<Result>
+  run(call: Call): Promise<Result>
 }
 
 /** The operations with the given results, by name. */
-export type AdminOperations<Results> = {
-  readonly [Name in keyof Results]: AdminOperation<Results[Name]>
+export type AdminOperations<Results, Call = OperationCall> = {
+  readonly [Name in keyof Results]: AdminOperation<Results[Name], Call>
 }
 
 /** Defines an operation that changes nothing. */
-export function read<Result>(
+export function read<Result, Call = OperationCall>(
   parameters: readonly string[],
-  run: AdminOperation<Result>['run'],
-): AdminOperation<Result> {
+  run: (call: Call) => Promise<Result>,
+): AdminOperation<Result, Call> {
   return { isChange: false, parameters: ['service', ...parameters], run }
 }
 
-/** Like `read`, for a list that is empty if the service has never used the feature. */
-export function list<Item>(
+/** Like `read`, for a list that is empty if its tables do not exist. */
+export function list<Item, Call = OperationCall>(
   parameters: readonly string[],
-  run: AdminOperation<readonly Item[]>['run'],
-): AdminOperation<readonly Item[]> {
+  run: (call: Call) => Promise<readonly Item[]>,
+): AdminOperation<readonly Item[], Call> {
   return { ...read(parameters, run), withoutTables: [] }
 }
 
 /** Defines an operation that needs a read-write token and writes an audit entry. */
-export function change<Result>(
+export function change<Result, Call = OperationCall>(
   parameters: readonly string[],
-  run: AdminOperation<Result>['run'],
-): AdminOperation<Result> {
+  run: (call: Call) => Promise<Result>,
+): AdminOperation<Result, Call> {
   return { isChange: true, parameters: ['service', 'actor', 'reason', ...parameters], run }
 }
 

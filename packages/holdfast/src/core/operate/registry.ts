@@ -6,60 +6,37 @@
  *   O2. A read-only token changes nothing and reads no payloads.
  *   O3. The registry sets the ID, the actor and the reason of an action's audit entry. The actor
  *       includes the name of the token, if there is one.
- *   O4. An operation of a feature runs only if the service has the feature's tables.
+ *   O4. An operation runs only if its tables exist.
  */
 import { assert } from '../base/errors/assert.ts'
 import { escapeText } from '../base/errors/escape.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { uuid } from '../base/world/random.ts'
-import { type AuditEntry, type Operator, readAudit } from '../db/audit.ts'
+import type { Operator } from '../db/audit.ts'
 import { listInstalledFeatures } from '../db/migrations/framework-migrations.ts'
-import type { AdminToken } from '../worker/admin/admin-config.ts'
-import type { Feature } from '../../services/host/service-extension.ts'
-import {
-  DEAD_LETTER_OPERATIONS,
-  type DeadLetterResults,
-} from '../events/dead-letters/dead-letter-operations.ts'
-import {
-  type AdminOperation,
-  type AdminOperations,
-  type OperationTarget,
-  read,
-} from './operation.ts'
+import type { AdminOperation, OperationTarget } from './operation.ts'
 import { Parameters } from './parameters.ts'
-import { overrideOperations, type OverrideResults } from './overrides/operations.ts'
 
-/** The result of each operation of the core. */
-export interface CoreResults extends DeadLetterResults, OverrideResults {
-  'audit.list': readonly AuditEntry[]
+/** Operations that use the same tables. */
+export interface OperationGroup {
+  readonly operations: Readonly<Record<string, AdminOperation>>
+  /** Their tables, unless every database has them. */
+  readonly tables?: { readonly name: string; isNeededBy(target: OperationTarget): boolean }
 }
 
-const CORE_OPERATIONS: AdminOperations<Omit<CoreResults, keyof OverrideResults>> = {
-  ...DEAD_LETTER_OPERATIONS,
-  'audit.list': read(['sinceMs'], async ({ databases, parameters }) =>
-    readAudit(databases, parameters.number('sinceMs', 0, 1e14) ?? 0),
-  ),
-}
+/** An operation, with the tables of its group. */
+export interface RegisteredOperation extends AdminOperation, Pick<OperationGroup, 'tables'> {}
 
-/** An operation, and the feature that defines it unless the core does. */
-export interface RegisteredOperation extends AdminOperation {
-  readonly feature: Feature | undefined
-}
-
-/** Returns the operations of the core and of the features, by name. */
+/** Returns the operations of the groups by name. */
 export function registerOperations(
-  features: readonly Feature[],
+  groups: readonly OperationGroup[],
 ): ReadonlyMap<string, RegisteredOperation> {
   const registry = new Map<string, RegisteredOperation>()
-  const add = (operations: Feature['operations'] = {}, feature?: Feature): void => {
+  for (const { operations, ...group } of groups)
     for (const [name, operation] of Object.entries(operations)) {
       assert(!registry.has(name), 'the name of an operation is unique')
-      registry.set(name, { ...operation, feature })
+      registry.set(name, { ...operation, ...group })
     }
-  }
-  add(CORE_OPERATIONS)
-  add(overrideOperations(features))
-  for (const feature of features) add(feature.operations, feature)
   return registry
 }
 
@@ -72,7 +49,7 @@ export function isPermitted({ isChange }: AdminOperation, token: AdminToken | un
  * Runs an operation. A caller without a token has opened the databases itself, and may do anything that it
  * does not rule out with `canReadPayloads`.
  *
- * @throws HF_USAGE (effect none) if a parameter is invalid, or the service lacks the feature.
+ * @throws HF_USAGE (effect none) if a parameter is invalid, or the operation's tables do not exist.
  */
 export async function runOperation(
   operation: RegisteredOperation,
@@ -82,18 +59,18 @@ export async function runOperation(
 ): Promise<unknown> {
   assert(isPermitted(operation, token), 'a read-only token changes nothing')
   const parameters = new Parameters(json, operation.parameters)
-  const { feature, withoutTables } = operation
-  if (feature !== undefined && !(await hasTables(feature, target))) {
-    if (feature.isUsedBy({ service: target.service, hasReplicas: false })) {
+  const { tables, withoutTables } = operation
+  if (tables !== undefined && !(await hasTables(tables, target))) {
+    if (tables.isNeededBy(target)) {
       throw new HoldfastError('HF_USAGE', {
-        detail: `the service '${target.service.name}' declares ${feature.name}, but its database does not have their tables yet`,
+        detail: `'${target.work.name}' declares ${tables.name}, but its database does not have their tables yet`,
         fix: 'Run `holdfast migrate`, or start this release.',
       })
     }
     if (withoutTables !== undefined) return withoutTables
     throw new HoldfastError('HF_USAGE', {
-      detail: `the service '${target.service.name}' has never run with ${feature.name}`,
-      fix: 'Check the name of the service.',
+      detail: `'${target.work.name}' has never run with ${tables.name}`,
+      fix: 'Check that this is the right database.',
     })
   }
   const operator = readOperator(parameters, target, token)
@@ -101,11 +78,13 @@ export async function runOperation(
   return operation.run({ ...target, parameters, operator, canReadPayloads })
 }
 
-async function hasTables(feature: Feature, target: OperationTarget): Promise<boolean> {
-  const { service, database, running } = target
-  // A running service has migrated what it uses, and its first shard may be down.
-  if (running !== undefined && feature.isUsedBy({ service, hasReplicas: false })) return true
-  return (await listInstalledFeatures(database)).has(feature.name)
+async function hasTables(
+  tables: NonNullable<OperationGroup['tables']>,
+  target: OperationTarget,
+): Promise<boolean> {
+  // A running worker has migrated what it needs, and its first shard may be down.
+  if (target.running !== undefined && tables.isNeededBy(target)) return true
+  return (await listInstalledFeatures(target.database)).has(tables.name)
 }
 
 function readOperator(
@@ -119,4 +98,13 @@ function readOperator(
     actor: token === undefined ? claimed : `${escapeText(claimed)} (token ${token.name})`,
     reason: parameters.optionalText('reason'),
   }
+}
+
+/** A bearer token of the admin API. */
+export interface AdminToken {
+  /** Identifies the token in the audit log. */
+  readonly name: string
+  readonly secret: string
+  /** If false, the token can neither change anything nor read payloads. */
+  readonly canWrite: boolean
 }

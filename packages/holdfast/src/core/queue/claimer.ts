@@ -13,7 +13,7 @@
 import { drainMicrotasks } from '../base/world/promises.ts'
 import { currentContext, runInContext } from '../telemetry/context.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { type Claim, claim, type ClaimRequest } from './claim.ts'
 import { isolationMs } from './crashes.ts'
 import { toOwner } from './history.ts'
@@ -68,7 +68,7 @@ const NOTHING_POLLED: Polled = { timersFromMs: 0, heldAccounts: [] }
 
 /** The lines and the slots of one worker. */
 export class Claimer<Item extends ClaimedItem> {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #kind: WorkKind<Item>
   readonly #owner: ClaimerOwner<Item>
   readonly #loop: BackgroundLoop
@@ -83,7 +83,7 @@ export class Claimer<Item extends ClaimedItem> {
   #suspect: { readonly holder: object; readonly untilMs: number } | undefined
 
   /** @throws HF_CONFIG_INVALID if the shards cannot divide a limit. */
-  constructor(context: ServiceContext, kind: WorkKind<Item>, owner: ClaimerOwner<Item>) {
+  constructor(context: Runtime, kind: WorkKind<Item>, owner: ClaimerOwner<Item>) {
     this.#context = context
     this.#kind = kind
     this.#owner = owner

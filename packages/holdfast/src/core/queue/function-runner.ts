@@ -14,7 +14,7 @@ import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { TimedSignal } from '../base/world/wait.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { currentContext, type OperationContext, runInContext } from '../telemetry/context.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 /** The time that an attempt has to save its work once it is being handed over to another worker. */
 export const HANDOVER_MS = 2_000
@@ -106,7 +106,7 @@ const NO_INTERRUPTIONS: ReadonlySet<Interruption> = new Set()
 
 /** The runner of one call of a function. */
 export class FunctionRunner {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #subject: string
   readonly #id: string
   readonly #abort = new ObservedSignal({ reason: () => this.createError() }, undefined)
@@ -117,7 +117,7 @@ export class FunctionRunner {
   #state: 'new' | 'running' | 'returned' | 'abandoned' = 'new'
 
   /** `subject` names the work in errors, as in `job 'welcome'`. `id` identifies the job or the run in the log. */
-  constructor(context: ServiceContext, subject: string, id: string) {
+  constructor(context: Runtime, subject: string, id: string) {
     this.#context = context
     this.#id = id
     this.#subject = subject

@@ -7,7 +7,7 @@ import type { Database } from '../db/database.ts'
 import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import type { Lease, Outcome, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
 import { select } from './poll.ts'
 import { storeRenewalsSql } from './renewals.ts'
@@ -36,7 +36,7 @@ const connections = new WeakMap<Database, { dedicated: Database | undefined; use
 
 /** The heartbeat of one worker. */
 export class LeaseKeeper {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #kind: WorkTable
   readonly #held = new Set<Held>()
   readonly #loop: BackgroundLoop
@@ -45,7 +45,7 @@ export class LeaseKeeper {
   /** True if the next step renews every lease, however recent, to find cancellations. */
   #isUrgent = false
 
-  constructor(context: ServiceContext, kind: WorkTable) {
+  constructor(context: Runtime, kind: WorkTable) {
     this.#context = context
     this.#kind = kind
     this.#loop = new BackgroundLoop(context, {
@@ -117,8 +117,9 @@ export class LeaseKeeper {
   async #renewMoved(held: Held): Promise<void> {
     const { attempt, queue } = held
     if (queue.concurrency.max !== undefined) attempt.interrupt('handover')
-    const { database } =
-      this.#context.shards?.contextFor({ bucket: attempt.lease.bucket }) ?? this.#context
+    const { database } = placementOf(this.#context).runtimeFor(this.#context, {
+      bucket: attempt.lease.bucket,
+    })
     await this.#renew(database, [held])
   }
 

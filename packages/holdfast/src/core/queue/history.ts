@@ -12,7 +12,7 @@ import { epochMs } from '../db/sql-times.ts'
 import type { Code } from '../base/errors/code.ts'
 import { redactStack } from '../telemetry/redact.ts'
 import { describeError, toStorableLines } from '../runtime/background/stored-values.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { errorCodeOf, unwrapError } from './classify-error.ts'
 
 const RECORDS = { max: 10, first: 3 }
@@ -42,16 +42,16 @@ export interface AttemptRecord extends AttemptOrigin {
 
 /** Returns the origin of an error that has occurred in this process. */
 export function originOf(
-  { worker }: Pick<ServiceContext, 'worker'>,
+  { settings }: Pick<Runtime, 'settings'>,
   thrown: unknown,
   traceId: string | undefined,
 ): AttemptOrigin {
   // Work can poll with `retryAfter` many times, and nothing has gone wrong there.
   const isPolling = errorCodeOf(thrown) === 'HF_RETRY_REQUESTED'
-  // A simulated process has no `worker`. The paths in a stack would make its run differ between machines.
-  const frames = isPolling || worker === undefined ? '' : redactStack(thrown)
+  // A simulated process has no `settings`. The paths in a stack would make its run differ between machines.
+  const frames = isPolling || settings === undefined ? '' : redactStack(thrown)
   const stack = toStorableLines(frames) || undefined
-  return { worker: worker?.name, release: worker?.release, stack, traceId }
+  return { worker: settings?.name, release: settings?.release, stack, traceId }
 }
 
 /** Returns the record of an attempt that has ended with an error. */
@@ -108,8 +108,8 @@ export const ATTEMPT_SQL = `
  * Returns the `owner` of a claim: its ID, the worker's name and the release, separated by spaces. A worker that
  * crashes cannot write its record, so the worker that finds the expired lease reads them from there.
  */
-export function toOwner(claimId: string, { worker }: Pick<ServiceContext, 'worker'>): string {
-  return [claimId, worker?.name, worker?.release].join(' ').trimEnd()
+export function toOwner(claimId: string, { settings }: Pick<Runtime, 'settings'>): string {
+  return [claimId, settings?.name, settings?.release].join(' ').trimEnd()
 }
 
 /** The SQL for the record of an `item` whose lease has expired. It is null if the item has no owner. */

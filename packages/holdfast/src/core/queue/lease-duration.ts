@@ -1,7 +1,7 @@
 /**
  * The length of a worker's leases. Each lease stores its own end, so workers with different lengths can share a queue.
  */
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 /** How long a lease lasts after its last renewal, unless the worker has the option `lease`. */
 export const LEASE_MS_DEFAULT = 15_000
@@ -9,11 +9,11 @@ export const LEASE_MS_DEFAULT = 15_000
 /** A worker stops relying on a lease this long before it ends. */
 const MARGIN_MS = 500
 
-type Worker = Pick<ServiceContext, 'worker'>
+type Worker = Pick<Runtime, 'settings'>
 
 /** Returns how long the leases of a worker last after their last renewal. */
-export function leaseMsOf({ worker }: Worker): number {
-  return worker?.leaseMs ?? LEASE_MS_DEFAULT
+export function leaseMsOf({ settings }: Worker): number {
+  return settings?.leaseMs ?? LEASE_MS_DEFAULT
 }
 
 /** Returns the time without a confirmed renewal after which a lease is about to expire. */

@@ -4,7 +4,7 @@
  */
 import { type ActiveOverride, NO_OVERRIDES } from '../runtime/active-overrides.ts'
 import type { OperationContext } from '../telemetry/context.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import type { LineReport } from './claim.ts'
 import { isolationMs } from './crashes.ts'
 import type { ClaimedItem, Outcome, QueueDefinition } from './kind.ts'
@@ -62,18 +62,18 @@ export class Line {
   #fromMs = 0
   /** Where the scan after that begins at the latest, because a sweep has found a turn there. */
   #sweptMs = Infinity
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #limits: Limits
   readonly #running = new Set<ClaimedItem>()
   readonly #ends = new Map<string, KeyEnds>()
   #sentEnds: readonly KeyEnds[] = []
 
   /** @throws HF_CONFIG_INVALID if the shards cannot divide a limit. */
-  constructor(context: ServiceContext, queue: QueueDefinition, name: string) {
+  constructor(context: Runtime, queue: QueueDefinition, name: string) {
     this.name = name
     this.queue = queue
     this.#context = context
-    this.#limits = limitsOf(queue, context.shards?.all.length ?? 1)
+    this.#limits = limitsOf(queue, placementOf(context).databases)
     this.isShared = isShared(this.#limits)
   }
 
@@ -279,7 +279,7 @@ export class Line {
   }
 
   get #rateKey(): string {
-    return `${this.#context.shard}/${this.name}`
+    return `${placementOf(this.#context).name}/${this.name}`
   }
 
   get #nowMs(): number {

@@ -10,7 +10,7 @@
 import { isHoldfastError } from '../base/errors/error.ts'
 import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
 import { USE_TIMER_INDEX } from '../db/planner-hints.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { DeclaredQueue, WorkTable } from './kind.ts'
 import { leaseMsOf } from './lease-duration.ts'
 import { select } from './poll.ts'
@@ -41,12 +41,12 @@ type Kind = WorkTable & { readonly queues: readonly DeclaredQueue[] }
 
 /** The claims of one worker whose outcomes are unknown. */
 export class LostClaims {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #kind: Kind
   /** The monotonic time at which each owner's claim has failed. */
   readonly #claims = new Map<string, number>()
 
-  constructor(context: ServiceContext, kind: Kind) {
+  constructor(context: Runtime, kind: Kind) {
     this.#context = context
     this.#kind = kind
   }

@@ -14,7 +14,7 @@
 import { uuid } from '../base/world/random.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { Claimer } from './claimer.ts'
 import { LeaseKeeper } from './heartbeat.ts'
 import type { ClaimedItem, Outcome, WorkAttempt, WorkKind } from './kind.ts'
@@ -39,7 +39,7 @@ const HANDOVER_MS = 4_000
 
 /** Claims and runs the items of a kind. */
 export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #kind: WorkKind<Item>
   readonly #claimer: Claimer<Item>
   readonly #loop: BackgroundLoop
@@ -74,7 +74,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   #isPolling = false
   #endedAttempts = 0
 
-  constructor(context: ServiceContext, kind: WorkKind<Item>) {
+  constructor(context: Runtime, kind: WorkKind<Item>) {
     this.#context = context
     this.#kind = kind
     this.#leases = new LeaseKeeper(context, kind)

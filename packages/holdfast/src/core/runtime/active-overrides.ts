@@ -215,11 +215,6 @@ export function unwrapOverride(thrown: unknown): unknown {
   return [thrown, ...branches].map((each) => findHoldfastError(each)).find(isOverridden) ?? thrown
 }
 
-/** Like `isOverridden`, for an error code or a stored error, which begins with its code. */
-export function isOverrideText(error: string): boolean {
-  return /^HF_(OVERRIDE_ACTIVE|CALLER_THROTTLED)\b/.test(error)
-}
-
 /** Describes what an override applies to, such as `orders for tenant acme`. */
 export function describeSelector({ target, tenant, caller }: OverrideSelector): string {
   return `${target}${tenant && ` for tenant ${tenant}`}${caller && ` for caller ${caller}`}`

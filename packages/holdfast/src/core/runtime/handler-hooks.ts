@@ -1,50 +1,45 @@
 /**
- * The points at which a feature takes part in running a handler.
+ * The points at which an engine or an extension takes part in running a handler.
  *
- * A feature adds members such as `workflows` or `streams` to the handler's context. Their public types
- * are declared in `model`, and are checked where a handler is declared.
+ * It adds members such as `workflows` or `streams` to the handler's context. Their public types are declared in
+ * `model`, and are checked where a handler is declared.
  */
 import type { Transaction } from '../db/database.ts'
 import type { Deadline } from '../base/time/deadline.ts'
-import type { Abort } from '../base/world/network.ts'
-import type { Call } from '../model/handler.ts'
-import type { EventSelection } from '../../calls/model/streamed-output.ts'
 import type { Principal } from '../model/principal.ts'
 import type { HandlerExecutor } from '../model/executor.ts'
-import type { Schema } from '../model/schema.ts'
 import type { Subscription } from '../model/subscription.ts'
 import type { BindToContext } from '../telemetry/context.ts'
 import type { BufferedEvent } from './pending-event.ts'
 
 /**
- * The hooks of one feature. They run in the order of the features, and a later member of a handler's
- * context replaces an earlier one. `Context` is the `ServiceContext` of the handler, which in a
- * sharded service belongs to the handler's bucket.
+ * The hooks of one engine or extension. They run in the order of the extensions, and a later member of a handler's
+ * context replaces an earlier one. `Context` is the `Runtime` of the handler, or a service's extension of it.
  */
-export interface HandlerHooks<Context> {
+export interface Hooks<Context> {
   /** Called for each attempt of a handler in a read-write transaction. */
   openWriteScope?(context: Context, scope: WriteScope): WriteScopePart
   /** Returns the members that it adds to the context of a query. */
   openReadScope?(context: Context, tx: Transaction, onIndirectRead: () => void): object
   /** Returns the members that it adds to the context of a prepare phase. */
   openPrepareScope?(context: Context, scope: PrepareScope): object
-  /** Returns the body of a response with server-sent events. */
-  openEventStream?(context: Context, request: EventStreamRequest): AsyncIterator<Uint8Array>
-  /** Converts the result of a command with server-sent events to JSON, which is stored and becomes the `selection`. */
-  storeEventStream?(
-    context: Context,
-    tx: Transaction,
-    route: EventRoute,
-    result: unknown,
-  ): Promise<string>
   /** Wraps the executor of the application's statements, in every context that has one. */
-  guardExecutor?(executor: HandlerExecutor, tx: Transaction, access: Access): HandlerExecutor
+  guardExecutor?(
+    executor: HandlerExecutor,
+    tx: Transaction,
+    access: Access,
+    principal: Principal | undefined,
+  ): HandlerExecutor
   /** Wraps the transaction of a delivery. It may call `transact` again after a failure. */
   aroundDelivery?<T>(delivery: Delivery, transact: () => Promise<T>): Promise<T>
   /** Runs in the transaction of a subscription, before its handler. */
   beforeEvents?(context: Context, tx: Transaction, events: readonly DeliveredEvent[]): Promise<void>
   /** Runs in the transaction of a subscription, after its handler. */
   afterEvents?(context: Context, tx: Transaction, events: readonly DeliveredEvent[]): Promise<void>
+  /** Runs when this process has written to the output of a run, or has ended the run. */
+  onRunOutput?(id: string): void
+  /** Deletes expired rows. It runs every few minutes, before the inbox is purged. */
+  purge?(): Promise<void>
 }
 
 /** What a transaction may do. */
@@ -61,7 +56,7 @@ export interface WriteScope {
   readonly track: <T>(operation: Promise<T>) => Promise<T>
 }
 
-/** What one feature contributes to a `WriteScope`. */
+/** What one engine or extension contributes to a `WriteScope`. */
 export interface WriteScopePart {
   readonly members: object
   /** Wraps the executor of the handler's own statements. */
@@ -81,30 +76,12 @@ export interface PrepareScope {
   readonly onIndirectRead: (() => void) | undefined
 }
 
-/** An operation with server-sent events. `output` is the schema of one event. */
-export interface EventRoute {
-  readonly name: string
-  readonly output: Schema
-}
-
-/** The ID of the event after which a stream has no more. */
-export const FINAL_EVENT_ID = 'end'
-
-/** An authorized connection to an `EventRoute`. */
-export interface EventStreamRequest {
-  readonly route: EventRoute
-  /** What the route's handler has returned. */
-  readonly selection: EventSelection
-  readonly lastEventId: string | undefined
-  readonly ended: Abort
-}
-
 /** The delivery of one or more events to a subscription. */
 export interface Delivery {
   readonly subscription: Subscription
   readonly deadline: Deadline
-  /** Returns a `call` function that is canceled together with the delivery. */
-  readonly bindCall: () => Call
+  /** Aborts when the sender no longer waits. */
+  readonly signal: AbortSignal
 }
 
 /** A validated event that is not a duplicate. */

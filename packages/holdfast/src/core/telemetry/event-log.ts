@@ -6,7 +6,7 @@
  * that repeats in a polling loop is logged once per minute, and the outer layers of a failure only as `info`.
  */
 import { isError } from '../base/errors/is-error.ts'
-import { isOverrideText } from '../runtime/active-overrides.ts'
+import { isOverrideText } from '../base/errors/code.ts'
 import type { Clock } from '../base/world/world.ts'
 import { currentContext } from './context.ts'
 import type { JobChange, WorkflowChange, TelemetryEvent, TelemetryListener } from './events.ts'

@@ -5,7 +5,6 @@
  * A telemetry event contains names, numbers and IDs, but never an input, a response or a secret.
  */
 import type { Code } from '../base/errors/code.ts'
-import type { ConsistencyLevel } from '../../calls/model/freshness.ts'
 
 /** Lists the four possible outcomes of a call or a delivery. */
 export type TelemetryOutcome = 'ok' | 'refused' | 'failed' | 'unknown'
@@ -300,3 +299,11 @@ export type TelemetryEvent =
  * service continues its work and reports the first such error as an `error` event.
  */
 export type TelemetryListener = (event: TelemetryEvent) => void
+
+/** The freshness of a query, without the bound on its staleness. */
+export type ConsistencyLevel =
+  | 'linearizable'
+  | 'primary'
+  | 'read-your-writes'
+  | 'bounded-staleness'
+  | 'eventual'

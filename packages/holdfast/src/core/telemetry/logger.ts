@@ -17,9 +17,9 @@ export interface LogSink {
   readonly write: LogListener
 }
 
-/** The parts of a service context that a logger needs. */
+/** The parts of a `Runtime` that a logger needs. */
 export interface LogSource {
-  readonly service: { readonly name: string }
+  readonly work: { readonly name: string }
   readonly world: { readonly clock: Clock }
   readonly logs?: LogSink | undefined
 }
@@ -54,7 +54,7 @@ export function createLogger(source: LogSource): Logger {
       timeMs: source.world.clock.wallMs(),
       level,
       message: typeof message === 'string' ? redactText(message) : '',
-      ...describeContext(source.service.name, context),
+      ...describeContext(source.work.name, context),
       fields: redactFields(fields),
     }))
   }

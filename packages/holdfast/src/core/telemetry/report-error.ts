@@ -5,9 +5,9 @@ import type { Code } from '../base/errors/code.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
 import type { ErrorEvent, FailedWork, TelemetryListener } from './events.ts'
 
-/** The service in which an error has occurred. A `ServiceContext` is one. */
+/** The worker in which an error has occurred. A `Runtime` is one. */
 export interface ErrorSource {
-  readonly service: { readonly name: string }
+  readonly work: { readonly name: string }
   readonly onTelemetry: TelemetryListener
   readonly errorHook?: ((event: ErrorEvent) => void) | undefined
 }
@@ -41,7 +41,7 @@ export function reportError(
   const { code = isHoldfastError(error) ? error.code : undefined, traceId, isFinal, work } = details
   const event: ErrorEvent = {
     type: 'error',
-    service: source.service.name,
+    service: source.work.name,
     operation,
     code,
     error,

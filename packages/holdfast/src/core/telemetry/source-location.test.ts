@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { pathToFileURL } from 'node:url'
 import { findUserLocation } from './source-location.ts'
 
 test('the location is the last two path segments and the line, in every stack frame format', () => {
@@ -30,9 +30,9 @@ test('an error message that ends like a path is not treated as a location', () =
 test('Holdfast frames are recognized in a directory whose name contains a space', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'my projects '))
   try {
-    const copy = join(folder, 'telemetry', 'source-location.mts')
-    mkdirSync(join(folder, 'telemetry'))
-    copyFileSync(fileURLToPath(new URL('source-location.ts', import.meta.url)), copy)
+    for (const file of ['telemetry/source-location.ts', 'base/modules/module-root.ts'])
+      cpSync(new URL(`../${file}`, import.meta.url), join(folder, 'core', file))
+    const copy = join(folder, 'core/telemetry/source-location.ts')
     // The copy has the same exports as the original module.
     const copied = (await import(pathToFileURL(copy).href)) as {
       readonly findUserLocation: typeof findUserLocation

@@ -5,13 +5,14 @@
  * on every machine, which matters because locations appear in the simulator's trace, and the trace
  * is hashed.
  */
-import { join, sep } from 'node:path'
+import { sep } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { MODULE_ROOT } from '../base/modules/module-root.ts'
 
 /** The folders of Holdfast's packages, as they are written in stack frames. */
 const frameworkFolders = new Set<string>()
 
-addFrameworkFolder(join(import.meta.filename, '../../..'))
+addFrameworkFolder(MODULE_ROOT)
 
 /**
  * Marks a folder as part of Holdfast, so that its stack frames are not reported as the user's code.

@@ -3,25 +3,19 @@
  */
 import type { Transaction } from '../db/database.ts'
 import type { Principal } from '../model/principal.ts'
-import type { Service } from '../../services/model/service.ts'
 import type { HandlerExecutor } from '../model/executor.ts'
-import { confineToTenant } from '../../services/auth/tenancy.ts'
 import type { Access } from '../runtime/handler-hooks.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
-type Scope = Pick<ServiceContext, 'hooks'> & {
-  readonly service: Partial<Pick<Service, 'tenancy' | 'workflows'>>
-}
-
-/** Returns an executor that is confined to the principal's tenant and guarded by the features. */
+/** Returns an executor that the hooks have guarded, for example to confine it to the principal's tenant. */
 export function openExecutor(
-  { service, hooks = [] }: Scope,
+  { hooks = [] }: Pick<Runtime, 'hooks'>,
   tx: Transaction,
   principal: Principal | undefined,
   access: Access,
 ): HandlerExecutor {
-  return hooks.reduce(
-    (inner, each) => each.guardExecutor?.(inner, tx, access) ?? inner,
-    confineToTenant(service, tx, principal),
+  return hooks.reduce<HandlerExecutor>(
+    (inner, each) => each.guardExecutor?.(inner, tx, access, principal) ?? inner,
+    tx.application,
   )
 }

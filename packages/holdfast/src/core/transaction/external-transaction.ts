@@ -26,16 +26,14 @@ import { CURRENT_BUCKET, UNASSIGNED_BUCKET } from '../db/tables/buckets.ts'
 import { inFrameworkSchema } from '../db/framework-schema.ts'
 import { Producer } from '../db/producer.ts'
 import { HoldfastError } from '../base/errors/error.ts'
-import type { Contract } from '../../calls/model/contract.ts'
 import { describeIssues } from '../model/schema.ts'
-import type { Emit, EmitOptions } from '../model/handler.ts'
-import { producerOf, type System } from '../../services/model/system.ts'
+import type { EmitOptions, EventOptions } from '../model/handler.ts'
+import { producerOf } from '../model/event-edge.ts'
 import type { SqlExecutor } from '../model/executor.ts'
 import { unchecked } from '../model/unchecked.ts'
 import { type CommandResponse, toStoredResponse } from './idempotent-transaction.ts'
 import { type Claim, claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
 import { inProgressError } from './key-wait.ts'
-import { reportUnawaitableEvents } from '../../services/context/receipts.ts'
 import type { LogSink } from '../telemetry/logger.ts'
 import type { Tracer } from '../telemetry/tracer.ts'
 import type { World } from '../base/world/world.ts'
@@ -44,17 +42,7 @@ import { BacklogGauge } from './outbox/backlog.ts'
 import { createEmitter } from './outbox/emit-buffer.ts'
 import { OUTBOX_CHANNEL } from './outbox/next-due.ts'
 import { writeEvents } from './outbox/writer.ts'
-
-/**
- * Has one function for each event that the contract declares, such as `outbox.placed(executor,
- * order)`.
- */
-export type Outbox<C extends Contract> = {
-  readonly [K in keyof Emit<C>]: (
-    executor: SqlExecutor,
-    ...emitted: Parameters<Emit<C>[K]>
-  ) => Promise<Emitted>
-}
+import type { Work } from '../runtime/work.ts'
 
 /** Describes the result of emitting an event. */
 export interface Emitted {
@@ -65,73 +53,44 @@ export interface Emitted {
   readonly dropped: readonly string[]
 }
 
+/** Emits one of a service's own events in the caller's transaction. */
+export type OwnOutbox = (
+  executor: SqlExecutor,
+  event: string,
+  payload: unknown,
+  options?: EventOptions,
+) => Promise<Emitted>
+
 /**
- * Creates the outbox of the service that implements `contract`. Its events go to their subscribers
- * in `system`.
- *
- * The service's host must use the same database. It picks up new events within a second and
- * delivers them. Create one outbox per database, because the outbox caches the size of the backlog.
- *
- * @throws HF_DECLARATION_INVALID if the service is not in the system.
+ * Creates the outbox for the own events of `work`. Its relay must use the same database, and picks up new events within
+ * a second. Create one outbox per database, because the outbox caches the size of the backlog.
  */
-export function outboxOf<C extends Contract>(
-  contract: C,
-  {
-    system,
-    world,
-    tracer,
-    logs,
-  }: {
-    readonly system: System
+export function outboxOf(
+  work: Work,
+  source: {
     readonly world: Pick<World, 'clock' | 'random'>
     readonly tracer?: Tracer
     readonly logs?: LogSink
   },
-): Outbox<C> {
-  const { name, operations } = contract['~contract']
-  const service = system.services.find((each) => each.name === name)
-  if (service?.db.sharding !== undefined) {
-    throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `service '${name}' is sharded, so only its handlers can emit its events`,
-      fix: 'Move the transaction into a command, which Holdfast routes and fences.',
-    })
-  }
-  if (service === undefined) {
-    throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `system '${system.name}' has no service '${name}', so its events would never be delivered`,
-    })
-  }
+): OwnOutbox {
   // A placeholder for the caller's database. The backlog gauge uses only its identity.
   const database = {}
   // Holdfast cannot know whether the caller commits, so it reports no telemetry.
-  const serviceContext = {
-    service,
-    system,
-    world,
-    database,
-    tracer,
-    logs,
-    onTelemetry: () => {},
-    wake: () => {},
+  const context = { ...source, work, database, onTelemetry: () => {}, wake: () => {} }
+  const edges = work.eventEdges.filter((edge) => producerOf(edge) === work.name)
+  const gauge = new BacklogGauge({ database, clock: source.world.clock }, edges, work.events)
+  return async (tx, event, payload, options) => {
+    const executor = new Producer(tx, { service: work.name }, OUTBOX_CHANNEL)
+    const emitted = createEmitter(work.events, work.assertMayEmit)
+    // The emitter checks the options.
+    emitted.emit[event]?.(payload, options as EmitOptions | undefined)
+    const pendingEvents = await emitted.collect()
+    work.receipts?.reportUnawaitable(context, pendingEvents, 'Your own transaction')
+    await gauge.measureInTransaction(executor)
+    const flushed = await writeEvents(context, executor, pendingEvents)
+    flushed.afterCommit()
+    return { dropped: flushed.dropped }
   }
-  const edges = system.eventEdges.filter((edge) => producerOf(edge) === name)
-  const gauge = new BacklogGauge({ database, clock: world.clock }, edges, contract)
-  const emit =
-    (event: string) =>
-    async (tx: SqlExecutor, payload: unknown, options?: EmitOptions): Promise<Emitted> => {
-      const executor = new Producer(tx, { service: name }, OUTBOX_CHANNEL)
-      const emitted = createEmitter(contract, service.streams)
-      emitted.emit[event]?.(payload, options)
-      const pendingEvents = await emitted.collect()
-      reportUnawaitableEvents(serviceContext, pendingEvents, 'Your own transaction')
-      await gauge.measureInTransaction(executor)
-      const flushed = await writeEvents(serviceContext, executor, pendingEvents)
-      flushed.afterCommit()
-      return { dropped: flushed.dropped }
-    }
-  const events = Object.keys(operations).filter((each) => operations[each]?.kind === 'event')
-  // Object.fromEntries loses the type of each key. The keys are exactly the contract's events.
-  return Object.fromEntries(events.map((each) => [each, emit(each)])) as unknown as Outbox<C>
 }
 
 /** Describes the result of `runOnce`. */

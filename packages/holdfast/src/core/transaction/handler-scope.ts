@@ -2,22 +2,20 @@
  * Builds the part of a handler's context that every read-write transaction has.
  */
 import { assert } from '../base/errors/assert.ts'
-import { HoldfastError } from '../base/errors/error.ts'
 import { openExecutor } from './application-executor.ts'
 import { type BindToContext, captureContext, currentPrincipal } from '../telemetry/context.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { lazyFunction, lazyObject } from '../runtime/lazy.ts'
 import type { PendingEvent } from '../runtime/pending-event.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { useOf } from '../runtime/use.ts'
 import type { WriteScope, WriteScopePart } from '../runtime/handler-hooks.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
 import type { Transaction } from '../db/database.ts'
 import type { EmitOptions, EventOptions } from '../model/handler.ts'
-import type { Event, NamedOperation } from '../../calls/model/contract.ts'
+import type { Event, NamedOperation } from '../model/event.ts'
 import type { Logger } from '../model/logger.ts'
 import type { Principal } from '../model/principal.ts'
-import { sharesTables } from '../../services/model/worker-system.ts'
 import type { Use } from '../model/dependency.ts'
 import { PendingOperations } from './pending-operations.ts'
 import { createSavepointListener, followSavepoints } from './savepoints.ts'
@@ -50,10 +48,10 @@ export interface HandlerScope {
  * Opens the scope of one handler invocation. A retried transaction needs a new scope. Its functions
  * act for the current operation, wherever they are called.
  */
-export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction): HandlerScope {
-  const { service, hooks = [] } = serviceContext
+export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScope {
+  const { work, hooks = [] } = runtime
   const pending = new PendingOperations()
-  const emitter = createEmitter(service.contract, service.streams)
+  const emitter = createEmitter(work.events, work.assertMayEmit)
   const scope: WriteScope = {
     tx,
     bind: captureContext(),
@@ -61,22 +59,21 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
     track: (operation) => pending.track(operation),
   }
   const parts: WriteScopePart[] = []
-  for (const each of hooks)
-    if (each.openWriteScope) parts.push(each.openWriteScope(serviceContext, scope))
+  for (const each of hooks) if (each.openWriteScope) parts.push(each.openWriteScope(runtime, scope))
   const principal = currentPrincipal()
   const executor = parts.reduce(
     (inner, part) => part.wrapExecutor?.(inner) ?? inner,
-    openExecutor(serviceContext, tx, principal, 'read-write'),
+    openExecutor(runtime, tx, principal, 'read-write'),
   )
   // The events of other contracts, until the scope is closed.
   let shared: CapturedEvent[] | undefined = []
   const emitAny: EmitAny = (event, payload, options) => {
     assert(shared !== undefined, 'an event must be emitted before its handler returns')
-    const own = event?.contract === service.name ? emitter.emit[event.name] : undefined
+    const own = event?.contract === work.name ? emitter.emit[event.name] : undefined
     // The emitter checks the options.
     if (own !== undefined) return own(payload, options as EmitOptions | undefined)
     const captured = captureEvent(event, payload, options)
-    assertMayEmit(serviceContext, event)
+    work.assertMayEmit?.(event)
     shared.push(captured)
   }
   const mark = (): (() => void) => {
@@ -89,11 +86,11 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
   }
   tx.client?.onStatement(createSavepointListener(mark))
   const context = {
-    tx: tx.client?.tx ?? service.db.wrapExecutor(followSavepoints(executor, mark)),
+    tx: tx.client?.tx ?? work.db.wrapExecutor(followSavepoints(executor, mark)),
     emit: lazyFunction(() => bindEmit(scope.bind, emitter.emit, emitAny)),
     principal,
-    use: useOf(serviceContext),
-    log: lazyObject(() => scope.bind(createLogger)(serviceContext)),
+    use: useOf(runtime),
+    log: lazyObject(() => scope.bind(createLogger)(runtime)),
   }
   for (const { members } of parts) Object.assign(context, members)
   return {
@@ -105,7 +102,7 @@ export function openHandlerScope(serviceContext: ServiceContext, tx: Transaction
       const captured = options.isDiscarded ? [] : (shared ?? [])
       shared = undefined
       if (captured.length > 0)
-        for (const write of await applicationOutboxOf(serviceContext).write(
+        for (const write of await applicationOutboxOf(runtime).write(
           frameworkExecutor(tx),
           captured,
         ))
@@ -132,21 +129,11 @@ function bindEmit(
   return result as Emitter['emit'] & EmitAny
 }
 
-function assertMayEmit({ service, system }: ServiceContext, event: NamedOperation<Event>): void {
-  const members = [...system.services, ...system.external]
-  if (sharesTables(service) && !members.some(({ name }) => name === event.contract)) return
-  throw new HoldfastError('HF_EVENT_INVALID', {
-    detail: `service '${service.name}' cannot emit ${event.contract}.${event.name}, because its subscribers do not read this service's tables`,
-    fix: "Declare the event in the service's own contract.",
-  })
-}
-
 /** By database, because each job can have a context of its own. */
 const applicationOutboxes = new WeakMap<object, ApplicationOutbox>()
 
-function applicationOutboxOf(serviceContext: ServiceContext): ApplicationOutbox {
-  const outbox =
-    applicationOutboxes.get(serviceContext.database) ?? new ApplicationOutbox(serviceContext)
-  applicationOutboxes.set(serviceContext.database, outbox)
+function applicationOutboxOf(runtime: Runtime): ApplicationOutbox {
+  const outbox = applicationOutboxes.get(runtime.database) ?? new ApplicationOutbox(runtime)
+  applicationOutboxes.set(runtime.database, outbox)
   return outbox
 }

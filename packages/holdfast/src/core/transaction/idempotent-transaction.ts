@@ -24,7 +24,6 @@
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { Deadline } from '../base/time/deadline.ts'
-import { issueReceipts } from '../../services/context/receipts.ts'
 import type { Statement } from '../db/connection.ts'
 import { type HandlerScope, openHandlerScope } from './handler-scope.ts'
 import {
@@ -48,7 +47,7 @@ import { inProgressError, type KeyWait, lockTimeoutFor, whenKeyIsFree } from './
 import { prepareOutboxWrite } from './outbox/writer.ts'
 import { transact } from './own-client.ts'
 import type { PendingEvent } from '../runtime/pending-event.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 
 /** Holds the result of a handler invocation, ready to be committed. */
 export interface HandlerResult {
@@ -82,35 +81,35 @@ type CommandHandler = (tx: Transaction) => Promise<HandlerResult>
 
 /** Runs a command's handler in one transaction, once per claim. */
 export function executeCommand(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   options: ExecuteOptions,
   handler: CommandHandler,
 ): Promise<CommandResponse> {
-  const { database, service } = serviceContext
+  const { database, work } = runtime
   const { claim: keyClaim } = options
-  let insertsFirst = service.db.isolation === 'serializable'
+  let insertsFirst = work.db.isolation === 'serializable'
   let hasWaited = false
-  const work = async (tx: Transaction): Promise<CommandResponse> => {
-    if (keyClaim === undefined) return runWithoutKey(serviceContext, tx, handler)
-    if (insertsFirst) return insertAndRun(serviceContext, tx, keyClaim, handler)
+  const run = async (tx: Transaction): Promise<CommandResponse> => {
+    if (keyClaim === undefined) return runWithoutKey(runtime, tx, handler)
+    if (insertsFirst) return insertAndRun(runtime, tx, keyClaim, handler)
     const { record, isLocked } = await lockKey(tx, keyClaim)
     if (record !== undefined) return toStoredResponse(record, keyClaim)
-    if (isLocked && !hasWaited) return runAndInsert(serviceContext, tx, keyClaim, handler)
+    if (isLocked && !hasWaited) return runAndInsert(runtime, tx, keyClaim, handler)
     // If the lock is free again, the original has rolled back and may be about to store a business error.
     insertsFirst = isLocked
     hasWaited = true
     throw inProgressError(keyClaim.id)
   }
   const attempt = (timeoutMs: number): Promise<CommandResponse> =>
-    database.transaction(buildTransactionOptions(serviceContext, timeoutMs), work)
+    database.transaction(buildTransactionOptions(runtime, timeoutMs), run)
   if (keyClaim === undefined) return attempt(options.timeoutMs)
-  const response = whenKeyIsFree(serviceContext, keyClaim, options, attempt)
+  const response = whenKeyIsFree(runtime, keyClaim, options, attempt)
   return whenVisible(database, response, ({ isReplayed }) => isReplayed)
 }
 
 /** Runs the handler of a key that is locked and has no row. */
 async function runAndInsert(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   tx: Transaction,
   keyClaim: Claim,
   handler: CommandHandler,
@@ -119,55 +118,55 @@ async function runAndInsert(
   const stored =
     result.body === undefined ? undefined : { status: result.status, body: result.body }
   if (!result.isRefused) {
-    const response = completeCommand(serviceContext, tx, result)
+    const response = completeCommand(runtime, tx, result)
     tx.beforeCommit(insertRecordStatement(keyClaim, stored))
     return response
   }
   // The connection is kept, because the key is unlocked until the next transaction begins.
   await tx.restart()
   const isStored = await runClaim(() => storeRefusal(tx, keyClaim, stored), keyClaim.id)
-  return isStored ? completeCommand(serviceContext, tx, result) : replay(tx, keyClaim)
+  return isStored ? completeCommand(runtime, tx, result) : replay(tx, keyClaim)
 }
 
 /** Holds the key from before the handler until the commit, also after a business error. */
 async function insertAndRun(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   tx: Transaction,
   keyClaim: Claim,
   handler: CommandHandler,
 ): Promise<CommandResponse> {
   if (!(await claimKey(tx, keyClaim))) return replay(tx, keyClaim)
   const result = await runInSavepoint(tx, handler)
-  const response = completeCommand(serviceContext, tx, result)
+  const response = completeCommand(runtime, tx, result)
   const { status, body } = result
   if (body !== undefined) tx.beforeCommit(storeResponseStatement(keyClaim, { status, body }))
   return response
 }
 
 async function runWithoutKey(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   tx: Transaction,
   handler: CommandHandler,
 ): Promise<CommandResponse> {
   // Only a commit confirms that what the handler has read is serializable.
-  if (serviceContext.service.db.isolation === 'serializable')
-    return completeCommand(serviceContext, tx, await runInSavepoint(tx, handler))
+  if (runtime.work.db.isolation === 'serializable')
+    return completeCommand(runtime, tx, await runInSavepoint(tx, handler))
   const result = await handler(tx)
   if (result.isRefused) {
     await tx.restart()
     // The response reveals what the handler has read, so it needs a commit's quorum and position.
     tx.beforeCommit({ text: 'select 1', params: [] })
   }
-  return completeCommand(serviceContext, tx, result)
+  return completeCommand(runtime, tx, result)
 }
 
 /** Adds the handler's events to the commit (O3), and returns its response. */
 function completeCommand(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   tx: Transaction,
   { status, body = '', events, isRefused }: HandlerResult,
 ): CommandResponse {
-  const flushed = isRefused ? undefined : prepareOutboxWrite(serviceContext, events)
+  const flushed = isRefused ? undefined : prepareOutboxWrite(runtime, events)
   if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)
   tx.afterCommit(() => flushed?.afterCommit())
   return { status, body, isReplayed: false }
@@ -190,7 +189,7 @@ export interface EventClaims {
  * and is not called if there are none. Returns those IDs.
  */
 export async function executeEventHandler(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   { scope, ids, timeoutMs, areUnclaimed = false }: EventClaims,
   handler: (tx: Transaction, newIds: ReadonlySet<string>) => Promise<readonly PendingEvent[]>,
 ): Promise<ReadonlySet<string>> {
@@ -199,7 +198,7 @@ export async function executeEventHandler(
     const claimed = areUnclaimed
       ? new Set(ids)
       : await whenVisible(
-          serviceContext.database,
+          runtime.database,
           runClaim(() => claimAll(tx, scope, ids), scope),
           ({ size }) => size < ids.length,
         )
@@ -207,22 +206,18 @@ export async function executeEventHandler(
       tx.beforeCommit(lockClaims(scope, ids))
       return claimed
     }
-    const prepared = prepareOutboxWrite(serviceContext, await handler(tx, claimed))
+    const prepared = prepareOutboxWrite(runtime, await handler(tx, claimed))
     if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
     tx.afterCommit(() => prepared.afterCommit())
     return claimed
   }
-  const deadline = Deadline.in(serviceContext.world.clock, timeoutMs)
+  const deadline = Deadline.in(runtime.world.clock, timeoutMs)
   try {
-    return await transact(serviceContext, buildTransactionOptions(serviceContext, timeoutMs), work)
+    return await transact(runtime, buildTransactionOptions(runtime, timeoutMs), work)
   } catch (error) {
     const hasLostRace = isHoldfastError(error) && Object(error.data).constraint === 'inbox_pkey'
     if (!areUnclaimed || !hasLostRace) throw error
-    return executeEventHandler(
-      serviceContext,
-      { scope, ids, timeoutMs: deadline.remainingMs() },
-      handler,
-    )
+    return executeEventHandler(runtime, { scope, ids, timeoutMs: deadline.remainingMs() }, handler)
   }
 }
 
@@ -231,7 +226,7 @@ export async function executeEventHandler(
  * claimed in the inbox, so `work` must begin with a statement that prevents it from running twice.
  */
 export function executeTransaction<T>(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   timeoutMs: number,
   work: (tx: Transaction, context: HandlerScope['context']) => Promise<T>,
   {
@@ -243,14 +238,16 @@ export function executeTransaction<T>(
   } = {},
 ): Promise<T> {
   return transact(
-    serviceContext,
-    { ...buildTransactionOptions(serviceContext, timeoutMs), ...options },
+    runtime,
+    { ...buildTransactionOptions(runtime, timeoutMs), ...options },
     async (tx) => {
-      const scope = openHandlerScope(serviceContext, tx)
+      const scope = openHandlerScope(runtime, tx)
       const value = await work(tx, scope.context)
-      const { events, receipts } = issueReceipts(serviceContext, await scope.collect())
+      const emitted = await scope.collect()
+      const { events = emitted, receipts = [] } =
+        runtime.work.receipts?.issue(runtime.world, emitted) ?? {}
       if (receipts.length > 0 && storeReceipts) tx.beforeCommit(storeReceipts(receipts))
-      const prepared = prepareOutboxWrite(serviceContext, events)
+      const prepared = prepareOutboxWrite(runtime, events)
       if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
       tx.afterCommit(() => prepared.afterCommit())
       return value
@@ -259,10 +256,10 @@ export function executeTransaction<T>(
 }
 
 function buildTransactionOptions(
-  { service }: ServiceContext,
+  { work }: Runtime,
   timeoutMs: number,
 ): TransactionOptions & { readonly lockTimeoutMs: number } {
-  const { isolation = 'read committed' } = service.db
+  const { isolation = 'read committed' } = work.db
   return {
     timeoutMs,
     isolation,
@@ -288,12 +285,12 @@ async function runClaim<T>(insertClaim: () => Promise<T>, id: string): Promise<T
  * step.
  */
 export async function findStoredResponse(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   keyClaim: Claim,
   timeoutMs: number,
 ): Promise<CommandResponse | undefined> {
-  const options = buildTransactionOptions(serviceContext, timeoutMs)
-  const { database } = serviceContext
+  const options = buildTransactionOptions(runtime, timeoutMs)
+  const { database } = runtime
   const read = findRecordWithTimeout(database, keyClaim, options)
   const record = await whenVisible(database, read, Boolean)
   return record === undefined ? undefined : toStoredResponse(record, keyClaim)
@@ -301,12 +298,12 @@ export async function findStoredResponse(
 
 /** Returns true if a request with this key has committed, whatever its input was. */
 export async function isKeyUsed(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   keyClaim: Claim,
   timeoutMs: number,
 ): Promise<boolean> {
-  const options = buildTransactionOptions(serviceContext, timeoutMs)
-  return (await findRecordWithTimeout(serviceContext.database, keyClaim, options)) !== undefined
+  const options = buildTransactionOptions(runtime, timeoutMs)
+  return (await findRecordWithTimeout(runtime.database, keyClaim, options)) !== undefined
 }
 
 async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse> {

@@ -9,7 +9,7 @@ import type { Transaction, TransactionOptions } from '../db/database.ts'
 import { transactThrough } from '../db/sql-clients/client-transaction.ts'
 import { type ClientSource, dependencyOf, listClients } from '../model/own-client.ts'
 import { reportError } from '../telemetry/report-error.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { useOf } from '../runtime/use.ts'
 
 /** The limit for a function that creates the client, which is that of a dependency, and for the test of a client. */
@@ -26,15 +26,15 @@ const SELECT_UNPRIVILEGED = `
 
 /** Works like `Database.transaction`. With a `sqlClient` in the context, `tx.client` has that client's transaction. */
 export function transact<T>(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   options: TransactionOptions,
   work: (tx: Transaction) => Promise<T>,
 ): Promise<T> {
-  const { database, world, sqlClient } = serviceContext
+  const { database, world, sqlClient } = runtime
   if (sqlClient === undefined) return database.transaction(options, work)
   const onErrorAfterCommit = (error: unknown): void =>
-    reportError(serviceContext, 'db after its commit', error)
-  return findClient(serviceContext, sqlClient).then((db) =>
+    reportError(runtime, 'db after its commit', error)
+  return findClient(runtime, sqlClient).then((db) =>
     transactThrough(db, { database, world, onErrorAfterCommit }, options, work),
   )
 }
@@ -45,15 +45,15 @@ export function transact<T>(
  *
  * @throws HF_CONFIG_INVALID, HF_DB_* (effect none)
  */
-export async function verifyClients(serviceContext: ServiceContext): Promise<void> {
-  const { service } = serviceContext
-  const options = { timeoutMs: START_MS_MAX, isolation: service.db.isolation ?? 'read committed' }
-  const table = service.jobs.length > 0 ? 'job' : 'inbox'
+export async function verifyClients(runtime: Runtime): Promise<void> {
+  const { work } = runtime
+  const options = { timeoutMs: START_MS_MAX, isolation: work.db.isolation ?? 'read committed' }
+  const table = work.jobs.length > 0 ? 'job' : 'inbox'
   const verified = new Set<unknown>()
-  for (const { name, source } of listClients(service)) {
+  for (const { name, source } of listClients(work)) {
     if (verified.has(source())) continue
     verified.add(source())
-    const context = { ...serviceContext, sqlClient: source }
+    const context = { ...runtime, sqlClient: source }
     await transact(context, options, (tx) => assertMayWrite(tx, table)).catch((cause: unknown) => {
       if (!isHoldfastError(cause)) throw cause
       const detail = `the option \`db\` of '${name}' does not work: ${cause.detail}`
@@ -82,11 +82,11 @@ export async function awaitQueries<T>(returned: T | PromiseLike<T>): Promise<T> 
   return Promise.all(value)
 }
 
-async function findClient(serviceContext: ServiceContext, source: ClientSource): Promise<unknown> {
+async function findClient(runtime: Runtime, source: ClientSource): Promise<unknown> {
   const dependency = dependencyOf(source)
-  if (dependency !== undefined) return useOf(serviceContext)(dependency)
+  if (dependency !== undefined) return useOf(runtime)(dependency)
   const value = source()
   // A function with a parameter opens transactions, and the clients of Knex and postgres.js are functions too.
   if (typeof value !== 'function' || value.length > 0 || isSqlClient(value)) return value
-  return withTimeout(serviceContext.world.timers, START_MS_MAX, Promise.resolve(value()))
+  return withTimeout(runtime.world.timers, START_MS_MAX, Promise.resolve(value()))
 }

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Call, PrepareContext } from '../model/handler.ts'
+import type { PrepareContext } from '../../services/model/operation-handler.ts'
 import { TimedSignal } from '../base/world/wait.ts'
 import { createPrepareContext } from './prepare-context.ts'
+import type { Call } from '../../calls/model/call.ts'
 
 const reason = (): Error => new Error('too late')
 
@@ -13,7 +14,7 @@ test('the signal aborts with the request, and a copy of the context has the same
     { input: { sku: 'a' } },
     call,
     timed,
-    { serviceContext: {} } as never, // The test uses neither `read` nor `use`.
+    { runtime: {} } as never, // The test uses neither `read` nor `use`.
   )
   const copy = { ...context, more: 1 }
 

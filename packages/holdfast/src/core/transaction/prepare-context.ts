@@ -2,18 +2,19 @@
  * The context passed to a handler's prepare phase.
  */
 import { lazyFunction, lazyObject } from '../runtime/lazy.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { useOf } from '../runtime/use.ts'
-import type { BasePrepareContext, Call } from '../model/handler.ts'
+import type { BasePrepareContext } from '../model/handler.ts'
 import { type BindToContext, captureContext, currentPrincipal } from '../telemetry/context.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import type { Deadline } from '../base/time/deadline.ts'
 import type { TimedSignal } from '../base/world/wait.ts'
 import { refuseInsideRead, runRead } from './prepare-read.ts'
+import type { Call } from '../model/service-types.ts'
 
 /** The service in which a prepare phase runs, and the deadline of its `read` transactions. */
 interface PrepareScope {
-  readonly serviceContext: ServiceContext
+  readonly runtime: Runtime
   readonly deadline: Pick<Deadline, 'remainingMs'>
   /** Runs when the handler has learned of work that may have written to any service. */
   readonly onIndirectRead?: () => void
@@ -29,21 +30,21 @@ export function createPrepareContext<Subject extends object>(
   subject: Subject,
   call: Call,
   timed: TimedSignal,
-  { serviceContext, deadline, onIndirectRead, trackRead = (read) => read() }: PrepareScope,
+  { runtime, deadline, onIndirectRead, trackRead = (read) => read() }: PrepareScope,
 ): Subject & BasePrepareContext {
   const bind = captureContext()
   const members: Omit<BasePrepareContext, 'workflows' | 'jobs' | 'signal'> = {
     call: lazyFunction(() => bindCall(bind, refuseInsideRead(call))),
-    use: useOf(serviceContext),
-    log: lazyObject(() => bind(createLogger)(serviceContext)),
-    read: bind((work) => trackRead(() => runRead(serviceContext, deadline, work))),
+    use: useOf(runtime),
+    log: lazyObject(() => bind(createLogger)(runtime)),
+    read: bind((work) => trackRead(() => runRead(runtime, deadline, work))),
   }
   const context: Subject = Object.assign(subject, { principal: currentPrincipal() }, members)
   Object.defineProperty(context, TIMED, { value: timed })
   Object.defineProperty(context, 'signal', SIGNAL)
   const scope = { abort: timed, bind, onIndirectRead }
-  for (const hooks of serviceContext.hooks ?? [])
-    Object.assign(context, hooks.openPrepareScope?.(serviceContext, scope))
+  for (const hooks of runtime.hooks ?? [])
+    Object.assign(context, hooks.openPrepareScope?.(runtime, scope))
   // The features have added the remaining members.
   return context as Subject & BasePrepareContext
 }

@@ -8,15 +8,15 @@
 import { awaitQueries, transact } from './own-client.ts'
 import { openExecutor } from './application-executor.ts'
 import { currentPrincipal } from '../telemetry/context.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { currentShareClaim } from '../db/connection-share.ts'
 import { currentTransaction } from '../db/transaction-context.ts'
 import { findDatabaseError } from '../db/sqlstate.ts'
 import type { Transaction } from '../db/database.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
-import type { Call } from '../model/handler.ts'
 import { DEADLINE_MS_MAX } from '../model/limits.ts'
 import type { Deadline } from '../base/time/deadline.ts'
+import type { Call } from '../model/service-types.ts'
 
 /** Distinguishes errors of this service's database from those that a callee reports about its own. */
 const readErrors = new WeakSet<HoldfastError>()
@@ -28,12 +28,12 @@ export function isReadError(error: HoldfastError): boolean {
 
 /** Runs `work` in a read-only transaction (P1), which is on the primary unless `route` opens it. */
 export async function runRead<T>(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   deadline: Pick<Deadline, 'remainingMs'>,
   work: (tx: unknown) => T | PromiseLike<T>,
   route?: (run: (tx: Transaction) => Promise<T>) => Promise<T>,
 ): Promise<T> {
-  const { db } = serviceContext.service
+  const { db } = runtime.work
   const principal = currentPrincipal()
   const timeoutMs = Math.min(deadline.remainingMs(), DEADLINE_MS_MAX)
   if (timeoutMs <= 0)
@@ -44,12 +44,10 @@ export async function runRead<T>(
   const options = { timeoutMs, readOnly: true, isolation, share: currentShareClaim() }
   const run = async (tx: Transaction): Promise<T> =>
     awaitQueries(
-      work(
-        tx.client?.tx ?? db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only')),
-      ),
+      work(tx.client?.tx ?? db.wrapExecutor(openExecutor(runtime, tx, principal, 'read-only'))),
     )
   try {
-    return await (route?.(run) ?? transact(serviceContext, options, run))
+    return await (route?.(run) ?? transact(runtime, options, run))
   } catch (cause) {
     // The replica router rejects a read that would overload the primary.
     const error = isHoldfastError(cause, 'HF_OVERLOADED') ? cause : findDatabaseError(cause)

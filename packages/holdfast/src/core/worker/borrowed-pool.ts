@@ -14,7 +14,7 @@ import { type RunStatement, toPgQuery } from '../db/pg-query.ts'
 import { sanitizeSql } from '../db/statement-span.ts'
 import { invalidDeclaration } from '../model/options.ts'
 import type { PgPool, PgQuery } from '../model/dependency.ts'
-import type { Service } from '../../services/model/service.ts'
+import type { Work } from '../runtime/work.ts'
 import type { SqlExecutor } from '../model/executor.ts'
 
 const TRANSACTION_MS = 30_000
@@ -29,10 +29,13 @@ interface OpenTransaction {
 }
 
 /** Returns the pool of a service. `open` resolves when its database is migrated. */
-export function borrowPool({ name, db }: Service, open: () => Promise<Database>): PgPool {
+export function borrowPool(
+  { name, db }: Pick<Work, 'name' | 'db'>,
+  open: () => Promise<Database>,
+): PgPool {
   return new BorrowedPool(async () => {
     if (db.sharding === undefined) return open()
-    throw invalidDeclaration(`service '${name}'`, 'a sharded database has no `pool`')
+    throw invalidDeclaration(`'${name}'`, 'a sharded database has no `pool`')
   })
 }
 
@@ -103,7 +106,7 @@ function check(text: string): string {
   const statement = sanitizeSql(text, Infinity)
   if (!SESSION_STATE.test(statement)) return statement
   throw new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
-    detail: `'${statement.slice(0, 40)}' changes the session, which a borrowed pool shares with the service`,
+    detail: `'${statement.slice(0, 40)}' changes the session, which a borrowed pool shares with Holdfast`,
     fix: 'Use SET LOCAL or pg_advisory_xact_lock in a transaction, or give the library its own pool.',
   })
 }

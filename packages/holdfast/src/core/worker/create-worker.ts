@@ -1,261 +1,316 @@
 /**
- * Runs what a service has once per database: its context, relay and background workers. A sharded
- * service has one database per shard.
+ * Puts the worker of one database together. `startWorker`, the simulator and each database of a service all use it.
+ *
+ * A worker is started with `migrate`, `activate` and `start`, and ended with `stopLoops`, `stopRelay` and `close`. The
+ * steps are separate because a service does its own work between them. `launch-worker.ts` runs them for any other worker.
+ *
+ * Invariant:
+ *   nothing-runs-before-activation: No loop starts before the migrations are applied, the release is admitted and the
+ *     declared subscriptions are active.
  */
-import { verifyTenancy } from '../../services/auth/tenancy.ts'
-import { runsBackground } from '../../services/context/role.ts'
-import type { ServiceContext, ServiceHooks } from '../../services/context/service-context.ts'
-import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
-import { expireAllLeases } from '../db/leases/lease.ts'
-import { claimSchema } from '../db/schema-owner.ts'
-import { distributionOf } from '../db/distribution.ts'
-import { openDurableDatabase, verifyDurability } from '../../extensions/quorum/quorum-database.ts'
-import { explainStandbyWait } from '../db/standby-hint.ts'
-import { listInstalledFeatures } from '../db/migrations/framework-migrations.ts'
-import { markIfTruncated, REINITIALIZED_MESSAGE } from '../db/emptied-schema.ts'
-import { migrate, type MigrateResult, reinitializeIfEmptied } from '../db/migrations/migrate.ts'
-import type { PoolUsage } from '../db/connection.ts'
-import { verifyLinearizable } from '../../services/server/linearizable.ts'
-import type { Broker } from '../events/transport/broker.ts'
-import { createRelay, type Relay } from '../events/relay/relay.ts'
-import { eventOrphans } from '../events/relay/orphans.ts'
-import { assert } from '../base/errors/assert.ts'
-import { HoldfastError } from '../base/errors/error.ts'
-import type { DatabaseSnapshot } from '../metrics/snapshot.ts'
+import { placementOf, type Platform, type Runtime } from '../runtime/runtime.ts'
+import type { ConnectionPool, PoolUsage } from '../db/connection.ts'
+import type { Migration } from '../db/migrations/migration.ts'
+import { OverrideWatcher, WatchedOverrides } from '../operate/overrides/watcher.ts'
+import { type Calls, NO_CALLS } from '../runtime/calls.ts'
+import type { Transport } from '../events/transport/broker.ts'
+import type { Work } from '../runtime/work.ts'
+import type { AttachedExtension, Extension } from './extension.ts'
+import { Consumer } from '../events/consumer/consumer.ts'
+import { JobEngine } from '../jobs/engine.ts'
+import { WorkflowEngine } from '../workflows/engine.ts'
 import { Inspector } from '../metrics/inspector.ts'
-import { measureDatabase } from '../metrics/measure-database.ts'
-import { verifyClients } from '../transaction/own-client.ts'
-import { activateSubscriptions } from '../transaction/outbox/subscriptions.ts'
-import { verifyNoCancelableEvents } from '../transaction/outbox/cancelable-check.ts'
-import type { CallFactory } from '../../calls/client/client.ts'
-import { verifyKeyScopes } from '../../services/server/verify-key-scopes.ts'
-import { createLogger } from '../telemetry/logger.ts'
-import { guardListener } from '../telemetry/guard-listener.ts'
-import { reportError } from '../telemetry/report-error.ts'
-import type { HostOptions } from '../../services/host/host-options.ts'
-import { watchAtomicCommits } from './atomic-commit-check.ts'
-import { OrphanMonitor } from './orphan-monitor.ts'
 import { RestoreCheck } from './restore-check.ts'
-import {
-  type Feature,
-  type FeatureInstance,
-  featureTablesFor,
-  type HostFeatures,
-  usageOf,
-} from '../../services/host/service-extension.ts'
-import type { DatabaseHost } from '../../services/host/service-databases.ts'
-import { OverrideWatcher } from '../operate/overrides/watcher.ts'
+import { createRelay, type Relay } from '../events/relay/relay.ts'
+import type { Hooks } from '../runtime/handler-hooks.ts'
+import { guardListener } from '../telemetry/guard-listener.ts'
+import { localTransport } from '../events/transport/local-delivery.ts'
+import { type MigrateResult, reinitializeIfEmptied } from '../db/migrations/migrate.ts'
+import { claimSchema } from '../db/schema-owner.ts'
+import { createLogger } from '../telemetry/logger.ts'
+import { markIfTruncated, REINITIALIZED_MESSAGE } from '../db/emptied-schema.ts'
+import { type FeatureTables, listInstalledFeatures } from '../db/migrations/framework-migrations.ts'
+import { verifyNoCancelableEvents } from '../transaction/outbox/cancelable-check.ts'
+import { JOB_TABLES } from '../jobs/table-set.ts'
+import { createJobRunner, declareJobs, measureJobs } from '../jobs/runner.ts'
+import { expireAllLeases } from '../db/leases/lease.ts'
+import { verifyClients } from '../transaction/own-client.ts'
+import { listWorkTables, WORK_TABLES, WORKFLOW_TABLES } from '../workflows/table-set.ts'
+import { activateSubscriptions } from '../transaction/outbox/subscriptions.ts'
+import type { SettleOptions, SettleResult } from '../jobs/settle.ts'
+import type { WorkerSnapshot, WorkSnapshot } from '../metrics/snapshot.ts'
+import { selectTables, type TableSet } from '../runtime/table-set.ts'
+import { OrphanMonitor } from './orphan-monitor.ts'
+import { eventOrphans } from '../events/relay/orphans.ts'
+import { JOB_ORPHANS } from '../jobs/orphans.ts'
+import { watchAtomicCommits } from './atomic-commit-check.ts'
+import { createRunAttempt } from '../workflows/run.ts'
+import { measureDatabase } from '../metrics/measure-database.ts'
+import { explainStandbyWait } from '../db/standby-hint.ts'
+import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
+import { migrate } from '../db/migrations/migrate.ts'
+import { settle } from '../jobs/settle.ts'
 
-/** The parts of a context that the host provides. */
-export type SharedContext = Pick<
-  ServiceContext,
-  'shards' | 'shard' | 'externalLeases' | 'parseMultipart' | 'shutdown'
+/** What `createWorker` needs. Any further members of `R`, such as those of a service, are copied into the runtime. */
+export type WorkerPlatform<R extends Runtime = Runtime> = Omit<
+  R,
+  'work' | 'sqlClient' | 'operatorOverrides' | 'hooks' | 'wake'
 > &
-  Required<Pick<ServiceContext, 'use' | 'operatorOverrides'>>
+  Platform & {
+    /** The pool behind `database`, whose usage is reported. */
+    readonly connections: Pick<ConnectionPool, 'usage'>
+    /** The application's own migrations. @defaultValue none */
+    readonly migrations?: readonly Migration[]
+    /** Workers that share this object obey the overrides in all their databases. @defaultValue its own */
+    readonly overrides?: WatchedOverrides
+    /** @defaultValue it runs all its jobs */
+    readonly runsJob?: (name: string) => boolean
+    /** @defaultValue every call fails */
+    readonly createCalls?: (runtime: R) => Calls
+    /** @defaultValue events are delivered in this process */
+    readonly createTransport?: (runtime: R) => Transport
+  }
 
-/** One database of a running service. */
-export class RunningDatabase implements DatabaseHost {
-  readonly context: ServiceContext
-  readonly inspector: Inspector
+/** Puts a worker together. It does no I/O before `migrate`. */
+export function createWorker<R extends Runtime = Runtime>(
+  work: Work,
+  platform: WorkerPlatform<R>,
+  extensions: readonly Extension<R>[] = [],
+): Worker<R> {
+  return new Worker(work, platform, extensions)
+}
+
+/** The worker of one database. */
+export class Worker<R extends Runtime = Runtime> {
+  readonly runtime: R
+  readonly consumer: Consumer
+  readonly overrides: WatchedOverrides
   readonly overrideWatcher: OverrideWatcher
-  readonly #options: HostOptions
-  readonly #features: HostFeatures
-  readonly #instances = new Map<Feature, FeatureInstance>()
-  readonly #hooks: ServiceHooks[] = []
+  readonly #platform: WorkerPlatform<R>
+  readonly #calls: Calls
+  readonly #jobs: JobEngine
+  readonly #workflows: WorkflowEngine
+  readonly #extensions: readonly {
+    readonly extension: Extension<R>
+    readonly attached: AttachedExtension<R>
+  }[]
+  readonly #inspector: Inspector
   readonly #restoreCheck: RestoreCheck | undefined
-  /** The features whose tables exist. They are known after the migrations. */
-  #installed: readonly FeatureInstance[] = []
-  #calls: CallFactory | undefined
+  readonly #transport: Transport
+  readonly #relay: Relay
+  /** The names of the sets whose tables exist. They are known after the migrations. */
+  #installed: ReadonlySet<string> = new Set()
+  /** What `activate` has created. */
+  #active: Active | undefined
   #isStopping = false
-  #orphanMonitor: OrphanMonitor | undefined
-  #relay: Relay | undefined
-  #workers: readonly BackgroundWorker[] = []
 
-  /** `options.connections` is the pool of this database. */
-  constructor(options: HostOptions, features: HostFeatures, shared: SharedContext) {
-    const { service, system, world, resolve } = options
-    const [replicas] = features.used.flatMap(
-      (each) => each.openReplicas?.(options, (event) => onTelemetry(event)) ?? [],
-    )
-    const database = openDurableDatabase(
-      replicas?.primary ?? options.connections,
+  constructor(work: Work, platform: WorkerPlatform<R>, extensions: readonly Extension<R>[]) {
+    const { world, overrides = new WatchedOverrides() } = platform
+    this.#platform = platform
+    this.overrides = overrides
+    this.#inspector = new Inspector({
+      name: work.name,
       world,
-      service.db,
-    )
-    this.#options = options
-    this.#features = features
-    this.inspector = new Inspector(
-      { service, system, world, poolUsage: () => this.#poolUsage() },
-      (timeoutMs) => this.#measure(timeoutMs),
-      replicas?.router,
-    )
-    const onTelemetry = guardListener(this.inspector.tap(options.onTelemetry), service.name)
-    this.context = {
-      ...shared,
-      service,
-      system,
-      world,
-      database,
-      replicas: replicas?.router,
-      resolve,
-      ...(options.onUnreachable === undefined ? {} : { unreachable: options.onUnreachable }),
-      credentials: options.credentials,
-      environment: options.environment,
-      public: options.public,
-      access: options.access,
-      role: options.role,
-      worker: options.worker,
-      hooks: this.#hooks,
-      onTelemetry,
-      onEmitted: options.onEmitted,
-      tracer: options.tracer,
-      logs: options.logs,
-      errorHook: options.errorHook,
-      wake: (edges) => this.#relay?.wake(edges),
+      overrides,
+      poolUsage: () => this.#poolUsage(),
+      measure: (timeoutMs) => this.#measure(timeoutMs),
+    })
+    const hooks: Hooks<R>[] = []
+    const own: Runtime = {
+      ...platform,
+      work,
+      hooks,
+      operatorOverrides: overrides,
+      onTelemetry: guardListener(this.#inspector.tap(platform.onTelemetry), work.name),
+      wake: (edges) => this.#relay.wake(edges),
     }
-    this.overrideWatcher = new OverrideWatcher(this.context, shared.operatorOverrides)
-    if (database.isServer === true)
-      this.#restoreCheck = new RestoreCheck(this.context, () => this.#reinitialize())
-    for (const each of features.used) this.#attachFeature(each)
+    // `platform` has the members that `R` adds.
+    const runtime = own as R
+    this.runtime = runtime
+    this.overrideWatcher = new OverrideWatcher(runtime, overrides)
+    if (runtime.database.isServer === true)
+      this.#restoreCheck = new RestoreCheck(runtime, () => this.#reinitialize())
+    this.#calls = platform.createCalls?.(runtime) ?? NO_CALLS
+    this.#jobs = new JobEngine(runtime)
+    this.#workflows = new WorkflowEngine(runtime, this.#jobs)
+    this.#extensions = extensions.map((extension) => ({
+      extension,
+      attached: extension.attach(runtime),
+    }))
+    hooks.push(this.#jobs.hooks, this.#workflows.hooks)
+    for (const { attached } of this.#extensions) if (attached.hooks) hooks.push(attached.hooks)
+    this.consumer = new Consumer(runtime, this.#calls)
+    this.#transport = platform.createTransport?.(runtime) ?? localTransport(runtime, this.consumer)
+    this.#relay = createRelay(runtime, this.#transport)
   }
 
-  attach(calls: CallFactory, broker: Broker): void {
-    this.#calls = calls
-    this.#relay = createRelay(this.context, broker)
-  }
-
-  readonly relayHealth: Relay['health'] = () => this.#relay?.health()
-
-  async migrate(): Promise<MigrateResult> {
-    const { service, database, shard, replicas } = this.context
-    const distribution = distributionOf(service.db)
+  /** Checks and migrates the database. @throws HF_CONFIG_INVALID, HF_DB_*, HF_MIGRATION_* (effect none) */
+  migrate(): Promise<MigrateResult> {
+    const { work, database } = this.runtime
+    const shard = placementOf(this.runtime).name
     return this.#explained(async () => {
-      verifyRole(this.context)
-      if (distribution !== undefined)
-        await distribution.verifyService(service, database, replicas !== undefined)
-      verifyLinearizable(service, database)
-      await verifyDurability(database, service.db, this.#options.nodeEnv)
-      await claimSchema(database, service.name, { jobs: service.jobs })
-      const migrated = await migrate(database, this.#options.migrations, {
-        features: async (installed) =>
-          featureTablesFor(await this.#features.load(installed), usageOf(this.#options)),
-        onReinitialized: () => createLogger(this.context).warn(REINITIALIZED_MESSAGE),
-        isSchemaDefault: service.db.schemaName === undefined,
-        subject: shard === undefined ? service.name : `${service.name}/${shard}`,
+      for (const { attached } of this.#extensions) await attached.beforeMigrations?.()
+      await claimSchema(database, work.name, { jobs: work.jobs })
+      const migrated = await migrate(database, this.#platform.migrations ?? [], {
+        features: this.#selectTables(),
+        onReinitialized: () => createLogger(this.runtime).warn(REINITIALIZED_MESSAGE),
+        isSchemaDefault: work.db.schemaName === undefined,
+        subject: shard === '' ? work.name : `${work.name}/${shard}`,
       })
-      const names = await listInstalledFeatures(database)
-      this.#installed = (await this.#features.load(names))
-        .filter(({ name }) => names.has(name))
-        .map((each) => this.#instances.get(each) ?? this.#attachFeature(each))
+      this.#installed = await listInstalledFeatures(database)
       await this.#restoreCheck?.run()
       await verifyNoCancelableEvents(database)
-      for (const leak of await verifyTenancy(service, database))
-        reportError(this.context, 'tenancy', leak)
-      if (distribution !== undefined) await distribution.verifyTenantRole(service, database)
-      for (const each of this.#installed) await each.afterMigrations?.(migrated)
+      if (this.#has(JOB_TABLES)) await declareJobs(this.runtime)
+      for (const each of this.#installedExtensions()) await each.afterMigrations?.(migrated)
       // No other process can have this database open, so any previous lease holder is dead.
       if (database.exclusive) await expireAllLeases(database)
       return migrated
     })
   }
 
-  async activate(): Promise<void> {
-    await this.#explained(async () => {
-      await verifyClients(this.context)
-      this.#workers = this.#createWorkers()
-      for (const worker of this.#workers) await worker.verify?.()
-      await verifyKeyScopes(this.context.service, this.context.database)
-      await this.context.replicas?.start()
-      await activateSubscriptions(this.context)
+  /** Refuses a release that cannot continue the work of earlier ones, and otherwise registers it. */
+  activate(): Promise<void> {
+    return this.#explained(async () => {
+      await verifyClients(this.runtime)
+      const active = this.#createLoops()
+      this.#active = active
+      if (this.#has(WORKFLOW_TABLES)) await this.#workflows.admitRelease()
+      for (const loop of active.loops) await loop.verify?.()
+      for (const each of this.#installedExtensions()) await each.beforeStart?.()
+      await activateSubscriptions(this.runtime)
     })
   }
 
+  /** Starts the relay and the loops. */
   start(): void {
-    this.#relay?.start()
-    if (this.#isStopping) return
-    for (const worker of this.#workers)
-      if (worker.startsInEveryRole === true || runsBackground(this.context.role)) worker.start()
+    this.#relay.start()
+    if (!this.#isStopping) for (const loop of this.#active?.loops ?? []) loop.start()
   }
 
-  async stopWorkers(): Promise<void> {
+  /** Runs the work that is due. See `RunningWorker.settle`. */
+  async settle(options?: SettleOptions): Promise<SettleResult> {
+    // A pause that has just begun or ended must apply already.
+    if (this.runtime.shutdown?.deadline === undefined) await this.overrideWatcher.verify()
+    return settle(this.runtime, this.#active?.jobRunner, options)
+  }
+
+  /** Returns the current state. It never rejects, and takes at most about 2 seconds. */
+  inspect(phase: WorkerSnapshot['phase']): Promise<WorkerSnapshot> {
+    return this.#inspector.inspect(phase)
+  }
+
+  /** Lists what keeps the relay from delivering events. */
+  readonly relayHealth: Relay['health'] = () => this.#relay.health()
+
+  /** Starts no more jobs, and waits for the running ones until the deadline of the shutdown. */
+  async stopLoops(): Promise<void> {
     this.#isStopping = true
-    await Promise.all(this.#workers.map((worker) => worker.stop()))
+    await Promise.all((this.#active?.loops ?? []).map((loop) => loop.stop()))
   }
 
+  /** Sends no more events, and waits for the deliveries in progress. */
   async stopRelay(): Promise<void> {
-    await this.#relay?.stop()
+    await this.#relay.stop()
+    await this.#transport.drain?.()
   }
 
   async close(): Promise<void> {
-    await this.context.replicas?.close()
-    await this.context.database.close()
+    for (const { attached } of this.#extensions) await attached.close?.()
+    await this.runtime.database.close()
   }
 
-  /** Continues after the tables were truncated under the running service. */
-  async #reinitialize(): Promise<void> {
-    const { database, service } = this.context
-    // With the mark, no table has to be locked while the service uses it.
-    await database.transaction({ timeoutMs: 10_000 }, markIfTruncated)
-    await claimSchema(database, service.name, { jobs: service.jobs })
-    if (await reinitializeIfEmptied(database))
-      createLogger(this.context).warn(REINITIALIZED_MESSAGE)
+  #has({ name }: TableSet): boolean {
+    return this.#installed.has(name)
   }
 
-  #attachFeature(feature: Feature): FeatureInstance {
-    const instance = feature.attach?.(this.context) ?? {}
-    this.#instances.set(feature, instance)
-    if (instance.hooks !== undefined) this.#hooks.push(instance.hooks)
-    return instance
+  #installedExtensions(): readonly AttachedExtension<R>[] {
+    return this.#extensions
+      .filter(({ extension: { tables } }) => tables === undefined || this.#has(tables.set))
+      .map(({ attached }) => attached)
   }
 
-  #createWorkers(): readonly BackgroundWorker[] {
-    const calls = this.#calls
-    assert(calls !== undefined, 'a database is attached before it is activated')
-    const { shards, shard } = this.context
-    const workers = this.#installed.flatMap((each) => each.createWorker?.(calls) ?? [])
-    this.#orphanMonitor = new OrphanMonitor(this.context, [
-      eventOrphans(this.context.system),
-      ...this.#installed.flatMap(({ orphans }) => orphans ?? []),
+  #selectTables(): readonly FeatureTables[] {
+    const added = this.#extensions.flatMap(({ extension }) => extension.tables ?? [])
+    const used = added.filter(({ isUsed }) => isUsed).map(({ set }) => set)
+    return selectTables(
+      [...WORK_TABLES, ...added.map(({ set }) => set)],
+      [...listWorkTables(this.runtime.work), ...used],
+    )
+  }
+
+  #createLoops(): Active {
+    const { runtime } = this
+    const jobRunner = this.#createJobRunner()
+    const loops = this.#installedExtensions().flatMap((each) => each.createLoops?.() ?? [])
+    if (jobRunner !== undefined) loops.unshift(jobRunner.loop)
+    const orphanMonitor = new OrphanMonitor(runtime, [
+      eventOrphans(runtime.work),
+      ...(this.#has(JOB_TABLES) ? [JOB_ORPHANS] : []),
     ])
-    workers.push(this.overrideWatcher, this.#orphanMonitor)
-    if (this.#restoreCheck !== undefined) workers.push(this.#restoreCheck)
-    if (this.context.database.isServer === true) workers.push(watchAtomicCommits(this.context))
-    if (shard !== shards?.all[0]?.name) return workers
-    const context = shards?.unsharded ?? this.context
-    const once = this.#installed.flatMap((each) => each.createServiceWorker?.(context, calls) ?? [])
-    return [...workers, ...once]
+    loops.push(this.overrideWatcher, orphanMonitor)
+    if (this.#restoreCheck !== undefined)
+      loops.push(this.#restoreCheck, watchAtomicCommits(runtime))
+    return { loops, jobRunner, orphanMonitor }
+  }
+
+  #createJobRunner(): Active['jobRunner'] {
+    const { runsJob = () => true } = this.#platform
+    const { isFirst } = placementOf(this.runtime)
+    const jobs = this.runtime.work.jobs.filter(
+      ({ name, schedule }) => runsJob(name) && (schedule === undefined || isFirst),
+    )
+    if (jobs.length === 0) return undefined
+    return createJobRunner(this.runtime, jobs, {
+      engine: this.#jobs,
+      calls: this.#calls,
+      createRunAttempt: (options) => createRunAttempt(options, this.#workflows),
+    })
+  }
+
+  /** Continues after the tables were truncated under the running worker. */
+  async #reinitialize(): Promise<void> {
+    const { database, work } = this.runtime
+    // With the mark, no table has to be locked while the worker uses it.
+    await database.transaction({ timeoutMs: 10_000 }, markIfTruncated)
+    await claimSchema(database, work.name, { jobs: work.jobs })
+    if (await reinitializeIfEmptied(database))
+      createLogger(this.runtime).warn(REINITIALIZED_MESSAGE)
   }
 
   #poolUsage(): PoolUsage | undefined {
-    const usage = this.#options.connections.usage?.()
-    const waiting = this.context.database.share?.waiting ?? 0
+    const usage = this.#platform.connections.usage?.()
+    const waiting = this.runtime.database.share?.waiting ?? 0
     return usage && { ...usage, waiting: usage.waiting + waiting }
   }
 
-  async #measure(timeoutMs: number): Promise<DatabaseSnapshot> {
-    const { database, system, service } = this.context
-    const [core, ...parts] = await Promise.all([
-      measureDatabase(database, system, service, timeoutMs),
-      ...this.#installed.flatMap((each) => each.measure?.(timeoutMs) ?? []),
+  async #measure(timeoutMs: number): Promise<WorkSnapshot> {
+    const { database, work } = this.runtime
+    const [snapshot, jobs, ...added] = await Promise.all([
+      measureDatabase(database, work, timeoutMs),
+      this.#has(JOB_TABLES) ? measureJobs(this.runtime, timeoutMs) : [],
+      ...this.#installedExtensions().flatMap((each) => each.measure?.(timeoutMs) ?? []),
     ])
-    for (const part of parts) Object.assign(core, part)
-    const orphaned = this.#orphanMonitor?.counts ?? []
-    return orphaned.length === 0 ? core : { ...core, orphaned }
+    const orphaned = this.#active?.orphanMonitor.counts ?? []
+    return Object.assign(
+      snapshot,
+      jobs.length > 0 && { jobs },
+      ...added,
+      orphaned.length > 0 && { orphaned },
+    )
   }
 
-  async #explained<T>(work: () => Promise<T>): Promise<T> {
+  async #explained<T>(step: () => Promise<T>): Promise<T> {
     try {
-      return await work()
+      return await step()
     } catch (error) {
-      throw await explainStandbyWait(this.context.database, error)
+      throw await explainStandbyWait(this.runtime.database, error)
     }
   }
 }
 
-function verifyRole({ role = 'all', service, database }: ServiceContext): void {
-  if (role === 'all' || !database.exclusive) return
-  throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `HOLDFAST_ROLE leaves work to other processes, but they cannot open the embedded database of '${service.name}'`,
-    fix: 'Unset HOLDFAST_ROLE, or set DATABASE_URL to a PostgreSQL server.',
-  })
+/** The parts that depend on which tables exist. */
+interface Active {
+  readonly loops: readonly BackgroundWorker[]
+  readonly jobRunner: ReturnType<typeof createJobRunner> | undefined
+  readonly orphanMonitor: OrphanMonitor
 }

@@ -10,14 +10,13 @@ import { dependency, type Dependency, replace } from '../model/dependency.ts'
 import type { Schema } from '../model/schema.ts'
 import { service, type Service } from '../../services/model/service.ts'
 import { sql } from '../model/executor.ts'
-import { system } from '../../services/model/system.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { borrowPool } from './borrowed-pool.ts'
 import {
   checkConfigurations,
   checkReplacements,
   type DependencySources,
-  ServiceDependencies,
+  Dependencies,
 } from './dependencies.ts'
 
 const db = sql({ migrations: new URL('file:///nowhere/') })
@@ -32,12 +31,12 @@ function create(dependencies: readonly Dependency[], sources: DependencySources 
   const world = new ManualWorld()
   return {
     world,
-    running: new ServiceDependencies(declare(dependencies), world.timers, sources, pool),
+    running: new Dependencies(declare(dependencies), world.timers, sources, pool),
   }
 }
 
 const listing = (...lists: (readonly Dependency[])[]) =>
-  system('s', { services: lists.map((each, index) => declare(each, `s${index}`)) })
+  lists.map((dependencies) => ({ dependencies }))
 
 const never = (): Promise<never> => new Promise(() => {})
 
@@ -88,7 +87,7 @@ test('a dependency can use only those that are listed before it', async () => {
   await running.open()
 
   assert.equal(running.use(second), 2)
-  assert.throws(() => running.use(dependency('first', () => 'other')), /does not list it/)
+  assert.throws(() => running.use(dependency('first', () => 'other')), /it is not listed/)
   await assert.rejects(create([second, first]).running.open(), /before it is created/)
   assert.throws(() => declare([first, first]), /two dependencies have the name 'first'/)
 })
@@ -108,7 +107,7 @@ test('an override must match exactly one declaration', () => {
   const fake = replace(mailer, () => 2)
 
   checkReplacements(listing([mailer], [mailer]), [fake])
-  assert.throws(() => checkReplacements(listing([]), [fake]), /no service lists/)
+  assert.throws(() => checkReplacements(listing([]), [fake]), /no listed dependency/)
   assert.throws(() => checkReplacements(listing([mailer]), [fake, fake]), /replaced twice/)
   assert.throws(
     () => checkReplacements(listing([mailer], [dependency('mailer', () => '')]), [fake]),
@@ -153,7 +152,7 @@ test('D4: a service reports all its configurations and closes earlier dependenci
 })
 
 test('D4: each configuration of a system is reported once, unless it is replaced', async () => {
-  const { services } = listing([mail], [mail, fees])
+  const services = listing([mail], [mail, fees])
   const { timers } = new ManualWorld()
 
   await assert.rejects(checkConfigurations(services, timers, {}), { detail: BOTH_PROBLEMS })

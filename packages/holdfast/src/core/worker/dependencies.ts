@@ -1,28 +1,20 @@
 /**
- * Creates and closes the application dependencies of one running service.
+ * Creates and closes the application dependencies of one worker.
  *
  * Invariants:
  *   D1. Dependencies are created once, in the order of their declaration, and closed in reverse.
- *   D2. Every instance that was created is closed once, even if startup fails, if the service drains
+ *   D2. Every instance that was created is closed once, even if startup fails, if the worker drains
  *       while it starts, or if another `close` fails.
  *   D3. Each `create` and `close` has a timeout.
  *   D4. The error for an invalid configuration also lists all other invalid configurations.
  */
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { throwUnlisted } from '../runtime/use.ts'
 import { withTimeout } from '../base/async/with-timeout.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
-import type {
-  Dependency,
-  DependencyContext,
-  Environment,
-  PgPool,
-  Replacement,
-  Use,
-} from '../model/dependency.ts'
+import type { Dependency, Environment, PgPool, Replacement, Use } from '../model/dependency.ts'
 import { invalidConfiguration } from '../model/configuration.ts'
-import type { Service } from '../../services/model/service.ts'
-import type { System } from '../../services/model/system.ts'
+import type { Work } from '../runtime/work.ts'
 import type { Timers } from '../base/world/world.ts'
 
 const CREATE_MS_MAX = 30_000
@@ -42,26 +34,23 @@ interface Instance {
   readonly source: Dependency
 }
 
-/** Keeps the service's internals out of the public `DependencyContext`. */
-const creators = new WeakMap<DependencyContext, ServiceContext>()
-
-/** Returns the running service that has passed this context to a dependency's `create`. */
-export function serviceCreating(context: DependencyContext): ServiceContext | undefined {
-  return creators.get(context)
-}
-
-/** The instances of one service's dependencies. */
-export class ServiceDependencies {
-  readonly #service: Service
+/** The instances of one worker's dependencies. */
+export class Dependencies {
+  readonly #work: Pick<Work, 'name' | 'dependencies'>
   readonly #timers: Timers
   readonly #sources: DependencySources
   readonly #pool: PgPool
   readonly #instances = new Map<Dependency, Instance>()
   #opening: Promise<void> | undefined
 
-  constructor(service: Service, timers: Timers, sources: DependencySources, pool: PgPool) {
+  constructor(
+    work: Pick<Work, 'name' | 'dependencies'>,
+    timers: Timers,
+    sources: DependencySources,
+    pool: PgPool,
+  ) {
     this.#pool = pool
-    this.#service = service
+    this.#work = work
     this.#timers = timers
     this.#sources = sources
   }
@@ -71,16 +60,16 @@ export class ServiceDependencies {
     const instance = this.#instances.get(dependency)
     // The value comes from this declaration, or from an override of the same type.
     if (instance !== undefined) return instance.value as T
-    if (!this.#service.dependencies.includes(dependency)) throwUnlisted(dependency)
+    if (!this.#work.dependencies.includes(dependency)) throwUnlisted(dependency)
     throw new HoldfastError('HF_DECLARATION_INVALID', {
       detail: `the dependency '${dependency.name}' is used before it is created or after it is closed`,
-      fix: 'In the `dependencies` of the service, list it before the dependencies that use it.',
+      fix: 'In `dependencies`, list it before the dependencies that use it.',
     })
   }
 
   /** Creates the instances. @throws HF_CONFIG_INVALID, HF_DEPENDENCY_FAILED (effect none) */
-  open(running?: ServiceContext): Promise<void> {
-    return (this.#opening ??= this.#createAll(running))
+  open(runtime?: Runtime): Promise<void> {
+    return (this.#opening ??= this.#createAll(runtime))
   }
 
   /** Closes the instances, and returns the names of those that failed to close. Never rejects. */
@@ -94,25 +83,22 @@ export class ServiceDependencies {
     return failed
   }
 
-  async #createAll(running: ServiceContext | undefined): Promise<void> {
-    for (const dependency of this.#service.dependencies) {
+  async #createAll(runtime: Runtime | undefined): Promise<void> {
+    for (const dependency of this.#work.dependencies) {
       const source = sourceOf(dependency, this.#sources)
-      this.#instances.set(dependency, await this.#createInstance(source, running))
+      this.#instances.set(dependency, await this.#createInstance(source, runtime))
     }
   }
 
-  async #createInstance(
-    source: Dependency,
-    running: ServiceContext | undefined,
-  ): Promise<Instance> {
-    const service = this.#service.name
+  async #createInstance(source: Dependency, runtime: Runtime | undefined): Promise<Instance> {
+    const service = this.#work.name
     const context = {
       env: this.#sources.environment ?? {},
       use: this.use,
       service,
       pool: this.#pool,
+      '~runtime': runtime,
     }
-    if (running !== undefined) creators.set(context, running)
     const creating = (async () => ({ value: await source.create(context), source }))()
     try {
       return await withTimeout(this.#timers, CREATE_MS_MAX, creating)
@@ -121,14 +107,14 @@ export class ServiceDependencies {
       creating.then(async (late) => this.#closeInstance(late)).catch(() => {})
       // The configurations that come later may be invalid too (D4).
       if (source['~check'] !== undefined && isHoldfastError(cause, 'HF_CONFIG_INVALID'))
-        await checkConfigurations([this.#service], this.#timers, this.#sources)
+        await checkConfigurations([this.#work], this.#timers, this.#sources)
       if (
         isHoldfastError(cause, 'HF_CONFIG_INVALID') ||
         isHoldfastError(cause, 'HF_DECLARATION_INVALID')
       )
         throw cause
       throw new HoldfastError('HF_DEPENDENCY_FAILED', {
-        detail: `service '${service}' could not create '${source.name}'`,
+        detail: `'${service}' could not create '${source.name}'`,
         cause,
       })
     }
@@ -148,16 +134,16 @@ function sourceOf(dependency: Dependency, { replacements = [] }: DependencySourc
 }
 
 /**
- * Checks all configurations of the services, except replaced ones, without creating a dependency.
+ * Checks all configurations of the workers, except replaced ones, without creating a dependency.
  *
  * @throws HF_CONFIG_INVALID (effect none) with the problems of all of them (D4).
  */
 export async function checkConfigurations(
-  services: readonly Service[],
+  works: readonly Pick<Work, 'dependencies'>[],
   timers: Timers,
   sources: DependencySources,
 ): Promise<void> {
-  const declared = new Set(services.flatMap(({ dependencies }) => dependencies))
+  const declared = new Set(works.flatMap(({ dependencies }) => dependencies))
   const checks = [...declared].map(async (dependency) => {
     const { name, '~check': check } = sourceOf(dependency, sources)
     if (check === undefined) return undefined
@@ -176,17 +162,17 @@ export async function checkConfigurations(
  * @throws HF_CONFIG_INVALID (effect none)
  */
 export function checkReplacements(
-  { services }: System,
+  works: readonly Pick<Work, 'dependencies'>[],
   replacements: readonly Replacement[] = [],
 ): void {
-  const declared = [...new Set(services.flatMap(({ dependencies }) => dependencies))]
+  const declared = [...new Set(works.flatMap(({ dependencies }) => dependencies))]
   const seen = new Set<string>()
   for (const each of replacements) {
     if (!('~replacement' in each))
       throw invalidReplacement('each entry must be created by `replace`')
     const { name } = each['~replacement']
     const { length } = declared.filter((dependency) => dependency.name === name)
-    if (length === 0) throw invalidReplacement(`no service lists a dependency named '${name}'`)
+    if (length === 0) throw invalidReplacement(`no listed dependency is named '${name}'`)
     if (length > 1) throw invalidReplacement(`${length} different dependencies are named '${name}'`)
     if (seen.has(name)) throw invalidReplacement(`'${name}' is replaced twice`)
     seen.add(name)
@@ -196,6 +182,6 @@ export function checkReplacements(
 function invalidReplacement(problem: string): HoldfastError {
   return new HoldfastError('HF_CONFIG_INVALID', {
     detail: `replacements: ${problem}`,
-    fix: 'Pass one `replace` for each dependency to replace, and give that dependency a name that is unique in the system.',
+    fix: 'Pass one `replace` for each dependency to replace, and give that dependency a name of its own.',
   })
 }

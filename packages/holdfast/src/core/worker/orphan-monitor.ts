@@ -9,7 +9,7 @@
 import { HoldfastError } from '../base/errors/error.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { findOrphanedWork, type OrphanedWork, type OrphanSource } from '../queue/orphans.ts'
 
 const SEARCH_MS = 30_000
@@ -20,16 +20,14 @@ const DELAY_FACTOR = 50
 
 /** Watches one database. */
 export class OrphanMonitor implements BackgroundWorker {
-  /** A process that only serves requests may be the only one that is left to report. */
-  readonly startsInEveryRole = true
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #sources: readonly OrphanSource[]
   readonly #loop: BackgroundLoop
   /** The names that the last search has found, each with the monotonic time from which it may be logged. */
   #logFromMs = new Map<string, number>()
   #confirmed: readonly OrphanedWork[] = []
 
-  constructor(context: ServiceContext, sources: readonly OrphanSource[]) {
+  constructor(context: Runtime, sources: readonly OrphanSource[]) {
     this.#context = context
     this.#sources = sources
     this.#loop = new BackgroundLoop(context, {

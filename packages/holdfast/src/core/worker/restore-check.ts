@@ -7,7 +7,7 @@
  */
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { IS_CHECK_DUE, recoverFromRestore } from '../db/restore.ts'
 import { IS_UNRECORDED_SQL, markIfTruncated, registerWriter } from '../db/emptied-schema.ts'
 import { assert } from '../base/errors/assert.ts'
@@ -33,8 +33,7 @@ interface State {
 
 /** Watches one database on a PostgreSQL server. Other databases are never restored from a dump. */
 export class RestoreCheck implements BackgroundWorker {
-  readonly startsInEveryRole = true
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #loop: BackgroundLoop
   /** The latest restore that this instance has reported, or that was repaired before it started. */
   #restoredAt: string | undefined
@@ -43,7 +42,7 @@ export class RestoreCheck implements BackgroundWorker {
   #unregister: (() => void) | undefined
   readonly #reinitialize: () => Promise<void>
 
-  constructor(context: ServiceContext, reinitialize: () => Promise<void>) {
+  constructor(context: Runtime, reinitialize: () => Promise<void>) {
     this.#reinitialize = reinitialize
     this.#context = context
     this.#loop = new BackgroundLoop(context, {

@@ -1,42 +1,61 @@
 /**
- * Runs jobs, workflows and schedules inside an application that uses nothing else of Holdfast (ADR 0104).
+ * Runs jobs, workflows and schedules inside an application on Node.js (ADR 0137). This module connects a worker to the
+ * process: its environment, its database, its logs and its optional ports.
  */
-import { assert } from '../base/errors/assert.ts'
 import { HoldfastError } from '../base/errors/error.ts'
-import { Deadline } from '../base/time/deadline.ts'
 import type { Duration } from '../base/time/duration.ts'
-import { jobRuntimeOf } from '../jobs/runtime.ts'
-import { settle, type SettleOptions, type SettleResult } from '../jobs/settle.ts'
-import { databasesOf, type ServiceHost } from '../../services/host/host.ts'
-import type { RunningSystem } from '../../services/host/run-system.ts'
+import type { SettleOptions, SettleResult } from '../jobs/settle.ts'
 import { assertKnownOptions, waitOptionMs } from '../model/options.ts'
+import { defineWork, hasWork, type WorkerDeclarations } from '../runtime/work.ts'
 import {
-  hasWork,
-  type WorkerDeclarations,
-  workerSystem,
-} from '../../services/model/worker-system.ts'
-import { type PoolSettings, readPool } from '../client/application-pool.ts'
+  type DatabaseAddress,
+  locateDatabase,
+  type PoolSettings,
+} from '../client/application-pool.ts'
 import type { Holdfast } from '../client/client.ts'
-import { ON_HOST_STARTED } from '../../serve/internal-options.ts'
-import { type ServeOptions, serveWith } from '../../serve/serve.ts'
-import { watchPgPools } from '../../services/sql-clients/guard-pg-pools.ts'
+import type { InstrumentListeners } from '../telemetry/process/instruments.ts'
+import type { Environment, Replacement } from '../model/dependency.ts'
+import type { CredentialsProvider } from '../db/postgres/credentials.ts'
+import type { TelemetryListener } from '../telemetry/events.ts'
+import type { WorkerSnapshot } from '../metrics/snapshot.ts'
+import { withoutActiveSpan } from '../telemetry/process/application-sdk.ts'
+import { readWorkerConfig, readWorkerSettings, type WorkerConfig } from './worker-config.ts'
+import { CleanupStack } from '../base/async/cleanup-stack.ts'
+import { findWorkerSimulator } from './simulated-worker.ts'
+import { openObservers } from './observers.ts'
+import { reportError } from '../telemetry/report-error.ts'
+import type { LaunchedWorker, LaunchPlatform } from './launch-worker.ts'
+import { loadDriver, openApplicationDatabase } from '../client/open-database.ts'
+import { createNodeTimerWheel, nodeClock, nodeRandom } from '../base/world/node.ts'
+import { createHostedClient } from '../client/hosted-client.ts'
 
 /** Options for `startWorker`. */
-export interface WorkerOptions
-  extends
-    WorkerDeclarations,
-    Pick<
-      ServeOptions,
-      | 'environment'
-      | 'lease'
-      | 'replacements'
-      | 'databaseCredentials'
-      | 'onTelemetry'
-      | 'onError'
-      | 'logger'
-      | 'onLog'
-      | 'onSpan'
-    > {
+export interface WorkerOptions extends WorkerDeclarations, InstrumentListeners {
+  /**
+   * The environment variables, as listed in `docs/reference/library.md`. The `dependencies` read them too.
+   *
+   * @defaultValue `process.env`
+   */
+  readonly environment?: Environment
+  /**
+   * How long this process may fail to renew the lease of a running job or step before another one takes it over,
+   * from 5 seconds to 1 hour. Raise it above the longest time for which your code blocks the event loop. After a
+   * crash, the work of this process waits for that long.
+   *
+   * @defaultValue '15s'
+   */
+  readonly lease?: Duration | undefined
+  /** Replacements for the `dependencies`, created by `replace`. @defaultValue none */
+  readonly replacements?: readonly Replacement[]
+  /**
+   * Returns the current database credentials. It is called before each new connection, so it should cache what is
+   * expensive. If it fails or is too slow, the connection fails with HF_DB_UNREACHABLE (effect none).
+   *
+   * @defaultValue `DATABASE_PASSWORD_FILE` or else the URL, which also apply if it returns `undefined`
+   */
+  readonly databaseCredentials?: CredentialsProvider | undefined
+  /** Receives every telemetry event as it occurs. @defaultValue none */
+  readonly onTelemetry?: TelemetryListener
   /**
    * The application's `pg.Pool`. The worker opens its own connections with the same settings, so that a
    * busy pool cannot cost jobs their leases. If it leads to a pooler, also set `DATABASE_LISTEN_URL`.
@@ -54,7 +73,11 @@ export interface WorkerOptions
 }
 
 /** A worker that has started. */
-export interface RunningWorker extends Holdfast, Pick<RunningSystem, 'adminOrigin' | 'inspect'> {
+export interface RunningWorker extends Holdfast {
+  /** The origin of the admin port, if `HOLDFAST_ADMIN_PORT` is set. */
+  readonly adminOrigin?: string | undefined
+  /** Returns the current state of the worker and its queues. It never rejects, and takes at most about 2 seconds. */
+  inspect(): Promise<WorkerSnapshot>
   /**
    * Runs the jobs, runs, schedules and events that are due, and those that they start, and resolves when none is left. It waits
    * for a retry that is due within the time limit. It does not wait for work that is delayed, paused, rate-limited or
@@ -98,7 +121,7 @@ export const WORKER_OPTIONS: readonly string[] = [
 
 /**
  * Runs jobs, workflows, schedules and subscriptions on the application's database until `drain` is called. It creates the
- * schema `hf` there, and opens no port. Any number of processes can run the same worker.
+ * schema `hf` there, and opens no port. The database can be the coordinator of a Citus cluster. Any number of processes can run the same worker.
  *
  * @throws HF_CONFIG_INVALID, HF_DECLARATION_INVALID, HF_DB_*, HF_MIGRATION_* (effect none)
  * @example
@@ -108,58 +131,92 @@ export const WORKER_OPTIONS: readonly string[] = [
  */
 export async function startWorker(options: WorkerOptions): Promise<RunningWorker> {
   assertKnownOptions('startWorker', options, WORKER_OPTIONS)
-  const system = workerSystem(options)
-  if (!hasWork(system))
+  return withoutActiveSpan(() => intercept(options, start))
+}
+
+/** Starts a worker in place of `startWorker`, by calling `proceed`. */
+export type WorkerInterceptor = (
+  options: WorkerOptions,
+  proceed: (options: WorkerOptions) => Promise<RunningWorker>,
+) => Promise<RunningWorker>
+
+let intercept: WorkerInterceptor = (options, proceed) => proceed(options)
+
+/** Lets `holdfast dev` add its tools to a worker that an application starts. */
+export function interceptWorker(interceptor: WorkerInterceptor): void {
+  intercept = interceptor
+}
+
+async function start(options: WorkerOptions): Promise<RunningWorker> {
+  const work = defineWork(options)
+  if (!hasWork(work))
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: '`startWorker` has no job, workflow, schedule or subscription to run',
       fix: 'List them. A process that only enqueues needs no worker, and uses `connect`.',
     })
-  const connection = options.pool && (await readPool(options.pool))
-  const given = options.environment ?? process.env
-  // The application's own PORT may be a pipe, and no load balancer waits for a worker.
-  const environment = {
-    ...given,
-    ...connection?.environment,
-    PORT: '0',
-    HOLDFAST_SHUTDOWN_DELAY_MS: '0',
+  const { environment = process.env, replacements, lease, concurrency } = options
+  const config = readWorkerConfig(environment)
+  const settings = readWorkerSettings({ lease, jobConcurrency: concurrency }, environment)
+  const address = await locateDatabase('`startWorker`', options)
+  const common = { environment, replacements, settings, shutdownGraceMs: config.shutdownGraceMs }
+  const resources = new CleanupStack()
+  const simulated = findWorkerSimulator()
+  // A simulated worker opens no ports and exports no telemetry.
+  if (simulated !== undefined)
+    return toRunningWorker(
+      await simulated.startWorker({ ...common, options, driver: address.driver }),
+      resources,
+    )
+  // A process that only enqueues does not load the engines.
+  const { launchWorker } = await import('./launch-worker.ts')
+  try {
+    const observers = await openObservers(work, config, { ...options, environment }, resources)
+    const { onTelemetry } = observers.telemetry
+    const database = await openWorkerDatabase(address, config, (error) =>
+      reportError({ work, onTelemetry }, 'listen', error),
+    )
+    const launched = await launchWorker(work, { ...common, ...observers.telemetry, ...database })
+    observers.observe(launched)
+    return { ...toRunningWorker(launched, resources), adminOrigin: observers.adminOrigin }
+  } catch (error) {
+    await resources.dispose()
+    throw error
   }
-  if (!connection && !given['DATABASE_URL'])
-    throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: '`startWorker` has no database',
-      fix: "Pass the application's `pg.Pool` as `pool`, or set DATABASE_URL.",
-    })
-  watchPgPools()
-  let started: ServiceHost | undefined
-  const running = await serveWith(
-    system,
-    {
-      ...connection,
-      ...options,
-      jobConcurrency: options.concurrency,
-      environment,
-      [ON_HOST_STARTED]: (host) => void (started = host),
-    },
-    () => ({ origin: '', close: async () => {} }),
-  )
-  const { origin: _origin, services: _services, ...worker } = running
-  assert(started !== undefined, 'the service has started')
-  const { context, overrideWatcher } = databasesOf(started).first
+}
+
+/** A worker has one connection for notifications and one for the leases of its jobs, besides its pool. */
+const OTHER_CONNECTIONS = 2
+
+async function openWorkerDatabase(
+  { applicationConnections, ...address }: DatabaseAddress,
+  config: WorkerConfig,
+  onListenError: (error: HoldfastError) => void,
+): Promise<Pick<LaunchPlatform, 'world' | 'connections' | 'database'>> {
+  const { connectPostgres, fitPoolSize } = await loadDriver()
+  const poolSize =
+    config.poolSize ?? (await fitPoolSize(address, 1, applicationConnections + OTHER_CONNECTIONS))
+  const listen =
+    config.listenUrl === undefined ? undefined : { url: config.listenUrl, onError: onListenError }
+  const connections = connectPostgres({ ...address, poolSize, listen })
+  const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
+  return { world, connections, database: await openApplicationDatabase(connections, world) }
+}
+
+function toRunningWorker(launched: LaunchedWorker, resources: CleanupStack): RunningWorker {
+  const { worker } = launched
+  const { work } = worker.runtime
+  let draining: Promise<void> | undefined
   return {
-    ...worker,
-    async settle(settleOptions) {
-      // A pause that has just begun or ended must apply already.
-      if (context.shutdown?.deadline === undefined) await overrideWatcher.verify()
-      return settle(context, jobRuntimeOf(context).runner, settleOptions)
-    },
-    async drain(drainOptions) {
+    ...createHostedClient({ name: work.name, works: [work] }, () => worker),
+    inspect: () => launched.inspect(),
+    settle: (options) => worker.settle(options),
+    async drain(options) {
       // As a listener of `process`, it receives the name of a signal.
-      const limits = typeof drainOptions === 'object' ? drainOptions : {}
+      const limits = typeof options === 'object' ? options : {}
       assertKnownOptions('drain', limits, ['timeout'])
       const { timeout } = limits
       const graceMs = timeout === undefined ? undefined : waitOptionMs('drain', 'timeout', timeout)
-      if (graceMs !== undefined && context.shutdown !== undefined)
-        context.shutdown.deadline ??= Deadline.in(context.world.clock, graceMs)
-      return running.drain()
+      return (draining ??= launched.drain(graceMs).finally(() => resources.dispose()))
     },
   }
 }

@@ -98,14 +98,14 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
     const stored = await showRun(database, nameOf(call))
     const row = { ...stored, name: WORKFLOW_JOB_PREFIX + stored.name }
     const waitsFor = [...(await readWaitReasons(call, database, row)), ...explainSteps(stored)]
-    const run = withCurrentName(call.service, stored)
+    const run = withCurrentName(call.work, stored)
     const dismissal = await readDismissal(database, row)
     return { ...(call.canReadPayloads ? run : withoutPayloads(run)), ...dismissal, waitsFor }
   }),
   'workflows.check': {
     ...read(['other'], async (call) => {
       const others = readList(call, 'other')
-      const checks = await onEachDatabase(call, (each) => checkRuns(each, call.service, others))
+      const checks = await onEachDatabase(call, (each) => checkRuns(each, call.work, others))
       const sum = (field: 'checked' | 'unfitCount' | 'parkedCount'): number =>
         checks.reduce((total, each) => total + each[field], 0)
       return {
@@ -164,10 +164,10 @@ async function reportLeftOver(call: OperationCall, database: Database): Promise<
   // The change has committed, so it must not fail now. The list of unmatched runs still has the events.
   const run = await showRun(database, nameOf(call)).catch(() => undefined)
   if (run === undefined || run.events === 0) return
-  call.running.first.context.onTelemetry({
+  call.running[0]?.runtime.onTelemetry({
     type: 'workflow',
-    service: call.service.name,
-    workflow: withCurrentName(call.service, run).name,
+    service: call.work.name,
+    workflow: withCurrentName(call.work, run).name,
     id: run.id,
     change: 'event-left-over',
     step: undefined,
@@ -198,7 +198,7 @@ async function repair(call: OperationCall): Promise<RepairReport> {
     isDryRun: parameters.flag('dryRun') === true,
     isPreview: parameters.flag('listRisks') === true,
     revision: parameters.optionalText('revision'),
-    repeatableJobs: listRepeatable(call.service.jobs),
+    repeatableJobs: listRepeatable(call.work.jobs),
   }
   if (request.isPreview && !request.isDryRun)
     throw usageError("the parameter 'listRisks' needs 'dryRun'")
@@ -246,7 +246,7 @@ function readAssumption(call: OperationCall, { filter }: RunTarget): Assumption 
  * run is not found either. A shard that is down matters only if no other has the run.
  */
 async function findOwner(call: OperationCall): Promise<Database> {
-  if (call.service.db.sharding === undefined) return call.database
+  if (call.work.db.sharding === undefined) return call.database
   const { name, id } = nameOf(call)
   const lookups = call.databases.map(async (database) => {
     const { rows } = await database.query<{ bucket: number; isOwned: boolean }>(
@@ -271,7 +271,7 @@ async function findOwner(call: OperationCall): Promise<Database> {
 }
 
 function present<Run extends WorkflowSummary>(call: OperationCall, run: Run): Run {
-  return withCurrentName(call.service, call.canReadPayloads ? run : redact(run))
+  return withCurrentName(call.work, call.canReadPayloads ? run : redact(run))
 }
 
 function redact<Run extends WorkflowSummary>(run: Run): Run {

@@ -5,7 +5,7 @@
 import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
 import { assert } from '../base/errors/assert.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
-import type { EdgeOperation } from '../../calls/model/edge.ts'
+import type { EdgeOperation } from '../model/service-types.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Action, halt, withAttempts } from './outcomes.ts'
 import { type Circumstances, isTransactional } from './plan.ts'

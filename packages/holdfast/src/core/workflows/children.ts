@@ -14,8 +14,7 @@ import { isHoldfastError } from '../base/errors/error.ts'
 import type { Database, Transaction } from '../db/database.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
-import { usesReceipts } from '../../services/context/receipts.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { CANCEL_SQL, setStatusSql } from '../queue/transitions.ts'
 import { describeIssues } from '../model/schema.ts'
 import { capture, captureForKey, writeStored } from '../model/serialization/serialize.ts'
@@ -31,15 +30,15 @@ import type { Journal } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import { type InputOf, reviveChildren } from './repaired-children.ts'
 import type { ChildRequest } from './requests.ts'
-import type { WorkflowRuntime } from './runtime.ts'
+import type { WorkflowEngine } from './engine.ts'
 import { type Children, type PivotState, taskOf } from './states.ts'
 import { cancelDescendants, PARENT_REASON, type Query, readDescendants } from './tree.ts'
 import { describeProblem, encodeResult, workflowValues } from './values.ts'
 
 /** The context of one transaction in which a step looks at its children. */
 export interface ChildLook extends Action<ChildRequest> {
-  readonly serviceContext: ServiceContext
-  readonly runtime: WorkflowRuntime
+  readonly runtime: Runtime
+  readonly engine: WorkflowEngine
   readonly tx: Transaction
   /** The transaction as the application uses it. */
   readonly executor: unknown
@@ -164,21 +163,21 @@ export async function findQuietSteps(
 
 /** Cancels the descendants of the steps with these keys, or else returns the state of their pivots. */
 export async function stopDescendants(
-  { tx, runtime }: Pick<ChildLook, 'tx' | 'runtime'>,
+  { tx, engine }: Pick<ChildLook, 'tx' | 'engine'>,
   keys: readonly string[],
 ): Promise<PivotState | undefined> {
   const { pivot, names } = await cancelDescendants(
     queryIn(tx),
     await readDescendants(queryIn(tx), keys),
   )
-  for (const name of names) tx.afterCommit(() => runtime.jobs.announce(name))
+  for (const name of names) tx.afterCommit(() => engine.jobs.announce(name))
   return pivot
 }
 
 /** Looks at the step's children, and starts, cancels or compensates the next ones. */
 export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
   const outcome = await advance(look)
-  if (outcome.kind !== 'waiting' && usesReceipts(look.serviceContext.system)) {
+  if (outcome.kind !== 'waiting' && look.runtime.work.receipts !== undefined) {
     const { rows } = await query<{ receipt: string }>(look, READ_RECEIPTS)
     const receipts = rows.map(({ receipt }) => receipt)
     if (receipts.length > 0) look.tx.beforeCommit(addReceipts(look.parent, receipts))
@@ -187,8 +186,8 @@ export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
 }
 
 async function advance(look: ChildLook): Promise<StepOutcome> {
-  const { request, entry, serviceContext, runtime, tx } = look
-  const access = runtime.jobs.open(serviceContext, tx, request.job)
+  const { request, entry, runtime, engine, tx } = look
+  const access = engine.jobs.open(runtime, tx, request.job)
   const mayUndo = request.workflow !== undefined && !request.keepsCompleted
   const children = {
     ...(entry.children ?? {
@@ -396,7 +395,7 @@ async function matchItems(
     return () => undefined
   if (children.isExhausted && items.length !== children.started + children.invalid)
     throw invalidValue(ITEMS_CHANGED)
-  const runs = workflow && look.runtime.open(look.serviceContext, look.tx, workflow)
+  const runs = workflow && look.engine.open(look.runtime, look.tx, workflow)
   const inputs = new Map<string, string | undefined>()
   for (const [position, input] of items.entries()) {
     const key = keyOfItem(look, position, input)
@@ -453,7 +452,7 @@ async function start(
     )
     return errors
   }
-  const runs = look.runtime.open(look.serviceContext, look.tx, workflow)
+  const runs = look.engine.open(look.runtime, look.tx, workflow)
   const rows = await convert((input, key) => toRunRow(runs, input, key))
   const { taken } = await insertRuns(runs, rows, parent)
   const conflicts = taken.map(({ run_id: id }) =>

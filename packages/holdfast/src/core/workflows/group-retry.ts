@@ -98,12 +98,12 @@ async function retryOne(
   run: RunTarget,
   subject: string,
 ): Promise<RepairOutcome> {
-  const { database, parameters, service, world, canReadPayloads } = call
+  const { database, parameters, work, world, canReadPayloads } = call
   const request = {
     ...run,
     allow: readAllowed(parameters),
     isDryRun: parameters.flag('dryRun') === true,
-    repeatableJobs: listRepeatable(service.jobs),
+    repeatableJobs: listRepeatable(work.jobs),
   }
   // Each run has its own audit entry, which its timeline shows.
   const operator = { ...call.operator, entryId: uuid(world.random, world.clock.wallMs()) }

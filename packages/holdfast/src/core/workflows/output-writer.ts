@@ -10,7 +10,7 @@
  */
 import { queryByIndex } from '../db/planner-settings.ts'
 import { StoredValues } from '../runtime/background/stored-values.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { Lease } from '../queue/kind.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { withShortLockWaits } from '../jobs/lock-waits.ts'
@@ -69,7 +69,7 @@ interface Batch {
 
 /** What a writer needs from its attempt. */
 export interface OutputOptions {
-  readonly serviceContext: ServiceContext
+  readonly runtime: Runtime
   readonly workflow: Workflow
   readonly lease: Lease
   /** Repeats a write while the database is unavailable. */
@@ -122,7 +122,7 @@ export class OutputWriter {
   }
 
   #add(step: string, text: string): Batch {
-    const { timers } = this.#options.serviceContext.world
+    const { timers } = this.#options.runtime.world
     this.#batch ??= {
       steps: [],
       texts: [],
@@ -148,9 +148,9 @@ export class OutputWriter {
   }
 
   async #append({ steps, texts }: Batch): Promise<void> {
-    const { serviceContext, lease, persist, onSaved } = this.#options
+    const { runtime, lease, persist, onSaved } = this.#options
     const { name, tenant, id, owner } = lease
-    const database = withShortLockWaits(serviceContext.database)
+    const database = withShortLockWaits(runtime.database)
     const query = (text: string, ...params: unknown[]) =>
       persist(() => queryByIndex<{ last: number }>(database, { text, params }))
     const last = this.#last ?? (await query(SELECT_LAST, id)).rows[0]?.last ?? 0

@@ -19,10 +19,10 @@ import type { Database } from '../db/database.ts'
 import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { toStoredText } from '../runtime/background/stored-values.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { selectStoredNames } from '../queue/orphans.ts'
 import type { Principal } from '../model/principal.ts'
-import type { Service } from '../../services/model/service.ts'
+import type { Work } from '../runtime/work.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { createLogger } from '../telemetry/logger.ts'
@@ -160,7 +160,7 @@ const SELECT_WORKFLOW_NAMES = `
   where starts_with(name, '${WORKFLOW_JOB_PREFIX}')`
 
 /** Returns 0 if the service does not declare the name. */
-function declaredVersion({ jobs }: Service, jobName: string): number {
+function declaredVersion({ jobs }: Work, jobName: string): number {
   return jobs.find(({ name }) => name === jobName)?.version ?? 0
 }
 
@@ -168,12 +168,12 @@ function declaredVersion({ jobs }: Service, jobName: string): number {
 class Checker {
   readonly uncheckedSteps = new Set<string>()
   readonly #database: Database
-  readonly #service: Service
+  readonly #work: Work
   readonly #isSample: boolean
 
-  constructor(database: Database, service: Service, { isSample }: { readonly isSample: boolean }) {
+  constructor(database: Database, work: Work, { isSample }: { readonly isSample: boolean }) {
     this.#database = database
-    this.#service = service
+    this.#work = work
     this.#isSample = isSample
   }
 
@@ -214,10 +214,10 @@ class Checker {
     for (let from = 0; from < keys.length; from += PAGE_RUNS) {
       const page = JSON.stringify(keys.slice(from, from + PAGE_RUNS))
       for (const run of await this.query<StoredRun>(SELECT_RUNS, jobName, page)) {
-        if (this.#isSample && run.version > declaredVersion(this.#service, jobName)) continue
+        if (this.#isSample && run.version > declaredVersion(this.#work, jobName)) continue
         const { tenant, id, runId, isParked, savedBy, wakes, input, checkpoint } = run
         const journal = toJournal(checkpoint, run.archive)
-        const problem = await findProblem(this.#service, name, run, journal, unchecked)
+        const problem = await findProblem(this.#work, name, run, journal, unchecked)
         const digest = hash('sha256', `${id} ${wakes} ${input} ${checkpoint}`, 'base64url')
         yield [{ jobName, run: { tenant, id, digest }, runId, isParked, savedBy, problem }, journal]
       }
@@ -236,12 +236,9 @@ function isUnfit({ problem }: Verdict): boolean {
   return problem !== undefined
 }
 
-function toUnfitRun(
-  service: Service,
-  { jobName, runId, problem = '', isParked }: Verdict,
-): UnfitRun {
+function toUnfitRun(work: Work, { jobName, runId, problem = '', isParked }: Verdict): UnfitRun {
   const name = jobName.slice(WORKFLOW_JOB_PREFIX.length)
-  return withCurrentName(service, { name, id: runId, problem, isParked })
+  return withCurrentName(work, { name, id: runId, problem, isParked })
 }
 
 /**
@@ -252,14 +249,14 @@ function toUnfitRun(
  */
 export async function checkRuns(
   database: Database,
-  service: Service,
+  work: Work,
   others: readonly string[],
 ): Promise<ReleaseCheck> {
-  const checker = new Checker(database, service, { isSample: false })
+  const checker = new Checker(database, work, { isSample: false })
   const result = { checked: 0, unfitCount: 0, parkedCount: 0, unfit: new Array<UnfitRun>() }
   const { rows } = await database.query<{ name: string }>(SELECT_WORKFLOW_NAMES)
   for (const { name } of rows) {
-    const isMissing = declaredVersion(service, name) === 0
+    const isMissing = declaredVersion(work, name) === 0
     if (isMissing && others.includes(name.slice(WORKFLOW_JOB_PREFIX.length))) continue
     let last: Key | undefined = { tenant: '', id: '0'.repeat(32) }
     while (last !== undefined) {
@@ -270,7 +267,7 @@ export async function checkRuns(
         result.checked += 1
         const counter = verdict.isParked ? 'parkedCount' : 'unfitCount'
         if (isUnfit(verdict) && (result[counter] += 1) <= LISTED_MAX)
-          result.unfit.push(toUnfitRun(service, verdict))
+          result.unfit.push(toUnfitRun(work, verdict))
       }
       last = keys.at(-1)
     }
@@ -279,20 +276,20 @@ export async function checkRuns(
 }
 
 async function findProblem(
-  service: Service,
+  work: Work,
   name: string,
   run: StoredRun,
   journal: Journal,
   unchecked: Set<string>,
 ): Promise<string | undefined> {
-  const workflow = service.workflows.find((each) => each.storedName === name)
+  const workflow = work.workflows.find((each) => each.storedName === name)
   if (workflow === undefined)
     return (
       `The workflow is not in this code's \`workflows\`. If you have renamed it, add \`storedName: '${name}'\`. ` +
       `If another program runs it, pass \`--other ${name}\``
     )
   const replay = await Replay.of(
-    { ...run, service, workflow, principal: run.principal ?? undefined },
+    { ...run, work, workflow, principal: run.principal ?? undefined },
     journal,
   )
   await replay.checkEvents(run.events, journal)
@@ -334,13 +331,13 @@ interface Admission extends Pick<ReleaseCheck, 'uncheckedSteps'> {
  */
 export async function checkRelease(
   database: Database,
-  service: Service,
+  work: Work,
   release?: string,
 ): Promise<Admission> {
-  const checker = new Checker(database, service, { isSample: true })
+  const checker = new Checker(database, work, { isSample: true })
   const fitted = new Map<Workflow, readonly RunVersion[]>()
   let verdicts: readonly Verdict[] = []
-  for (const workflow of service.workflows) {
+  for (const workflow of work.workflows) {
     const { name, version } = workflow.job
     const sample = await checker.query<Key & { isFinished: boolean }>(SELECT_SAMPLE, name, version)
     const keys = Map.groupBy(sample, ({ isFinished }) => isFinished)
@@ -357,7 +354,7 @@ export async function checkRelease(
     verdicts = verdicts.concat(unfinished)
   }
   const unfit = verdicts.filter((each) => isUnfit(each) && !each.isParked)
-  for (const workflow of devHooks.acceptsAnyRelease?.() === true ? [] : service.workflows) {
+  for (const workflow of devHooks.acceptsAnyRelease?.() === true ? [] : work.workflows) {
     const { name } = workflow.job
     const own = unfit.filter(({ jobName }) => jobName === name)
     const [first] = own
@@ -372,7 +369,7 @@ export async function checkRelease(
     )
       throw new HoldfastError('HF_WORKFLOW_RELEASE_REFUSED', {
         detail:
-          `${unfit.length} of ${verdicts.length} checked runs of service '${service.name}' do not fit, ` +
+          `${unfit.length} of ${verdicts.length} checked runs of service '${work.name}' do not fit, ` +
           `such as '${workflow.name}' with the ID '${toStoredText(first.runId)}'. ${first.problem}`,
       })
   }
@@ -411,23 +408,23 @@ const OFFER_PARKED = `
       for no key update skip locked))`
 
 /** Checks and records a service's start, and returns the ID of the record. @throws the errors of `checkRelease` */
-export async function admitRelease(context: ServiceContext): Promise<string | undefined> {
-  const { database, service, worker, onTelemetry } = context
-  if (service.workflows.length === 0) return undefined
-  const { unfit, fitted, uncheckedSteps } = await checkRelease(database, service, worker?.release)
-  const start = await recordStart(database, fitted, worker?.release)
+export async function admitRelease(context: Runtime): Promise<string | undefined> {
+  const { database, work, settings, onTelemetry } = context
+  if (work.workflows.length === 0) return undefined
+  const { unfit, fitted, uncheckedSteps } = await checkRelease(database, work, settings?.release)
+  const start = await recordStart(database, fitted, settings?.release)
   if (uncheckedSteps.length > 0 && start.isChanged)
     createLogger(context).warn(describeUncheckedSteps(uncheckedSteps))
-  const jobs = service.workflows.map(({ job }) => job)
+  const jobs = work.workflows.map(({ job }) => job)
   await database.query(OFFER_PARKED, [
     jobs.map(({ name }) => name),
     jobs.map(({ version }) => version),
   ])
   for (const verdict of unfit.slice(0, LISTED_MAX)) {
-    const { name, id, problem } = toUnfitRun(service, verdict)
+    const { name, id, problem } = toUnfitRun(work, verdict)
     const detail = CANNOT_CONTINUE + problem
     await database.query(PARK, [verdict.jobName, id, detail])
-    const run = { service: service.name, workflow: name, id, step: undefined, traceId: undefined }
+    const run = { service: work.name, workflow: name, id, step: undefined, traceId: undefined }
     onTelemetry({ type: 'workflow', ...run, change: 'stuck', detail, mayBeDeploying: true })
   }
   return start.id

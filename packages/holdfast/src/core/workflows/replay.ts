@@ -18,12 +18,12 @@ import { toDate } from '../base/world/timestamp.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 import { describeError, toStoredKey, toStoredText } from '../runtime/background/stored-values.ts'
 import { deepFreeze } from '../model/freeze.ts'
-import type { EdgeOperation } from '../../calls/model/edge.ts'
+import type { EdgeOperation } from '../model/service-types.ts'
 import { jobOperation } from '../model/jobs/job.ts'
 import type { JobProgress } from '../model/jobs/job-client.ts'
 import type { Principal } from '../model/principal.ts'
-import { Refused } from '../../calls/model/outcome.ts'
-import type { Service } from '../../services/model/service.ts'
+import { Refused } from '../model/refused.ts'
+import type { Work } from '../runtime/work.ts'
 import { StepFailed } from '../model/workflows/step-failed.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { currentContext, runInContext, type WorkflowScope } from '../telemetry/context.ts'
@@ -45,7 +45,7 @@ import { decodeResult, describeProblem, workflowValues } from './values.ts'
 
 /** What a function runs with, besides its journal. */
 export interface ReplaySource {
-  readonly service: Service
+  readonly work: Work
   readonly workflow: Workflow
   /** The ID with its tenant. */
   readonly runId: string
@@ -369,8 +369,8 @@ export class Replay {
   }
 
   #start(input: unknown): void {
-    const { service, workflow, principal } = this.#source
-    const operation = jobOperation(service.name, workflow.job)
+    const { work, workflow, principal } = this.#source
+    const operation = jobOperation(work.name, workflow.job)
     const context = { trace: NO_TRACE, deadline: undefined, operation, principal }
     // The function was declared for these steps and this input.
     const run = async (): Promise<unknown> => workflow.run?.(this.#steps() as never, input as never)
@@ -466,8 +466,8 @@ export class Replay {
 
   /** Returns the object `w` that the function receives. */
   #steps(): object {
-    const { service, workflow, runId, principal, tenant, slotMs } = this.#source
-    const build = new RequestBuilder(service, workflow)
+    const { work, workflow, runId, principal, tenant, slotMs } = this.#source
+    const build = new RequestBuilder(work, workflow)
     const run =
       (kind: FunctionRequest['kind']) =>
       (name: string, work: FunctionRequest['work'], options: Options = {}) =>

@@ -43,7 +43,7 @@ export class RunReporter {
   readonly #context: OperationContext
 
   constructor(options: AttemptOptions, workflow: Workflow, cycleOf: () => number) {
-    const { serviceContext, claimed } = options
+    const { runtime, claimed } = options
     const { traceparent, principal } = claimed.context
     this.#options = options
     this.#cycleOf = cycleOf
@@ -55,7 +55,7 @@ export class RunReporter {
     this.#context = {
       trace,
       deadline: undefined,
-      operation: jobOperation(serviceContext.service.name, workflow.job),
+      operation: jobOperation(runtime.work.name, workflow.job),
       principal,
       tenant: claimed.tenant || undefined,
       background: { kind: 'workflows' },
@@ -63,12 +63,11 @@ export class RunReporter {
   }
 
   #findOrStartTrace(given: Trace | undefined): Trace {
-    const { serviceContext, claimed } = this.#options
+    const { runtime, claimed } = this.#options
     const saved: Partial<Header> = JSON.parse(claimed.checkpoint ?? '{}')
-    const ids =
-      parseTraceparent(saved.traceparent) ?? given ?? newTrace(serviceContext.world.random)
+    const ids = parseTraceparent(saved.traceparent) ?? given ?? newTrace(runtime.world.random)
     if (!isUndecided(ids)) return ids
-    const span = serviceContext.tracer?.start(undefined, {
+    const span = runtime.tracer?.start(undefined, {
       name: `run ${this.#workflow}`,
       kind: 'internal',
       attributes: {
@@ -95,7 +94,7 @@ export class RunReporter {
     { entry, isCompensation }: Action,
     work: (scope: WorkflowScope) => Promise<T>,
   ): Promise<{ readonly outcome: T; readonly traceId: string }> {
-    const { world, tracer } = this.#options.serviceContext
+    const { world, tracer } = this.#options.runtime
     const { name: step, kind, children } = entry
     if (children === undefined || isCompensation)
       this.report({ change: isCompensation ? 'compensation-started' : 'step-started', entry })
@@ -176,14 +175,14 @@ export class RunReporter {
   }
 
   report({ change, entry, detail, code }: Notice): void {
-    const { service, onTelemetry } = this.#options.serviceContext
+    const { work, onTelemetry } = this.#options.runtime
     const cycle = this.#cycleOf()
     const { statistics, claimed } = this.#options
     if (change === 'step-failed') statistics?.count(claimed.name, 'errors')
     if (change === 'stuck') statistics?.count(claimed.name, 'failed')
     onTelemetry({
       type: 'workflow',
-      service: service.name,
+      service: work.name,
       workflow: this.#workflow,
       id: this.#id,
       change,
@@ -215,7 +214,7 @@ export class RunReporter {
       attempt,
     } as const
     const details = { code: codeOf(error), traceId: trace.traceId, work, ...given }
-    reportError(this.#options.serviceContext, this.#operationOf(step), error, details)
+    reportError(this.#options.runtime, this.#operationOf(step), error, details)
   }
 
   /** Reports why a run fails, unless the last attempt of a step has already reported that. */
@@ -236,9 +235,9 @@ export class RunReporter {
 
   /** Each cycle of a run counts as one completion. */
   #countEnd({ failure, header }: Journal): void {
-    const { statistics, serviceContext, claimed, claimedMs } = this.#options
+    const { statistics, runtime, claimed, claimedMs } = this.#options
     if (statistics === undefined) return
-    const nowMs = claimed.nowMs + serviceContext.world.clock.monotonicMs() - claimedMs
+    const nowMs = claimed.nowMs + runtime.world.clock.monotonicMs() - claimedMs
     const outcome = failure && (isFailureReason(failure.reason) ? 'failed' : 'rejected')
     statistics.count(
       claimed.name,

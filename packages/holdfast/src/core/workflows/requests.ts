@@ -7,19 +7,18 @@ import type { Duration } from '../base/time/duration.ts'
 import { captureTransaction } from '../db/transaction-context.ts'
 import { copyForAttempt } from '../transaction/copy-for-attempt.ts'
 import { assertKnownOptions, optionMs } from '../model/options.ts'
-import { canStart } from '../../services/model/worker-system.ts'
-import { type EdgeOperation, edgeOperations } from '../../calls/model/edge.ts'
+import { canStart, type Work } from '../runtime/work.ts'
+import type { EdgeOperation } from '../model/service-types.ts'
 import type { Job } from '../model/jobs/job.ts'
 import { type QueueOptions, resolveQueueRetry } from '../model/work-queue.ts'
 import type { RetryPolicy } from '../model/retry-policy.ts'
 import type { Schema } from '../model/schema.ts'
-import type { Service } from '../../services/model/service.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { currentContext, runInContext } from '../telemetry/context.ts'
 import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
 import { workflowValues } from './values.ts'
 
-type Work = (context: never) => unknown
+type StepFunction = (context: never) => unknown
 
 interface Common {
   readonly name: string
@@ -36,8 +35,8 @@ interface Common {
 /** A `step` or a `transaction`. */
 export interface FunctionRequest extends Common {
   readonly kind: 'step' | 'transaction'
-  readonly work: Work
-  readonly compensate?: Work | undefined
+  readonly work: StepFunction
+  readonly compensate?: StepFunction | undefined
   readonly timeoutMs: number
   readonly result?: Schema | undefined
   /** For how long after its first start a `step` may be repeated. Missing if there is no limit. */
@@ -48,7 +47,7 @@ export interface FunctionRequest extends Common {
 export interface CallRequest extends Common {
   readonly kind: 'call'
   readonly operation: EdgeOperation
-  readonly compensate: { readonly call: EdgeOperation; readonly input?: Work } | undefined
+  readonly compensate: { readonly call: EdgeOperation; readonly input?: StepFunction } | undefined
 }
 
 /** A `wait` for an event of one of the `types`, or a `sleep`, whose `types` are empty. */
@@ -56,7 +55,7 @@ export interface TimerRequest extends Common {
   readonly kind: 'sleep' | 'wait'
   readonly until: Delay
   readonly types: readonly string[]
-  readonly match?: Work | undefined
+  readonly match?: StepFunction | undefined
 }
 
 /** A `fanOut`, or a `child`, which has one item. */
@@ -64,7 +63,7 @@ export interface ChildRequest extends Common {
   readonly kind: 'child' | 'fanOut'
   readonly job: Job
   readonly workflow: Workflow | undefined
-  readonly items: readonly unknown[] | Work
+  readonly items: readonly unknown[] | StepFunction
   readonly maxFailures: number
   readonly keepsCompleted: boolean
 }
@@ -81,11 +80,15 @@ export function isTimer(request: Request): request is TimerRequest {
 export interface Options {
   readonly retry?: QueueOptions['retry']
   readonly pivot?: boolean
-  readonly compensate?: Work | EdgeOperation | NonNullable<CallRequest['compensate']> | false
+  readonly compensate?:
+    | StepFunction
+    | EdgeOperation
+    | NonNullable<CallRequest['compensate']>
+    | false
   readonly timeout?: Duration
   readonly keyRetention?: Duration
   readonly result?: Schema
-  readonly match?: Work
+  readonly match?: StepFunction
   readonly items?: ChildRequest['items']
   readonly maxFailures?: number
 }
@@ -109,15 +112,20 @@ export function runAsCaller<T>({ caller }: Request, work: () => T): T {
 
 /** Builds the requests of one workflow. Each method throws an error whose `detail` says how to fix the arguments. */
 export class RequestBuilder {
-  readonly #service: Service
+  readonly #work: Work
   readonly #workflow: Workflow
 
-  constructor(service: Service, workflow: Workflow) {
-    this.#service = service
+  constructor(work: Work, workflow: Workflow) {
+    this.#work = work
     this.#workflow = workflow
   }
 
-  function(kind: FunctionRequest['kind'], name: string, work: Work, options: Options): Request {
+  function(
+    kind: FunctionRequest['kind'],
+    name: string,
+    work: StepFunction,
+    options: Options,
+  ): Request {
     const { compensate, timeout, result } = options
     const common = this.#common(name, options, [
       'retry',
@@ -190,7 +198,7 @@ export class RequestBuilder {
     // Only `workflow` and `job` create children, and `canStart` rejects anything else.
     const workflow = 'job' in Object(child) ? (child as Workflow) : undefined
     const job = workflow?.job ?? (Object(child) as Job)
-    if (!canStart(this.#service, job))
+    if (!canStart(this.#work, job))
       throw invalidValue("its child is not in the service's `workflows` or `jobs`")
     if (typeof items !== 'function' && !Array.isArray(items))
       throw invalidValue('`items` must be an array or a function')
@@ -214,8 +222,10 @@ export class RequestBuilder {
 
   /** Checks that a step may call an operation, and returns the operation's name. */
   #checkOperation(reference: EdgeOperation): string {
-    if (!this.#service.uses.some((edge) => edgeOperations(edge).includes(reference)))
-      throw invalidValue("it calls an operation whose edge is not in the service's `uses`")
+    if (this.#work.callable?.includes(reference) !== true)
+      throw invalidValue(
+        `it calls an operation that is not in the \`uses\` of '${this.#work.name}'`,
+      )
     const { target, operation } = reference
     if (operation.kind === 'command' && !operation.keyed)
       throw invalidValue(

@@ -25,7 +25,7 @@ import type { Lease, Outcome, WorkAttempt } from '../queue/kind.ts'
 import { originOf, toAttemptRecord } from '../queue/history.ts'
 import { park } from '../queue/retries.ts'
 import { release, type Release, UNTIL_PROCESS_ENDS } from '../queue/transitions.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import { awaitQueries } from '../transaction/own-client.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import type { WorkflowScope } from '../telemetry/context.ts'
@@ -34,7 +34,6 @@ import { commitFenced, type FencedTransaction, TRANSACTION_MS } from '../jobs/fe
 import type { FenceForm } from '../jobs/lease.ts'
 import { correctRetention } from '../jobs/retention.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
-import { recordingCalls } from '../jobs/receipts.ts'
 import { withShortLockWaits } from '../jobs/lock-waits.ts'
 import { WriteRetrier } from '../jobs/write-retrier.ts'
 import { findQuietSteps, isChildMistake, lookAtChildren, stopDescendants } from './children.ts'
@@ -55,13 +54,14 @@ import { RunProgress } from './progress.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import { RunReporter } from './reporter.ts'
 import { runAsCaller } from './requests.ts'
-import type { WorkflowRuntime } from './runtime.ts'
+import type { WorkflowEngine } from './engine.ts'
 import type { StoredFailure } from './states.ts'
 import { outcomeOfScope, StepAttempt, type StepEnvironment, toErrorOutcome } from './steps.ts'
 import { readInbox, readJournal, type Save, toGroupWrite, toSave, toStatements } from './store.ts'
 import { toJournal } from './stored-journal.ts'
 import { stepKeysOf } from './tree.ts'
 import { describeProblem, encodeResult } from './values.ts'
+import { savingReceipts } from '../jobs/receipts.ts'
 
 /** A plan that is ready to be saved. */
 interface Prepared extends Plan {
@@ -97,7 +97,7 @@ export class WorkflowAttempt implements WorkAttempt {
   readonly started: Promise<void>
   hasNewProgress = false
   readonly #options: AttemptOptions
-  readonly #runtime: WorkflowRuntime
+  readonly #engine: WorkflowEngine
   readonly #source: ReplaySource
   readonly #environment: StepEnvironment
   readonly #reporter: RunReporter
@@ -131,21 +131,21 @@ export class WorkflowAttempt implements WorkAttempt {
   #hasAbandonedStep = false
   #lastResult: 'advanced' | 'failed' | undefined
 
-  constructor(options: AttemptOptions, workflow: Workflow, runtime: WorkflowRuntime) {
-    const { serviceContext, claimed } = options
-    const calls = recordingCalls(options, (write) => this.#retrier.persist(write))
+  constructor(options: AttemptOptions, workflow: Workflow, engine: WorkflowEngine) {
+    const { runtime, calls, claimed } = options
+    const saveReceipts = savingReceipts(options, (write) => this.#retrier.persist(write))
     const { name, tenant, id, owner, bucket, input, version, context, enqueuedAtMs } = claimed
-    const { service, world } = serviceContext
+    const { work, world } = runtime
     const runId = claimed.runId ?? ''
     this.#options = options
-    this.#runtime = runtime
+    this.#engine = engine
     this.lease = {
       name,
       tenant,
       id,
       owner,
       bucket,
-      leaseMs: leaseMsOf(serviceContext),
+      leaseMs: leaseMsOf(runtime),
       progress: null,
     }
     this.started = this.#start.promise
@@ -153,7 +153,7 @@ export class WorkflowAttempt implements WorkAttempt {
     this.#receivedMs = world.clock.monotonicMs()
     const progress = this.#progress
     this.#source = {
-      service,
+      work,
       workflow,
       runId,
       principal: context.principal,
@@ -164,13 +164,13 @@ export class WorkflowAttempt implements WorkAttempt {
       progress,
     }
     this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
-    this.#retrier = new WriteRetrier(serviceContext, runId)
+    this.#retrier = new WriteRetrier(runtime, runId)
     const output = new OutputWriter({
-      serviceContext,
+      runtime,
       workflow,
       lease: this.lease,
       persist: (write) => this.#retrier.persist(write),
-      onSaved: () => runtime.onOutput(id),
+      onSaved: () => engine.onOutput(id),
     })
     // The keys of a run include its start time, so that they differ from those of an earlier run with the same ID.
     // A child can be started again after a restore, so it uses the key that its parent has given it instead.
@@ -178,8 +178,9 @@ export class WorkflowAttempt implements WorkAttempt {
     const keyOf = (step: string): string =>
       deriveKey(workflow.storedName, runId, start, this.#journal.header.cycle, step)
     this.#environment = {
-      serviceContext,
+      runtime,
       calls,
+      saveReceipts,
       workflowName: workflow.storedName,
       output,
       progress,
@@ -221,13 +222,13 @@ export class WorkflowAttempt implements WorkAttempt {
   }
 
   async #run(): Promise<Outcome> {
-    const { serviceContext, claimed, claimedMs } = this.#options
+    const { runtime, claimed, claimedMs } = this.#options
     // After a pause, another worker may already have the run.
-    if (this.#receivedMs - claimedMs >= unconfirmedMsMax(serviceContext)) throw new LeaseLost()
+    if (this.#receivedMs - claimedMs >= unconfirmedMsMax(runtime)) throw new LeaseLost()
     this.#journal =
-      this.#runtime.journals.take(claimed) ??
+      this.#engine.journals.take(claimed) ??
       (await this.#retrier.persist(() =>
-        readJournal(serviceContext.database, claimed.id, claimed.checkpoint),
+        readJournal(runtime.database, claimed.id, claimed.checkpoint),
       ))
     const correction = correctRetention(this.#options, this.#retrier)
     if (correction !== undefined) await correction
@@ -235,7 +236,7 @@ export class WorkflowAttempt implements WorkAttempt {
     recordInterruptions(this.#journal, claimed.nowMs, claimed.lastRecord)
     this.#unreported = this.#journal.notices
     let saved = await this.#save()
-    const { awaitCommits } = serviceContext.database
+    const { awaitCommits } = runtime.database
     let committed: Prepared | undefined
     while (saved.next.kind === 'continue') {
       // A step can follow from an event or a child's result that has arrived since the claim.
@@ -258,12 +259,12 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     const { id, checkpoint, next_status: status } = saved.save.row
     if (saved.next.kind === 'yield')
-      this.#runtime.journals.keep({ id, checkpoint, commits: this.#commits }, this.#journal)
+      this.#engine.journals.keep({ id, checkpoint, commits: this.#commits }, this.#journal)
     if (status === 'completed') {
       const events = this.#leftOver ?? this.#inbox.events
       if (events.length > 0)
         this.#reporter.report({ change: 'event-left-over', detail: describeLeftOver(events) })
-      this.#runtime.onEnded(claimed.id)
+      this.#engine.onEnded(claimed.id)
     }
     return {
       status,
@@ -288,9 +289,9 @@ export class WorkflowAttempt implements WorkAttempt {
    * `tree.ts`). Returns the next plan if the transaction has committed.
    */
   async #decide(failure: StoredFailure): Promise<Prepared | undefined> {
-    const { serviceContext, claimed } = this.#options
+    const { runtime, claimed } = this.#options
     const work = async (tx: Transaction): Promise<Prepared> => {
-      const pivot = await stopDescendants({ tx, runtime: this.#runtime }, stepKeysOf(this.#journal))
+      const pivot = await stopDescendants({ tx, engine: this.#engine }, stepKeysOf(this.#journal))
       const { latestMs } = this.#now()
       const { ratio, msMin, msMax } = PIVOT_RECHECK
       this.#proposeAtMs =
@@ -301,7 +302,7 @@ export class WorkflowAttempt implements WorkAttempt {
       })
     }
     try {
-      const prepared = await commitFenced(withoutClient(serviceContext), {
+      const prepared = await commitFenced(withoutClient(runtime), {
         lease: { ...this.lease, commits: this.#commits },
         timeoutMs: TRANSACTION_MS.max,
         subject: 'the cancellation of its children',
@@ -321,7 +322,7 @@ export class WorkflowAttempt implements WorkAttempt {
 
   /** Releases the run with the journal that is stored, if the lease still exists. */
   async #giveUp(error: unknown): Promise<Outcome> {
-    const { serviceContext, claimed } = this.#options
+    const { runtime, claimed } = this.#options
     const isLost = error instanceof LeaseLost
     if (!isLost) this.#reporter.reportError(undefined, error)
     const parked = park({ retryingMs: claimed.retryingMs ?? 0, jitter: this.#jitter() }, error)
@@ -335,24 +336,22 @@ export class WorkflowAttempt implements WorkAttempt {
         startedAtMs: claimed.nowMs,
         durationMs: this.#nowMs - this.#receivedMs,
       },
-      originOf(serviceContext, undefined, undefined),
+      originOf(runtime, undefined, undefined),
     )
     const status = await this.#retrier.persist(() =>
-      release(withShortLockWaits(serviceContext.database), 'job', this.lease, { ...next, record }),
+      release(withShortLockWaits(runtime.database), 'job', this.lease, { ...next, record }),
     )
     if (isLost)
       this.#reporter.report({
         change: 'lease-lost',
         detail:
-          status === undefined
-            ? describeLostLease(serviceContext, this.#isUnconfirmed)
-            : record.message,
+          status === undefined ? describeLostLease(runtime, this.#isUnconfirmed) : record.message,
       })
     return { status, isFailure: false }
   }
 
   get #nowMs(): number {
-    return this.#options.serviceContext.world.clock.monotonicMs()
+    return this.#options.runtime.world.clock.monotonicMs()
   }
 
   #now(): { readonly earliestMs: number; readonly latestMs: number } {
@@ -364,7 +363,7 @@ export class WorkflowAttempt implements WorkAttempt {
   }
 
   #jitter(): number {
-    return (1 + this.#options.serviceContext.world.random.float()) / 2
+    return (1 + this.#options.runtime.world.random.float()) / 2
   }
 
   /**
@@ -372,7 +371,7 @@ export class WorkflowAttempt implements WorkAttempt {
    * `recordTransaction` adds what that transaction has done.
    */
   async #prepare(recordTransaction?: (journal: Journal) => void): Promise<Prepared> {
-    const { serviceContext, claimed, job } = this.#options
+    const { runtime, claimed, job } = this.#options
     const { workflow } = this.#source
     this.#progress.beginPlan()
     const replay = this.#replay ?? (await Replay.of(this.#source, this.#journal))
@@ -386,7 +385,7 @@ export class WorkflowAttempt implements WorkAttempt {
       this.#inFlight.size === 0 &&
       this.#nowMs - this.#receivedMs >= TURN_MS &&
       this.#options.shouldYield()
-    const isStopping = this.#stop !== undefined || serviceContext.shutdown?.deadline !== undefined
+    const isStopping = this.#stop !== undefined || runtime.shutdown?.deadline !== undefined
     const now = this.#now()
     const planned = await plan(journal, replay, {
       source: this.#source,
@@ -408,7 +407,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const save = toSave(journal, {
       ...planned,
       next,
-      startId: planned.replay.problem === undefined ? this.#runtime.startId : undefined,
+      startId: planned.replay.problem === undefined ? this.#engine.startId : undefined,
       traceparent: this.#reporter.ownTraceparent,
       lease: { ...this.lease, progress: this.#progress.toSave },
       commits: this.#commits,
@@ -442,16 +441,16 @@ export class WorkflowAttempt implements WorkAttempt {
   }
 
   async #write(save: Save): Promise<boolean> {
-    const { serviceContext, claimed } = this.#options
+    const { runtime, claimed } = this.#options
     // The end of a child can wait for the row of its parent.
     const isAlone =
       save.statements.length > 0 ||
       (claimed.parent !== null && save.row.next_status === 'completed')
-    if (!isAlone && (await this.#runtime.groupCommit.write(toGroupWrite(save)))) return true
+    if (!isAlone && (await this.#engine.groupCommit.write(toGroupWrite(save)))) return true
     try {
       const statements = this.#statementsOf(save)
       const results = await this.#retrier.persist(() =>
-        withShortLockWaits(serviceContext.database).queryAll(statements, { isAtomic: true }),
+        withShortLockWaits(runtime.database).queryAll(statements, { isAtomic: true }),
       )
       statements.at(-1)?.onRows?.(results.at(-1)?.rows ?? [])
       return true
@@ -494,7 +493,7 @@ export class WorkflowAttempt implements WorkAttempt {
 
   /** Reads the events and the cancellation. Returns true if they have changed. */
   async #refresh(): Promise<boolean> {
-    const { database } = this.#options.serviceContext
+    const { database } = this.#options.runtime
     const known = this.#inbox
     this.#isInboxStale = false
     const found = await this.#retrier.persist(() =>
@@ -510,7 +509,7 @@ export class WorkflowAttempt implements WorkAttempt {
 
   /** Waits until an action ends, a timer is due, or the heartbeat reports that the run has been woken. */
   async #waitForChange(wakeAtMs: number): Promise<void> {
-    const { timers } = this.#options.serviceContext.world
+    const { timers } = this.#options.runtime.world
     const untilMs =
       this.#nowMs + Math.min(REPLAN_MS, Math.max(1, wakeAtMs - this.#now().earliestMs))
     while (this.#ended.length === 0 && !this.#isInboxStale && this.#nowMs < untilMs)
@@ -539,11 +538,7 @@ export class WorkflowAttempt implements WorkAttempt {
       this.#lastResult = isError ? 'failed' : 'advanced'
     const atMs = this.#now().earliestMs
     const durationMs = this.#nowMs - startedMs
-    const origin = originOf(
-      this.#options.serviceContext,
-      isError ? outcome.error : undefined,
-      traceId,
-    )
+    const origin = originOf(this.#options.runtime, isError ? outcome.error : undefined, traceId)
     return { ...action, atMs, durationMs, outcome, origin, jitter: isError ? this.#jitter() : 0 }
   }
 
@@ -596,7 +591,7 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     const { request } = action
     const hasOption = 'timeoutMs' in request && request.name !== ON_COMPENSATED
-    const { serviceContext } = this.#options
+    const { runtime } = this.#options
     const runsApplication = !('items' in request) || typeof request.items === 'function'
     const transaction: FencedTransaction<Prepared> = {
       lease: { ...this.lease, commits: this.#commits },
@@ -610,7 +605,7 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     // `db` opens the transaction in the caller's context, to which it may add its own.
     return runAsCaller(request, () =>
-      commitFenced(runsApplication ? serviceContext : withoutClient(serviceContext), transaction),
+      commitFenced(runsApplication ? runtime : withoutClient(runtime), transaction),
     )
   }
 
@@ -620,7 +615,7 @@ export class WorkflowAttempt implements WorkAttempt {
     context: { readonly tx: unknown },
   ): Promise<StepOutcome> {
     const { request, isCompensation, output } = action
-    const { serviceContext, claimed } = this.#options
+    const { runtime, claimed } = this.#options
     if ('items' in request) {
       const { name, tenant, id } = claimed
       const { cycle } = this.#journal.header
@@ -628,8 +623,8 @@ export class WorkflowAttempt implements WorkAttempt {
       return lookAtChildren({
         ...action,
         request,
-        serviceContext,
-        runtime: this.#runtime,
+        runtime,
+        engine: this.#engine,
         tx,
         executor: context.tx,
         parent: { name, tenant, id, runId: this.#source.runId, cycle, key },
@@ -691,6 +686,13 @@ export class WorkflowAttempt implements WorkAttempt {
 }
 
 /** A transaction in which none of the application's code runs needs no connection of the workflow's `db`. */
-function withoutClient(context: ServiceContext): ServiceContext {
+function withoutClient(context: Runtime): Runtime {
   return context.sqlClient === undefined ? context : { ...context, sqlClient: undefined }
+}
+
+/** Creates the attempt for a claimed run. */
+export function createRunAttempt(options: AttemptOptions, engine: WorkflowEngine): WorkAttempt {
+  const workflow = options.runtime.work.workflows.find(({ name }) => name === options.job.workflow)
+  assert(workflow !== undefined, 'a worker has the jobs of its own workflows')
+  return new WorkflowAttempt(options, workflow, engine)
 }

@@ -9,15 +9,13 @@ import { isDeepStrictEqual } from 'node:util'
 import { classifyError, unwrapError } from '../queue/classify-error.ts'
 import { Endings } from '../queue/endings.ts'
 import { FunctionRunner } from '../queue/function-runner.ts'
-import { type HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
 import { devHooks } from '../base/world/dev-hooks.ts'
-import type { ServiceContext } from '../../services/context/service-context.ts'
+import type { Runtime } from '../runtime/runtime.ts'
 import type { Schema } from '../model/schema.ts'
-import { toSchemaInput, validate } from '../model/serialization/validate.ts'
-import type { CallFactory } from '../../calls/client/client.ts'
+import { validate } from '../model/serialization/validate.ts'
+import type { Calls, SaveReceipts } from '../runtime/calls.ts'
 import { createPrepareContext } from '../transaction/prepare-context.ts'
-import { HeldCalls } from '../../calls/client/held-calls.ts'
-import { withInternalOptions } from '../../calls/client/internal-options.ts'
 import type { WorkflowScope } from '../telemetry/context.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
@@ -29,8 +27,9 @@ import { decodeResult, describeProblem, encodeResult } from './values.ts'
 
 /** What the steps of one attempt of a run share. */
 export interface StepEnvironment {
-  readonly serviceContext: ServiceContext
-  readonly calls: Pick<CallFactory, 'bind'>
+  readonly runtime: Runtime
+  readonly calls: Calls
+  readonly saveReceipts: SaveReceipts
   readonly workflowName: string
   readonly runId: string
   readonly output: OutputWriter
@@ -51,7 +50,7 @@ export class StepAttempt {
   constructor(action: Action, environment: StepEnvironment) {
     this.action = action
     this.runner = new FunctionRunner(
-      environment.serviceContext,
+      environment.runtime,
       `step '${action.entry.name}'`,
       environment.runId,
     )
@@ -73,7 +72,7 @@ export class StepAttempt {
 
   async #call(request: CallRequest): Promise<StepOutcome> {
     const { entry, isCompensation } = this.action
-    const { calls, workflowName, keyOf } = this.#environment
+    const { calls, saveReceipts, workflowName, keyOf } = this.#environment
     const reference = (isCompensation && request.compensate?.call) || request.operation
     const { operation } = reference
     // A declared compensation repeats the input and the key of the call that it undoes.
@@ -83,17 +82,9 @@ export class StepAttempt {
     const isCommand = operation.kind === 'command'
     const key = deriveKey(keyOf(entry.name), isSeparate, entry.generation)
     const takesKey = isCommand && operation.idempotencyKey === 'from-caller'
-    // The callee compares the JSON with that of the first attempt, which may predate this schema.
-    const options = withInternalOptions(
-      takesKey ? { idempotencyKey: `${workflowName}/${key}` } : {},
-      {
-        isKeyGenerated: true,
-        stored: { json: json() },
-      },
-    )
-    const outcome: CallOutcome = await calls
-      .bind(this.runner.abort)
-      .outcome(reference, toSchemaInput(operation.input, json()), options)
+    const idempotencyKey = takesKey ? `${workflowName}/${key}` : undefined
+    const step = { operation: reference, json, idempotencyKey }
+    const outcome = await calls.send(this.runner.abort, step, saveReceipts)
     if ('error' in outcome) {
       const error = this.runner.interruptions.size > 0 ? this.runner.createError() : outcome.error
       return toErrorOutcome(error, {
@@ -116,7 +107,7 @@ export class StepAttempt {
 
   async #step(request: FunctionRequest, scope: WorkflowScope): Promise<StepOutcome> {
     const { entry, isCompensation, output } = this.action
-    const { serviceContext, calls, workflowName, keyOf } = this.#environment
+    const { runtime, calls, saveReceipts, workflowName, keyOf } = this.#environment
     const stepKey =
       entry.generation === 0 ? keyOf(entry.name) : deriveKey(keyOf(entry.name), entry.generation)
     const idempotencyKey = isCompensation ? deriveKey(stepKey, 'compensate') : stepKey
@@ -131,9 +122,9 @@ export class StepAttempt {
       ...(isCompensation && { output, stepKey }),
     }
     const keys = { scope: `workflow:${workflowName}`, id: idempotencyKey }
-    const call = calls.bind(this.runner.abort, undefined, keys, new HeldCalls())
+    const call = calls.bind(this.runner.abort, keys, saveReceipts)
     const deadline = { remainingMs: () => READ_MS }
-    const context = createPrepareContext(own, call, this.runner.abort, { serviceContext, deadline })
+    const context = createPrepareContext(own, call, this.runner.abort, { runtime, deadline })
     const work = (isCompensation && request.compensate) || request.work
     let value: unknown
     try {
@@ -166,15 +157,6 @@ export function toErrorOutcome(
     ...facts,
   }
 }
-
-/** The outcome of a call, without the types of its operation. */
-type CallOutcome =
-  | { readonly kind: 'ok'; readonly value: unknown; readonly undone?: boolean }
-  | {
-      readonly kind: 'refused'
-      readonly refusal: { readonly code: string; readonly data: unknown }
-    }
-  | { readonly kind: 'failed' | 'unknown'; readonly error: HoldfastError }
 
 /** Returns the abort or the mistake of a step, which counts even if its function has caught the error. */
 export function outcomeOfScope({ mistake, abortCode }: WorkflowScope): StepOutcome | undefined {

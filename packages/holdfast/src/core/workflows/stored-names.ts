@@ -3,11 +3,11 @@
  */
 import type { AdminOperations, OperationCall } from '../operate/operation.ts'
 import { Parameters } from '../operate/parameters.ts'
-import type { Service } from '../../services/model/service.ts'
+import type { Work } from '../runtime/work.ts'
 
 /** Replaces the stored name of a run's workflow with the name by which the service knows it. */
 export function withCurrentName<Run extends { readonly name: string }>(
-  { workflows }: Service,
+  { workflows }: Work,
   run: Run,
 ): Run {
   return {
@@ -32,7 +32,7 @@ export function withStoredNames<Results>(
 
 function toStoredNames(call: OperationCall): OperationCall {
   const values = call.parameters.all()
-  const workflow = call.service.workflows.find(({ name }) => name === values['name'])
+  const workflow = call.work.workflows.find(({ name }) => name === values['name'])
   if (workflow !== undefined) values['name'] = workflow.storedName
   return { ...call, parameters: new Parameters(values, Object.keys(values)) }
 }

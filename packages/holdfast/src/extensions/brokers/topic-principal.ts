@@ -13,6 +13,17 @@ import type { RowMode } from '../../core/model/executor.ts'
 import type { Subscription } from '../../core/model/subscription.ts'
 import type { Envelope } from '../../core/events/envelope/envelope.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from './topic-envelope.ts'
+import type { TopicReader } from '../../core/events/consumer/consumer.ts'
+
+/** Returns the reader with which a service's consumer handles the messages of topics. */
+export function topicReaderOf(serviceContext: ServiceContext): TopicReader {
+  return {
+    decode: (sent, { event }) =>
+      isTopicEnvelope(sent, event) ? decodeTopicEnvelope(sent, event) : undefined,
+    derivePrincipal: (subscription, event, deadline) =>
+      deriveTopicPrincipal({ serviceContext, deadline }, subscription, event),
+  }
+}
 
 /** @throws HF_HANDLER_FAILED (effect none) if the result is invalid, or the error of the subscription's function. */
 export async function deriveTopicPrincipal(
@@ -25,11 +36,10 @@ export async function deriveTopicPrincipal(
 ): Promise<Principal | undefined> {
   const { contract, tenancy } = serviceContext.service
   const name = `${subscription.event.contract}.${subscription.event.name}`
-  // The shard key can depend on the principal, and the lookup has to see all tenants.
-  const scope = {
-    ...(serviceContext.shards?.unsharded ?? serviceContext),
-    service: { tenancy: undefined },
-  }
+  // The shard key can depend on the principal.
+  const scope = serviceContext.shards?.unsharded ?? serviceContext
+  // The lookup has to see all tenants.
+  const hooks = (scope.hooks ?? []).filter(({ confinesToTenant }) => confinesToTenant !== true)
   const share = { operation: name, kind: 'events' } as const
   const query = async (
     text: string,
@@ -38,7 +48,8 @@ export async function deriveTopicPrincipal(
   ): Promise<unknown> =>
     scope.database.transaction(
       { timeoutMs: deadline.remainingMs(), readOnly: true, share },
-      async (tx) => openExecutor(scope, tx, undefined, 'read-only').query(text, params, rowMode),
+      async (tx) =>
+        openExecutor({ hooks }, tx, undefined, 'read-only').query(text, params, rowMode),
     )
   // The function was declared for this topic's payload.
   const derived = await within(

@@ -3,12 +3,11 @@
  * coordinator, so that it succeeds while a worker restarts. `holdfast doctor` also asks the workers.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import type { ClusterProblem } from '../../core/db/distribution.ts'
+import type { ClusterProblem } from '../../services/context/distribution.ts'
 import type { Database, Transaction } from '../../core/db/database.ts'
 import type { Service } from '../../services/model/service.ts'
-import { HAS_CITUS, hasCitus } from './install.ts'
-
-const READ = { timeoutMs: 20_000, readOnly: true }
+import { HAS_CITUS } from '../../core/db/distribution.ts'
+import { READ, readServer, type Server, verifyCoordinator } from './coordinator.ts'
 
 /** A commit takes milliseconds, so an older prepared transaction is waiting for a recovery. */
 const PREPARED_SECONDS_MAX = 10
@@ -20,32 +19,7 @@ export async function verifyService(
   hasReplicas: boolean,
 ): Promise<void> {
   verifyDeclaration(service, hasReplicas)
-  if (database.isServer !== true) return
-  const problem = await database.transaction(READ, findServerProblem)
-  if (problem === undefined) return
-  const detail = `service '${service.name}': ${problem.detail}`
-  throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix: problem.fix })
-}
-
-async function findServerProblem(tx: Transaction): Promise<ClusterProblem | undefined> {
-  const server = await readServer(tx)
-  if (server?.isWorker === true)
-    return {
-      detail: 'the database URL names a Citus worker',
-      fix: "Use the coordinator's address.",
-    }
-  if (server?.distributesSchemas === true)
-    return {
-      detail:
-        "citus.enable_schema_based_sharding is on, which would distribute Holdfast's own schema",
-      fix: "Turn it off for the service's role, and call citus_schema_distribute for each schema that needs it.",
-    }
-  if (server?.readsInTransaction !== false) return undefined
-  return {
-    detail:
-      'citus.select_opens_transaction_block is off, so a SELECT would reach a worker without its tenant and timeouts',
-    fix: 'Reset that setting for the server and the role.',
-  }
+  if (database.isServer === true) await verifyCoordinator(database)
 }
 
 function verifyDeclaration(service: Service, hasReplicas: boolean): void {
@@ -97,27 +71,6 @@ interface Worker {
   readonly isLogical: boolean
   readonly isExempt: boolean
   readonly old: number
-}
-
-const INSPECT_SERVER = `
-  select current_setting('citus.version') as version, current_setting('max_connections')::int as "connectionsMax",
-    current_setting('citus.recover_2pc_interval') like '-%' as "neverRecovers",
-    current_setting('citus.select_opens_transaction_block')::boolean as "readsInTransaction",
-    current_setting('citus.enable_schema_based_sharding')::boolean as "distributesSchemas",
-    (select groupid <> 0 from pg_dist_local_group) as "isWorker"`
-
-interface Server {
-  readonly version: string
-  readonly connectionsMax: number
-  readonly neverRecovers: boolean
-  readonly readsInTransaction: boolean
-  readonly distributesSchemas: boolean
-  readonly isWorker: boolean
-}
-
-/** Describes the connected server, if it has Citus. */
-async function readServer(tx: Transaction): Promise<Server | undefined> {
-  return (await hasCitus(tx)) ? (await tx.query<Server>(INSPECT_SERVER)).rows[0] : undefined
 }
 
 /** See `Distribution.inspect`. */

@@ -18,12 +18,13 @@ import { runTogether } from '../../core/db/pooled-connection.ts'
 import { sanitizeSql } from '../../core/db/statement-span.ts'
 import { splitScript } from '../../core/db/migrations/sql-script.ts'
 import { sqlTag } from '../../core/db/statement-tags.ts'
-import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../services/auth/tenancy.ts'
+import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../core/transaction/tenant-statements.ts'
 import type { Rows } from '../../core/model/executor.ts'
 import { normalizeError } from './errors.ts'
 import { TWO_PHASE_SETTING } from './install.ts'
 
-const FORWARD_SETTINGS = `set local citus.propagate_set_commands = 'local'`
+/** Makes Citus forward each later SET LOCAL of the transaction to the workers. */
+export const FORWARD_SETTINGS = `set local citus.propagate_set_commands = 'local'`
 
 const prepared = (text: string): Statement => ({ text, params: [], isPlannedOnce: true })
 

@@ -1,26 +1,14 @@
 /**
  * The declaration of a database whose tables Citus distributes.
  */
-import type { Distribution } from '../../core/db/distribution.ts'
-import { openDatabase } from '../../core/db/create-database.ts'
+import type { Distribution } from '../../services/context/distribution.ts'
 import type { DatabaseDeclaration } from '../../core/model/executor.ts'
 import { inspectCluster, verifyTenantRole, verifyService } from './checks.ts'
-import { CommitBarrier } from './commit-barrier.ts'
-import { withCitusStatements } from './connection.ts'
-import { install } from './install.ts'
 import { adaptMigration } from './migrations.ts'
+import { withCitus } from './open-citus.ts'
 
 const CITUS: Distribution = {
-  open(connections, world) {
-    const database = openDatabase(withCitusStatements(connections), world)
-    const closePool = database.close.bind(database)
-    const barrier = new CommitBarrier(connections, world)
-    return Object.assign(database, {
-      awaitCommits: () => barrier.wait(),
-      prepareCluster: install,
-      close: async () => void (await Promise.all([barrier.close(), closePool()])),
-    })
-  },
+  open: withCitus,
   adaptMigration,
   verifyService,
   verifyTenantRole,

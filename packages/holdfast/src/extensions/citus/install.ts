@@ -21,20 +21,13 @@ import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import { qualify } from '../../core/db/framework-schema.ts'
 import type { Transaction } from '../../core/db/database.ts'
 import type { WithLock } from '../../core/db/migrations/migration-steps.ts'
+import { HAS_CITUS, hasCitus } from '../../core/db/distribution.ts'
 
 /** The SQLSTATE of `hf.finish_commits` if it gives up. */
 export const UNFINISHED_SQLSTATE = 'HF0C1'
 
 /** It is `on` in a transaction that need not call `hf.use_two_phase`, or not again. */
 export const TWO_PHASE_SETTING = 'holdfast.two_phase'
-
-/** A SQL expression that is true if the database has the extension. */
-export const HAS_CITUS = `(to_regclass('pg_catalog.pg_dist_partition') is not null)`
-
-/** Returns true if the database has the extension. */
-export async function hasCitus(tx: Transaction): Promise<boolean> {
-  return (await tx.query(`select where ${HAS_CITUS}`)).rows.length > 0
-}
 
 const DISTRIBUTES = /\b(?:create_(?:distributed|reference)_table|citus_schema_distribute)/i
 

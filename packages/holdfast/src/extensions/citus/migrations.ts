@@ -3,7 +3,7 @@
  */
 import { splitScript } from '../../core/db/migrations/sql-script.ts'
 import type { Transaction } from '../../core/db/database.ts'
-import { hasCitus } from './install.ts'
+import { hasCitus } from '../../core/db/distribution.ts'
 
 const CITUS_CALL =
   /^select (?:\* from )?(?:pg_catalog \. )?(?:create_distributed_\w+|create_reference_table|alter_distributed_table|undistribute_table|update_distributed_table_colocation|truncate_local_data_after_distributing_table|citus_\w+|run_command_on_\w+) \(/i

@@ -8,7 +8,7 @@ import type {
   DatabaseSnapshot,
   FollowerSnapshot,
   StreamCounts,
-} from '../../core/metrics/snapshot.ts'
+} from '../../services/metrics/snapshot.ts'
 import type { Service } from '../../services/model/service.ts'
 
 /** The most streams of one kind that are counted. */

@@ -1,6 +1,6 @@
 /**
  * The `streams` and `projections` of a handler whose service declares no streams. They report the
- * missing declaration, without the code of event sourcing.
+ * missing declaration.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import type { ServiceContext, ServiceHooks } from '../../services/context/service-context.ts'

@@ -5,12 +5,13 @@ import { isOwnedSql } from '../../core/db/bucket-fence.ts'
 import type { DueWork } from '../../core/runtime/background/stored-work.ts'
 import { projectionLabel } from './declarations/projection.ts'
 import { CLAIM_MS } from './followers/backfill.ts'
+import type { Service } from '../../services/model/service.ts'
 
 /** A projection that has failed more often than this needs an operator. */
 const PROJECTION_ATTEMPTS_MAX = 5
 
 /** The declared versions of projections that are being built or have a backlog. */
-export const PROJECTION_DUE_WORK: DueWork = {
+export const PROJECTION_DUE_WORK: DueWork<Service> = {
   table: 'hf.projection',
   retry: 'update hf.projection set retry_at = null where last_error ~ $1',
   query(services) {

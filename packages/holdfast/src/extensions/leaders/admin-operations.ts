@@ -1,7 +1,8 @@
 /**
  * The operator action that lists leaders.
  */
-import { type AdminOperations, list } from '../../core/operate/operation.ts'
+import type { ServiceOperations } from '../../services/host/service-extension.ts'
+import { list } from '../../core/operate/operation.ts'
 
 /** The lease and progress of a leader that has been elected at least once. */
 interface LeaderRow {
@@ -24,7 +25,7 @@ const SELECT_LEADERS = `
   where lease.name like 'leader:%'`
 
 /** The operations by name. */
-export const LEADER_OPERATIONS: AdminOperations<LeaderResults> = {
+export const LEADER_OPERATIONS: ServiceOperations<LeaderResults> = {
   'leaders.list': list(
     [],
     async ({ database }) => (await database.query<LeaderRow>(SELECT_LEADERS)).rows,

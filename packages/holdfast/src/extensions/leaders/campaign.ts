@@ -7,10 +7,11 @@ import { migrate } from '../../core/db/migrations/migrate.ts'
 import { openDatabase } from '../../core/db/create-database.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { assertKnownOptions } from '../../core/model/options.ts'
-import { type LeaderLease, resolveLeaderTtlMs } from './declarations/leader.ts'
+import type { LeaderLease } from '../../core/model/leader-lease.ts'
+import { resolveLeaderTtlMs } from './declarations/leader.ts'
 import type { Duration } from '../../core/base/time/duration.ts'
 import { httpNetwork } from '../../calls/http/network.ts'
-import { nodeWorld } from '../../serve/connections.ts'
+import { nodeWorld } from '../../core/base/world/node.ts'
 import { borrowConnection, type PgPoolLike } from '../../core/db/postgres/borrowed-connection.ts'
 import { connectPostgres } from '../../core/db/postgres/pool.ts'
 
@@ -70,7 +71,7 @@ export async function campaign(
   const ttlMs = resolveLeaderTtlMs(name, options.ttl)
   assertValidEtcd(etcd)
   const { Election } = await import('./election.ts')
-  const { leadersFeature } = await import('./feature.ts')
+  const { leadersExtension } = await import('./extension.ts')
   const externalLeases = etcd && (await import('./etcd/lease-store.ts')).etcdLeases(etcd)
   const connections = connect(options.database)
   const network = httpNetwork()
@@ -80,7 +81,7 @@ export async function campaign(
     await Promise.all([database.close(), network.close()])
   }
   try {
-    await migrate(database, [], { features: [{ ...leadersFeature, isUsed: true }] })
+    await migrate(database, [], { features: [{ ...leadersExtension, isUsed: true }] })
   } catch (error) {
     await close()
     throw error

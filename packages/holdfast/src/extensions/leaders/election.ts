@@ -14,7 +14,7 @@
 import { pause } from '../../core/base/async/pause.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { isError } from '../../core/base/errors/is-error.ts'
-import type { LeaderLease } from './declarations/leader.ts'
+import type { LeaderLease } from '../../core/model/leader-lease.ts'
 import { uuid } from '../../core/base/world/random.ts'
 import type { World } from '../../core/base/world/world.ts'
 import { HeldLeases, type LeaseChange } from '../../core/db/leases/held-leases.ts'

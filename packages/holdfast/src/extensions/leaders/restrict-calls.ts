@@ -3,9 +3,9 @@
  */
 import { leaseLostError, type Term } from './election.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import type { Call } from '../../core/model/handler.ts'
 import type { EdgeOperation } from '../../calls/model/edge.ts'
 import type { Leader } from './declarations/leader.ts'
+import type { Call } from '../../calls/model/call.ts'
 
 /**
  * Returns a `call` that sends only the operations that the leader lists, only with the token if the

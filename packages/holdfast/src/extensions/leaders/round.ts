@@ -90,7 +90,7 @@ async function prepare(
   const claim = { scope: leaderOperation(service.name, leader.name), id: progress.round }
   const call = restrictCalls(calls.bind(timed, undefined, claim, new HeldCalls()), leader, term)
   const deadline = Deadline.in(world.clock, leader.timeoutMs)
-  const context = createPrepareContext(subject, call, timed, { serviceContext, deadline })
+  const context = createPrepareContext(subject, call, timed, { runtime: serviceContext, deadline })
   try {
     // The handler was declared for this cursor schema.
     return await leader.handler.prepare(context as never)

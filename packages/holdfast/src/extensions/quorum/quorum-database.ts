@@ -15,11 +15,12 @@ import type { World } from '../../core/base/world/world.ts'
 import type { ConnectionPool, Statement } from '../../core/db/connection.ts'
 import { openDatabase } from '../../core/db/create-database.ts'
 import type { Database, StatementOptions } from '../../core/db/database.ts'
-import { distributionOf } from '../../core/db/distribution.ts'
+import { distributionOf } from '../../services/context/distribution.ts'
 import { DEFAULT_SCHEMA } from '../../core/db/framework-schema.ts'
 import { QuorumConnection } from './quorum-connection.ts'
 import { QuorumGate } from './quorum-gate.ts'
 import { INSPECT_QUORUM, type QuorumStatus } from '../../core/db/quorum-sql.ts'
+import { isWrite } from '../../core/db/database-view.ts'
 
 type DatabaseWorld = Pick<World, 'clock' | 'timers' | 'random'>
 
@@ -27,17 +28,6 @@ type DatabaseWorld = Pick<World, 'clock' | 'timers' | 'random'>
 type GatedDatabase = Database & { readonly '~schema': string }
 
 const VERIFY_TIMEOUT_MS = 10_000
-
-/**
- * Matches Holdfast's own statements that write, lock a row or call one of its functions. Handlers
- * always run in a transaction, whose access mode is declared.
- */
-const WRITES = /\b(?:insert\s+into|update|delete\s+from|for\s+(?:key\s+)?share)\b|\bhf\.\w+\(/i
-
-/** Returns true if one of Holdfast's own statements needs a read-write transaction. */
-export function isWrite(text: string): boolean {
-  return WRITES.test(text)
-}
 
 /** A role that the connection switches to by default could not see the login role's sessions. */
 const USE_LOGIN_ROLE: Statement = {
@@ -94,7 +84,7 @@ function withGate(
   const reads = openDatabase(connections, world)
   const writes = openDatabase(guardPool(connections, gate), world, reads.share)
   const choose = (texts: readonly { text: string }[], options?: StatementOptions): Database =>
-    options?.isLosable !== true && texts.some(({ text }) => WRITES.test(text)) ? writes : reads
+    options?.isLosable !== true && texts.some(({ text }) => isWrite(text)) ? writes : reads
   return {
     '~schema': DEFAULT_SCHEMA,
     exclusive: false,

@@ -3,12 +3,8 @@
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { auditStatement } from '../../core/db/audit.ts'
-import {
-  type AdminOperations,
-  change,
-  list,
-  type OperationCall,
-} from '../../core/operate/operation.ts'
+import type { ServiceCall, ServiceOperations } from '../../services/host/service-extension.ts'
+import { change, list } from '../../core/operate/operation.ts'
 import { DIFFERENCES_MAX } from './declarations/reconciliation.ts'
 import type { ReconciliationStatus } from './declarations/reconciliation-status.ts'
 import { readReconciliations, requestComparison } from './status.ts'
@@ -22,7 +18,7 @@ export interface ReconciliationResults {
 }
 
 /** The operations by name. */
-export const RECONCILIATION_OPERATIONS: AdminOperations<ReconciliationResults> = {
+export const RECONCILIATION_OPERATIONS: ServiceOperations<ReconciliationResults> = {
   'reconciliations.list': list([], async ({ service, database }) =>
     readReconciliations(service, database),
   ),
@@ -65,7 +61,7 @@ function redact(difference: StoredDifference): StoredDifference {
   return { ...difference, key: '[redacted]', expected, actual, detail: null }
 }
 
-function readName({ service, parameters }: OperationCall): string {
+function readName({ service, parameters }: ServiceCall): string {
   const name = parameters.text('name')
   if (service.leaders.some(({ reconciliation }) => reconciliation?.name === name)) return name
   throw new HoldfastError('HF_USAGE', {

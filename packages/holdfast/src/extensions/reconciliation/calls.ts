@@ -8,13 +8,13 @@
  *       taken for drift.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import type { Call } from '../../core/model/handler.ts'
 import type { EdgeOperation } from '../../calls/model/edge.ts'
 import type { Reconciliation } from './declarations/reconciliation.ts'
-import { Refused } from '../../calls/model/outcome.ts'
+import { Refused } from '../../core/model/refused.ts'
 import { durationMs } from '../../core/base/time/duration.ts'
 import type { Timers } from '../../core/base/world/world.ts'
 import { withDeadline } from '../../core/base/world/wait.ts'
+import type { Call } from '../../calls/model/call.ts'
 
 /** The part of the timeout that is kept for storing the result. */
 const RESERVE = { ratio: 0.2, maxMs: 30_000 }

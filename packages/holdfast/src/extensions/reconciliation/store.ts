@@ -3,7 +3,7 @@
  */
 import { fenceStatement } from '../../core/db/leases/fence.ts'
 import type { Database } from '../../core/db/database.ts'
-import type { LeaderLease } from '../leaders/declarations/leader.ts'
+import type { LeaderLease } from '../../core/model/leader-lease.ts'
 import type { Mismatch } from './compare.ts'
 
 /**

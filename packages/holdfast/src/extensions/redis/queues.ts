@@ -15,7 +15,7 @@ import type { BrokerMessage, PulledQueues, ReceivedMessage } from '../brokers/qu
 import { type Partition, PARTITIONS } from '../../core/transaction/outbox/partition.ts'
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import type { BrokerGuarantees } from '../../core/model/broker-guarantees.ts'
-import type { EventEdge } from '../../services/model/system.ts'
+import type { EventEdge } from '../../core/model/event-edge.ts'
 import { sleep } from '../../core/base/world/wait.ts'
 import { uuid } from '../../core/base/world/random.ts'
 import type { World } from '../../core/base/world/world.ts'

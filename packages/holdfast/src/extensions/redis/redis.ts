@@ -3,7 +3,7 @@
  *
  * @see docs/operate/brokers.md for its guarantees and limitations.
  */
-import type { BrokerFactory } from '../../core/events/transport/broker.ts'
+import type { BrokerFactory } from '../../services/context/broker-factory.ts'
 import { createQueuedBroker } from '../brokers/queued-broker.ts'
 import { defaultBrokerPrefix } from '../brokers/broker-prefix.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'

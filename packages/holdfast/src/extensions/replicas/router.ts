@@ -71,14 +71,15 @@ export class ReplicaSet implements ReplicaRouter {
     const { service, world, connections } = options
     const intervalMs = heartbeatIntervalMs(service)
     const primary = new Primary(connections, world, intervalMs)
+    const source = { work: options.service, onTelemetry: options.onTelemetry }
     const onProblem = (error: HoldfastError): void => {
-      if (this.#isRunning) reportError(this.#options, 'probe replica', error)
+      if (this.#isRunning) reportError(source, 'probe replica', error)
     }
     const replicas = Array.from(
       options.replicas,
       ([name, pool]) => new Replica(name, pool, { primary, world, onProblem }),
     )
-    const onError = (error: unknown): void => reportError(this.#options, 'write heartbeat', error)
+    const onError = (error: unknown): void => reportError(source, 'write heartbeat', error)
     this.#options = options
     this.#primary = primary
     this.#replicas = replicas

@@ -5,7 +5,7 @@
  * proved, the client gets a `reload` event and continues after the channel's newest event.
  */
 import { OPTIMIZATION_FENCE } from '../../core/db/planner-hints.ts'
-import type { EventStreamRequest } from '../../core/runtime/handler-hooks.ts'
+import type { EventStreamRequest } from '../../services/context/event-stream.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import { RETENTION_MS } from './tables.ts'
 import { EVENT_BYTES_MAX, formatRetry, HEARTBEAT } from './values.ts'

@@ -2,7 +2,7 @@
  * Sends the states of a job to one client. Each connection starts with the current state, so it
  * needs no position.
  */
-import { type EventStreamRequest, FINAL_EVENT_ID } from '../../core/runtime/handler-hooks.ts'
+import { type EventStreamRequest, FINAL_EVENT_ID } from '../../services/context/event-stream.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { JobWatch } from '../../calls/model/streamed-output.ts'
 import { currentPrincipal } from '../../core/telemetry/context.ts'

@@ -4,7 +4,8 @@
  */
 import { sqlTag } from '../../core/db/statement-tags.ts'
 import type { Transaction } from '../../core/db/database.ts'
-import type { EventRoute, WriteScopePart } from '../../core/runtime/handler-hooks.ts'
+import type { EventRoute } from '../../services/context/event-stream.ts'
+import type { WriteScopePart } from '../../core/runtime/handler-hooks.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { Channel } from '../../calls/model/streamed-output.ts'
 import { captureContext } from '../../core/telemetry/context.ts'

@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { randomInteger } from '../../core/base/world/random.ts'
-import type { EventRoute } from '../../core/runtime/handler-hooks.ts'
+import type { EventRoute } from '../../services/context/event-stream.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { Channel } from '../../calls/model/streamed-output.ts'
 import { describeIssues } from '../../core/model/schema.ts'

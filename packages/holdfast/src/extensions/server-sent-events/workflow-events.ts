@@ -15,7 +15,7 @@ import {
   type EventRoute,
   type EventStreamRequest,
   FINAL_EVENT_ID,
-} from '../../core/runtime/handler-hooks.ts'
+} from '../../services/context/event-stream.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { MappedWorkflowWatch, WorkflowWatch } from '../../calls/model/streamed-output.ts'
 import type { WorkflowStatus } from '../../core/model/workflows/workflow-client.ts'

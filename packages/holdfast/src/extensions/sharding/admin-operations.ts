@@ -12,12 +12,8 @@ import type {
 import { MEASURES } from './rebalancing/status.ts'
 import { ShardOperator } from './rebalancing/operator.ts'
 import { LOAD_RETENTION_MS } from './load/load-store.ts'
-import {
-  type AdminOperations,
-  change,
-  type OperationCall,
-  read,
-} from '../../core/operate/operation.ts'
+import type { ServiceCall, ServiceOperations } from '../../services/host/service-extension.ts'
+import { change, read } from '../../core/operate/operation.ts'
 import type { Parameters } from '../../core/operate/parameters.ts'
 import { ShardedDatabases } from './sharded-databases.ts'
 
@@ -31,7 +27,7 @@ const MOVE_OPTIONS = ['method', 'maxPauseMs', 'maxCatchUpMs']
 const GOAL = ['kind', 'drain', 'key', 'buckets', 'to']
 
 /** The operations by name. */
-export const SHARD_OPERATIONS: AdminOperations<ShardResults> = {
+export const SHARD_OPERATIONS: ServiceOperations<ShardResults> = {
   'shards.status': read(QUERY, async (call) => {
     const status = await shardsOf(call).status(readQuery(call.parameters))
     if (call.canReadPayloads) return status
@@ -64,8 +60,8 @@ export const SHARD_OPERATIONS: AdminOperations<ShardResults> = {
 }
 
 /** The command line adds its own `shardOperator` to the target. */
-function shardsOf(call: OperationCall): ShardOperations {
-  if (call.running instanceof ShardedDatabases) return call.running.operator
+function shardsOf(call: ServiceCall): ShardOperations {
+  if (call.serviceDatabases instanceof ShardedDatabases) return call.serviceDatabases.operator
   if ('shardOperator' in call && call.shardOperator instanceof ShardOperator)
     return call.shardOperator
   throw new HoldfastError('HF_USAGE', { detail: `'${call.service.name}' is not sharded` })

@@ -6,17 +6,19 @@ import { addQueueCounts } from '../../core/queue/measure.ts'
 import { combineProjectionStatuses } from '../event-sourcing/projections/combine-statuses.ts'
 import type {
   DatabaseSnapshot,
-  ServiceSnapshot,
+  DatabasesSnapshot,
   ShardSnapshot,
-} from '../../core/metrics/snapshot.ts'
+} from '../../services/metrics/snapshot.ts'
 
 /** The totals have no `database` unless every shard was measured, because they would be too low. */
 export function combineShardSnapshots(
-  parts: readonly (Pick<ShardSnapshot, 'name' | 'load'> & { readonly snapshot: ServiceSnapshot })[],
-): ServiceSnapshot {
+  parts: readonly (Pick<ShardSnapshot, 'name' | 'load'> & {
+    readonly snapshot: DatabasesSnapshot
+  })[],
+): DatabasesSnapshot {
   const all = parts.map(({ snapshot }) => snapshot)
   assert(all[0] !== undefined, 'a sharded service has a shard')
-  const { service, phase, inFlight, breakers, objectives } = all[0]
+  const { service, phase, overrides } = all[0]
   const pools = all.flatMap(({ pool }) => pool ?? [])
   const databases = all.flatMap(({ database }) => database ?? [])
   const pool = {
@@ -27,15 +29,9 @@ export function combineShardSnapshots(
   return {
     service,
     phase,
-    inFlight,
-    breakers,
+    ...(overrides && { overrides }),
     ...(pools.length === 0 ? {} : { pool }),
     heldLeases: all.flatMap(({ heldLeases }) => heldLeases),
-    objectives: objectives.map(({ name }, index) => ({
-      name,
-      good: sum(all, (each) => each.objectives[index]?.good),
-      bad: sum(all, (each) => each.objectives[index]?.bad),
-    })),
     ...(databases.length < all.length ? {} : { database: combineDatabases(databases) }),
     shards: parts.map(({ name, load, snapshot }) => ({
       name,

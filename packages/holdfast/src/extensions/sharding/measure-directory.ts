@@ -5,7 +5,7 @@ import type { Database } from '../../core/db/database.ts'
 import { isUnfinished } from './rebalancing/operator.ts'
 import { listMoves } from './moves/move-store.ts'
 import type { Move } from './moves/move.ts'
-import type { DirectorySnapshot } from '../../core/metrics/snapshot.ts'
+import type { DirectorySnapshot } from '../../services/metrics/snapshot.ts'
 
 const SELECT_BUCKETS = 'select shard, count(*)::int as buckets from hf.shard_route group by shard'
 

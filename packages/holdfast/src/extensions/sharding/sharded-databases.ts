@@ -12,15 +12,13 @@ import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import type { MigrateResult } from '../../core/db/migrations/migrate.ts'
 import { checkDatabase, type Health, type Phase, serveHealth } from '../../services/host/health.ts'
 import type {
-  CreateDatabaseHost,
-  DatabaseHost,
+  CreateServiceWorker,
+  ServiceWorker,
   ServiceDatabases,
 } from '../../services/host/service-databases.ts'
 import type { HostOptions } from '../../services/host/host-options.ts'
-import type { ServiceSnapshot } from '../../core/metrics/snapshot.ts'
 import { findShardNamesProblem } from './declarations/sharding.ts'
 import type { Sharding } from './declarations/sharding-options.ts'
-import type { Server } from '../../services/server/server.ts'
 import { BackgroundLoop, type StepResult } from '../../core/runtime/background/background-loop.ts'
 import { combineShardSnapshots } from './combine-shards.ts'
 import { compareOwners, ownerError } from './moves/restored-owners.ts'
@@ -32,6 +30,8 @@ import { readKeyLengthMax, recordShardedTables } from './routing/table-check.ts'
 import type { ShardLink } from './routing/shard-link.ts'
 import { ShardSet } from './routing/router.ts'
 import { combineShardHealth } from './shard-health.ts'
+import { placementOn } from './routing/placement.ts'
+import type { DatabasesSnapshot } from '../../services/metrics/snapshot.ts'
 
 const RETRY_MS = 1_000
 
@@ -42,7 +42,7 @@ const RETRY_ABANDON_MS = 1_000
 const OUTAGE = /^HF_DB_(UNREACHABLE|TIMEOUT|NO_QUORUM|COMMIT_UNKNOWN)$/
 
 interface Member {
-  readonly host: DatabaseHost
+  readonly worker: ServiceWorker
   readonly link: ShardLink
   readonly ownerCheck: OwnerCheck
   migrated?: MigrateResult
@@ -50,8 +50,8 @@ interface Member {
 
 /** Prepares, starts and inspects the shards of one service. */
 export class ShardedDatabases implements ServiceDatabases {
-  readonly all: readonly DatabaseHost[]
-  readonly first: DatabaseHost
+  readonly all: readonly ServiceWorker[]
+  readonly first: ServiceWorker
   readonly router: ShardSet
   readonly #options: HostOptions
   readonly #members: readonly Member[]
@@ -60,7 +60,7 @@ export class ShardedDatabases implements ServiceDatabases {
   #operator: ShardOperator | undefined
 
   /** @throws HF_CONFIG_INVALID (effect none) if `shards` does not fit the service. */
-  constructor(options: HostOptions, sharding: Sharding, createHost: CreateDatabaseHost) {
+  constructor(options: HostOptions, sharding: Sharding, createWorker: CreateServiceWorker) {
     const { world, connections } = options
     assertShardPools(options)
     const shards = new ShardSet(sharding, world)
@@ -71,14 +71,14 @@ export class ShardedDatabases implements ServiceDatabases {
     this.#options = options
     this.router = shards
     this.#members = [...pools].map(([shard, pool]) => {
-      const host = createHost(pool, { shards, shard })
-      const link = shards.add(shard, host.context)
-      return { host, link, ownerCheck: new OwnerCheck(link, shards.all) }
+      const worker = createWorker(pool, { shards, shard, placement: placementOn(shards, shard) })
+      const link = shards.add(shard, worker.runtime)
+      return { worker, link, ownerCheck: new OwnerCheck(link, shards.all) }
     })
-    this.all = this.#members.map(({ host }) => host)
+    this.all = this.#members.map(({ worker }) => worker)
     assert(this.all[0] !== undefined, 'a service has a database')
     this.first = this.all[0]
-    this.#retries = new BackgroundLoop(this.first.context, {
+    this.#retries = new BackgroundLoop(this.first.runtime, {
       name: 'shards',
       step: () => this.#retry(),
       abandonMs: RETRY_ABANDON_MS,
@@ -102,10 +102,10 @@ export class ShardedDatabases implements ServiceDatabases {
   }
 
   createHealth(phase: () => Phase): Health {
-    const checks = this.#members.map(({ host, link }) => {
-      const { database, world } = host.context
+    const checks = this.#members.map(({ worker, link }) => {
+      const { database, world } = worker.runtime
       const ownPhase = (): Phase => (link.isReady || phase() !== 'ready' ? phase() : 'starting')
-      return [link.name, checkDatabase(database, world, ownPhase, host.relayHealth)] as const
+      return [link.name, checkDatabase(database, world, ownPhase, worker.relayHealth)] as const
     })
     return serveHealth(combineShardHealth(new Map(checks)), phase)
   }
@@ -124,10 +124,10 @@ export class ShardedDatabases implements ServiceDatabases {
     if (!this.#members.every(({ link }) => link.isReady)) this.#retries.start(RETRY_MS)
   }
 
-  async stopWorkers(): Promise<void> {
+  async stopLoops(): Promise<void> {
     await Promise.all([this.#retries.stop(), this.operator.stop()])
     await Promise.all(
-      this.#members.flatMap(({ host, ownerCheck }) => [host.stopWorkers(), ownerCheck.stop()]),
+      this.#members.flatMap(({ worker, ownerCheck }) => [worker.stopLoops(), ownerCheck.stop()]),
     )
   }
 
@@ -137,12 +137,12 @@ export class ShardedDatabases implements ServiceDatabases {
     await Promise.all(this.all.map((each) => each.close()))
   }
 
-  async inspect(server: Server): Promise<ServiceSnapshot> {
+  async inspect(phase: Phase): Promise<DatabasesSnapshot> {
     const { load } = this.router
-    const inspected = this.#members.map(async ({ host, link }) => ({
+    const inspected = this.#members.map(async ({ worker, link }) => ({
       name: link.name,
       load: load.rateOf(link.name),
-      snapshot: await host.inspector.inspect(server),
+      snapshot: await worker.inspect(phase),
     }))
     return combineShardSnapshots(await Promise.all(inspected))
   }
@@ -177,7 +177,7 @@ export class ShardedDatabases implements ServiceDatabases {
     const migrations = this.#members.map(async (member) => {
       if (member.link.isReady) return member.link.isAvailable ? [member] : []
       try {
-        member.migrated = await member.host.migrate()
+        member.migrated = await member.worker.migrate()
         return [member]
       } catch (error) {
         if (!isHoldfastError(error) || !OUTAGE.test(error.code)) throw error
@@ -194,12 +194,12 @@ export class ShardedDatabases implements ServiceDatabases {
       { ...setup, reachable: reachable.map(({ link }) => link) },
       world,
     )
-    for (const { host, link } of reachable) {
+    for (const { worker, link } of reachable) {
       if (link.isReady || !usable.includes(link.name)) continue
       await recordShardedTables(link.database, shards.sharding)
       const keyLengthMax = await readKeyLengthMax(link.database, shards.sharding)
       shards.keyLengthMax = Math.min(shards.keyLengthMax, keyLengthMax)
-      await host.activate()
+      await worker.activate()
       link.isReady = true
     }
     await shards.loadRoutes()
@@ -207,8 +207,8 @@ export class ShardedDatabases implements ServiceDatabases {
   }
 }
 
-function startMember({ host, link, ownerCheck }: Member): void {
-  host.start()
+function startMember({ worker, link, ownerCheck }: Member): void {
+  worker.start()
   if (link.database.isServer === true) ownerCheck.start()
 }
 

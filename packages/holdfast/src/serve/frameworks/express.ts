@@ -7,16 +7,15 @@ import type { Request, RequestHandler } from 'express'
 import { assertKnownOptions } from '../../core/model/options.ts'
 import { isPlainObject } from '../../core/model/serialization/shape.ts'
 import type { WireHandler } from '../../core/base/world/network.ts'
-import { nodeListener } from '../../core/http/node/mount.ts'
+import { nodeListener, withinLimit } from '../../core/http/node/mount.ts'
 import {
   assertAcceptsUser,
   consumedBodyError,
   encodeUser,
   forward,
-  type UserOf,
   rawBodyMatcher,
   serializeJson,
-  withinLimit,
+  type UserOf,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
 

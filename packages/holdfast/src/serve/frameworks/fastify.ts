@@ -7,7 +7,7 @@ import { publicRoutes } from '../../services/host/gateway.ts'
 import { assertKnownOptions } from '../../core/model/options.ts'
 import { methodsOf } from '../../calls/model/route.ts'
 import type { WireResponse } from '../../core/base/world/network.ts'
-import { discardRest, NodeRequest } from '../../core/http/node/mount.ts'
+import { discardRest, NodeRequest, withinLimit } from '../../core/http/node/mount.ts'
 import { toReadable } from '../../core/http/node/streamed-bodies.ts'
 import {
   assertAcceptsUser,
@@ -15,7 +15,6 @@ import {
   encodeUser,
   forward,
   type UserOf,
-  withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
 

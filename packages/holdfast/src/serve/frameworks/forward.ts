@@ -10,7 +10,6 @@ import { isRawRoute } from '../../calls/model/streamed-routes.ts'
 import type { System } from '../../services/model/system.ts'
 import { type CallableOperation, createRouter } from '../../services/server/router.ts'
 import type { IncomingRequest } from '../../core/base/world/network.ts'
-import { tooLargeError } from '../../core/http/node/mount.ts'
 
 /**
  * Returns the user that the application has authenticated, or `undefined` for an anonymous request.
@@ -62,12 +61,6 @@ export function assertValidPrefix(prefix: string): void {
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the prefix must be a path such as '/api', without parameters or a final slash, not '${prefix}'`,
   })
-}
-
-/** Returns the bytes if they are within the limit (W1). @throws HF_BODY_TOO_LARGE */
-export function withinLimit(bytes: Uint8Array, bytesMax: number): Uint8Array {
-  if (bytes.length > bytesMax) throw tooLargeError(`received ${bytes.length} bytes`, bytesMax)
-  return bytes
 }
 
 /** Returns a function that tells whether a request is for a webhook (W2), an upload or a raw route. */

@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http'
 import type { Context, Env, MiddlewareHandler } from 'hono'
 import type { IncomingRequest } from '../../core/base/world/network.ts'
 import { assertKnownOptions } from '../../core/model/options.ts'
-import { fetchHandler } from '../../core/http/node/mount.ts'
+import { fetchHandler, withinLimit } from '../../core/http/node/mount.ts'
 import {
   assertAcceptsUser,
   assertValidPrefix,
@@ -16,7 +16,6 @@ import {
   rawBodyMatcher,
   serializeJson,
   type UserOf,
-  withinLimit,
 } from './forward.ts'
 import type { MountedSystem } from './mount-system.ts'
 

@@ -20,7 +20,8 @@ import { createRouter } from '../../services/server/router.ts'
 import { problemReply } from '../../core/http/problem-details.ts'
 import type { Listener, WireHandler } from '../../core/base/world/network.ts'
 import type { Holdfast } from '../../core/client/client.ts'
-import { type ServeOptions, SERVE_OPTIONS, serveWith } from '../serve.ts'
+import { SERVE_OPTIONS, type ServeOptions } from '../serve-options.ts'
+import { serveWith } from '../serve.ts'
 import { closeServer, disableKeepAlive } from './application-server.ts'
 
 /** A running system that has no public port of its own. */

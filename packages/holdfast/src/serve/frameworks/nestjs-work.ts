@@ -12,7 +12,7 @@ import { assertKnownOptions, invalidDeclaration } from '../../core/model/options
 import { type Dependency, replace } from '../../core/model/dependency.ts'
 import type { Job } from '../../core/model/jobs/job.ts'
 import { resolveQueueOptions } from '../../core/model/work-queue.ts'
-import type { WorkerDeclarations } from '../../services/model/worker-system.ts'
+import type { WorkerDeclarations } from '../../core/runtime/work.ts'
 import { WORKER_OPTIONS, type WorkerOptions } from '../../core/worker/start-worker.ts'
 
 /** The options of `HoldfastModule` without a system: those of `startWorker`, and two more. */

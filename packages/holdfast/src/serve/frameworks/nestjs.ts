@@ -15,7 +15,6 @@ import { ApplicationConfig, HttpAdapterHost, ModuleRef, ModulesContainer } from 
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../core/model/options.ts'
-import { WORKER } from '../../services/model/worker-system.ts'
 import { connect, CONNECT_OPTIONS, type ConnectedHoldfast } from '../../core/client/connect.ts'
 import type { Holdfast } from '../../core/client/client.ts'
 import { type RunningWorker, startWorker, WORKER_OPTIONS } from '../../core/worker/start-worker.ts'
@@ -108,7 +107,7 @@ function connectWith(options: HoldfastWorkerOptions, work: readonly Type[]): Con
     pool,
     environment,
     onTelemetry,
-    databaseCredentials: databaseCredentials && (async () => databaseCredentials(WORKER)),
+    databaseCredentials,
   })
 }
 

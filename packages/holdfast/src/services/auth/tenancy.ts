@@ -17,7 +17,6 @@
  */
 import type { Database, Transaction } from '../../core/db/database.ts'
 import { isRollbackToSavepoint } from '../../core/db/transaction.ts'
-import type { Statement } from '../../core/db/connection.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { entryPointOf } from '../model/tenancy.ts'
 import type { Principal } from '../../core/model/principal.ts'
@@ -25,16 +24,7 @@ import type { HandlerExecutor, RowMode, Rows } from '../../core/model/executor.t
 import type { Service } from '../model/service.ts'
 import { currentContext } from '../../core/telemetry/context.ts'
 import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenant-leaks.ts'
-
-/** Precedes each statement of the application. Its parameters are the role and the tenant. */
-export const ENTER_TENANT_SQL = `select set_config('role', $1, true), set_config('holdfast.tenant', $2, true)`
-
-/** Follows each statement of the application. */
-export const LEAVE_TENANT: Statement = {
-  text: 'set local role to default',
-  params: [],
-  isPlannedOnce: true,
-}
+import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../core/transaction/tenant-statements.ts'
 
 /** Returns the executor for application code. All of its statements must go through it. */
 export function confineToTenant(

@@ -7,7 +7,8 @@
  * Invariants:
  *   F1. An error message never includes the value of a variable that may contain a password.
  */
-import type { AccessMode, Credentials, PublicOptions } from '../context/service-context.ts'
+import type { AccessMode, PublicOptions } from '../context/service-context.ts'
+import type { Credentials } from '../../calls/client/types.ts'
 import type { Role } from '../context/role.ts'
 import {
   describeEtcdProblem,
@@ -36,6 +37,8 @@ import {
   type ShardConfig,
 } from '../../extensions/sharding/declarations/settings.ts'
 import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
+import { type DatabaseAddress, readDatabaseUrl } from '../../core/client/application-pool.ts'
+import { readInteger, readPoolSize, readShutdownGraceMs } from '../../core/worker/worker-config.ts'
 
 /** A validated configuration. */
 export interface Config extends ReplicaConfig {
@@ -73,10 +76,8 @@ export interface Config extends ReplicaConfig {
   readonly databasePasswordFiles: ReadonlyMap<string, string>
   /** The option of `serve` with this name. No variable sets it. */
   readonly databaseCredentials?: CredentialsCallback | undefined
-  /** The settings and the size of the application's `pg.Pool`, if it has passed one. */
-  readonly applicationPool?:
-    | { readonly driver: object; readonly max: number | undefined }
-    | undefined
+  /** The settings of the `pg.Pool` that a worker's file exports, with which a command connects. */
+  readonly driver?: DatabaseAddress['driver'] | undefined
   /** The shards of the sharded services, by service name. */
   readonly shards: ReadonlyMap<string, readonly ShardConfig[]>
   /** The endpoints that were set with `HOLDFAST_URL_<NAME>`, by service name. */
@@ -139,21 +140,10 @@ export function readConfig(environment: Environment, system: System): Config {
     port,
     opensInternalPorts: isCalledFromOutside(environment, system),
     servicePorts: readServicePorts(environment, system, { services, port }, problems),
-    shutdownGraceMs: readInteger(
-      environment,
-      'HOLDFAST_SHUTDOWN_GRACE_MS',
-      SHUTDOWN_GRACE_MS,
-      problems,
-    ),
+    shutdownGraceMs: readShutdownGraceMs(environment, problems),
     shutdownDelayMs: readShutdownDelay(environment, problems),
     directory: environment['HOLDFAST_DIR'] || '.holdfast',
-    poolSize:
-      readInteger(
-        environment,
-        'HOLDFAST_DB_POOL_SIZE',
-        { fallback: 0, min: 1, max: 100 },
-        problems,
-      ) || undefined,
+    poolSize: readPoolSize(environment, problems),
     ...readDatabaseUrls(environment, names, problems),
     ...readReplicaConfig(environment, system.services, toEnvName, problems),
     databasePasswordFiles: readByName(names, (name) => readPasswordFile(environment, name)),
@@ -262,9 +252,6 @@ function readServicePorts(
   return ports
 }
 
-/** Docker and Cloud Run kill a process 10 seconds after asking it to stop, and handing a job over takes up to 4. */
-export const SHUTDOWN_GRACE_MS = { fallback: 5_000, min: 0, max: 86_400_000 }
-
 /** Only production has a load balancer to wait for. The last public request then has its 5 seconds. */
 function readShutdownDelay(environment: Environment, problems: string[]): number {
   const fallback = environment['NODE_ENV'] === 'production' ? 3_000 : 0
@@ -282,35 +269,6 @@ function readTrustedProxies(environment: Environment, problems: string[]): reado
     )
   }
   return ranges
-}
-
-function readInteger(
-  environment: Environment,
-  name: string,
-  { fallback, min, max }: { readonly fallback: number; readonly min: number; readonly max: number },
-  problems: string[],
-): number {
-  const text = environment[name]
-  if (text === undefined || text === '') return fallback
-  const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN
-  if (value >= min && value <= max) return value
-  problems.push(`${name} must be an integer from ${min} to ${max}, not '${text.slice(0, 20)}'`)
-  return fallback
-}
-
-function readDatabaseUrl(
-  environment: Environment,
-  name: string,
-  problems: string[],
-): string | undefined {
-  const text = environment[name]
-  if (text === undefined || text === '') return undefined
-  // `pg` accepts forms that are not valid URLs, so the adapter checks the rest.
-  if (/^(?:(?:postgres|pg|tcp)[\w+]*:\/\/|socket:|\/)/i.test(text)) return text
-  problems.push(
-    `${name} must look like postgres://user:password@host:5432/name (its value is not shown)`,
-  )
-  return undefined
 }
 
 function readDatabaseUrls(

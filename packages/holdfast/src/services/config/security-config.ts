@@ -10,7 +10,7 @@ import {
   hasServicePlaceholder,
   type IdentityOptions,
 } from '../../calls/policy/service-identity.ts'
-import { isInRanges, parseAddressRange } from '../../core/http/client-address.ts'
+import { isLoopback, parseAddressRange } from '../../core/http/client-address.ts'
 
 /** The headers in which a sidecar can report the caller's identity. */
 export type MeshHeader = 'x-forwarded-client-cert' | 'l5d-client-id'
@@ -49,8 +49,6 @@ export interface SecurityContext {
 
 const TLS_VARIABLES = ['HOLDFAST_TLS_CERT', 'HOLDFAST_TLS_KEY', 'HOLDFAST_TLS_CA']
 const MESH_VARIABLES = ['HOLDFAST_MESH_HEADER', 'HOLDFAST_MESH_SIDECAR']
-const LOOPBACK = ['127.0.0.0/8', '::1'].flatMap((range) => parseAddressRange(range) ?? [])
-
 /** Reads the settings, and adds a description of each invalid one to `problems`. */
 export function readSecurityConfig(
   environment: Environment,
@@ -131,11 +129,6 @@ function readMesh(
 function allowsPlaintext(address: string, nodeEnv: string | undefined): boolean {
   if (nodeEnv === 'development' || nodeEnv === 'test') return true
   return nodeEnv !== 'production' && isLoopback(address)
-}
-
-/** Returns true if only this machine can reach the address. */
-export function isLoopback(address: string): boolean {
-  return address === 'localhost' || isInRanges(address, LOOPBACK)
 }
 
 /**

@@ -3,20 +3,13 @@
  * implements it.
  */
 import type { Transaction, TransactionOptions } from '../../core/db/database.ts'
-import type {
-  Sharding,
-  ShardKeyFunction,
-} from '../../extensions/sharding/declarations/sharding-options.ts'
+import type { Sharding } from '../../extensions/sharding/declarations/sharding-options.ts'
+import type { ShardKeyFunction } from '../../core/model/shard-key.ts'
 import type { ShardKeyContext } from '../../extensions/sharding/declarations/sharding.ts'
-
-/** A shard key in its canonical spelling, and its bucket. */
-export interface Placement {
-  readonly key: string
-  readonly bucket: number
-}
+import type { PlacedKey } from '../../core/runtime/placement.ts'
 
 /** A bucket, and the key for which it is used if that is known. */
-export interface RoutingTarget extends Pick<Placement, 'bucket'> {
+export interface RoutingTarget extends Pick<PlacedKey, 'bucket'> {
   readonly key?: string
   /** True for Holdfast's own small transactions, which would dilute the load of the keys. */
   readonly isUnmetered?: boolean
@@ -52,7 +45,7 @@ export interface ShardRouter<Context = unknown> {
    *
    * @throws HF_SHARD_KEY_INVALID (effect none)
    */
-  place(shardBy: ShardKeyFunction, context: ShardKeyContext, of: string): Placement
+  place(shardBy: ShardKeyFunction, context: ShardKeyContext, of: string): PlacedKey
   /**
    * Returns the context for work on one bucket. Each statement and transaction of its `database` is
    * fenced and runs on the bucket's owner, after waiting for a cut-over if necessary.

@@ -20,6 +20,7 @@ import { isHoldfastError } from '../../core/base/errors/error.ts'
 import type { Database } from '../../core/db/database.ts'
 import type { IncomingRequest, WireResponse } from '../../core/base/world/network.ts'
 import type { World } from '../../core/base/world/world.ts'
+import { ROW_WRITE } from '../../core/db/write-probe.ts'
 
 /** The lifecycle phase of a service host. */
 export type Phase = 'starting' | 'ready' | 'draining' | 'stopped'
@@ -65,9 +66,6 @@ const PROBE_CACHE_MS = 1_000
 
 /** A server that rejects writes rejects this statement too, although it changes no row. */
 const EMPTY_WRITE = 'update hf.lease set token = token where false'
-
-const ROW_WRITE = `insert into hf.lease (name, token, holder, expires_at) values ('beat', 0, '', clock_timestamp())
-  on conflict (name) do update set expires_at = clock_timestamp()`
 
 type DatabaseStatus = Pick<Readiness, 'reads' | 'writes' | 'code'>
 

@@ -4,7 +4,7 @@
 import type { AccessMode, PublicOptions, ServiceContext } from '../context/service-context.ts'
 import type { ConnectionPool } from '../../core/db/connection.ts'
 import type { Migration } from '../../core/db/migrations/migration.ts'
-import type { BrokerFactory } from '../../core/events/transport/broker.ts'
+import type { BrokerFactory } from '../context/broker-factory.ts'
 import type { Service } from '../model/service.ts'
 import type { System } from '../model/system.ts'
 import type { TelemetryListener } from '../../core/telemetry/events.ts'
@@ -52,7 +52,7 @@ export interface HostOptions extends DependencySources {
   /** The work that this host does, as with `HOLDFAST_ROLE`. @defaultValue 'all' */
   readonly role?: ServiceContext['role']
   /** The name, the release and the lease of this process. @defaultValue no name, and the default lease */
-  readonly worker?: ServiceContext['worker']
+  readonly worker?: ServiceContext['settings']
   /** As with `HOLDFAST_SHUTDOWN_GRACE_MS`, how long running jobs may continue once draining begins. @defaultValue 5,000 */
   readonly shutdownGraceMs?: number | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */

@@ -12,33 +12,25 @@
  *       response to an accepted request is never cut off.
  */
 import { Deadline } from '../../core/base/time/deadline.ts'
-import { SHUTDOWN_GRACE_MS } from '../config/config.ts'
-import { assert } from '../../core/base/errors/assert.ts'
-import { createBroker } from '../../extensions/brokers/publishing.ts'
-import { httpPush } from './http-push.ts'
-import { withSendSpans } from '../../core/events/transport/traced-broker.ts'
+import { SHUTDOWN_GRACE_MS } from '../../core/worker/worker-config.ts'
 import { EVENTS_PATH } from '../../core/http/headers.ts'
 import type { Permits } from '../../calls/client/client.ts'
-import type { Server } from '../server/server.ts'
+import { createRpcServer, type Server } from '../server/server.ts'
 import { withCors } from '../server/http/cors.ts'
 import type { ServiceContext } from '../context/service-context.ts'
-import type { ServiceSnapshot } from '../../core/metrics/snapshot.ts'
+import type { ServiceSnapshot } from '../metrics/snapshot.ts'
 import { borrowPool } from '../../core/worker/borrowed-pool.ts'
-import { checkReplacements, ServiceDependencies } from '../../core/worker/dependencies.ts'
-import { createServiceServer } from './service-server.ts'
-import type { Use } from '../../core/model/dependency.ts'
+import { checkReplacements, Dependencies } from '../../core/worker/dependencies.ts'
 import type { MigrateResult } from '../../core/db/migrations/migrate.ts'
 import type { IncomingRequest, WireHandler } from '../../core/base/world/network.ts'
 import type { Health, Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'
-import { RunningDatabase } from '../../core/worker/create-worker.ts'
-import type { HostFeatures } from './service-extension.ts'
-import {
-  type CreateDatabaseHost,
-  openSingleDatabase,
-  type ServiceDatabases,
-} from './service-databases.ts'
-import { OperatorOverrides } from '../../core/runtime/active-overrides.ts'
+import type { ServiceDatabases } from './service-databases.ts'
+import type { ServiceTarget } from './service-extension.ts'
+import { createServiceWorkers, type HostParts } from './service-workers.ts'
+import { ServiceInspector } from '../metrics/service-inspector.ts'
+import type { EventReceiver } from '../server/types.ts'
+import { describeMigrations, describeStop } from '../../core/worker/launch-worker.ts'
 
 export type { HostOptions } from './host-options.ts'
 
@@ -55,6 +47,10 @@ export interface ServiceHost {
    */
   readonly handlePublic: WireHandler
   readonly health: Health
+  /** The workers of its databases. */
+  readonly databases: ServiceDatabases
+  /** Starts to end its uploads, downloads and event streams, which would keep its port open. */
+  drainTransfers(): void
   /**
    * Creates the dependencies, migrates the database and starts the relay. If it fails, call `drain`.
    *
@@ -81,49 +77,25 @@ export interface HostStats {
   readonly permits: readonly Permits[]
 }
 
-/** The databases by `ServiceHost.health`, which keeps them out of the public interface. */
-const internals = new WeakMap<Health, ServiceDatabases>()
-
-const servers = new WeakMap<Health, Server>()
-
-/** Starts to end a host's uploads, downloads and event streams, which would keep its port open. */
-export function drainTransfers({ health }: ServiceHost): void {
-  void servers.get(health)?.transfers.drain()
-}
-
-/** Returns the databases of a host that `createServiceHost` has created. */
-export function databasesOf({ health }: ServiceHost): ServiceDatabases {
-  const databases = internals.get(health)
-  assert(databases !== undefined, 'a host must come from createServiceHost')
-  return databases
-}
-
 /** Returns the context of a host's only database, or of its first shard. */
-export function serviceContextOf(host: ServiceHost): ServiceContext {
-  return databasesOf(host).first.context
+export function serviceContextOf({ databases }: ServiceHost): ServiceContext {
+  return databases.first.runtime
 }
 
-/** What a host gets from the layers above the core. */
-export interface HostParts extends Pick<ServiceContext, 'externalLeases' | 'parseMultipart'> {
-  readonly features: HostFeatures
-}
-
-function openDatabases(
-  options: HostOptions,
-  parts: HostParts & Pick<ServiceContext, 'shutdown'>,
-  use: Use,
-): ServiceDatabases {
-  const { features, ...adapters } = parts
-  const operatorOverrides = new OperatorOverrides()
-  const createHost: CreateDatabaseHost = (connections, shard) =>
-    new RunningDatabase({ ...options, connections }, features, {
-      ...shard,
-      use,
-      operatorOverrides,
-      ...adapters,
-    })
-  const [several] = features.used.flatMap((each) => each.openDatabases?.(options, createHost) ?? [])
-  return several ?? openSingleDatabase(options, createHost)
+/** Returns the target for the operator actions on a running service. */
+export function targetOf({ databases }: ServiceHost): ServiceTarget {
+  const { work, system, service, world, database } = databases.first.runtime
+  const all = databases.all.map(({ runtime }) => runtime.database)
+  return {
+    work,
+    system,
+    service,
+    world,
+    database,
+    databases: all,
+    running: databases.all,
+    serviceDatabases: databases,
+  }
 }
 
 /** Creates the host of a service. It does nothing until `start` is called. */
@@ -132,27 +104,27 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
   let preparing: Promise<MigrateResult> | undefined
   const prepare = (): Promise<MigrateResult> => (preparing ??= databases.prepare())
   const pool = borrowPool(service, () => prepare().then(() => serviceContext.database))
-  const dependencies = new ServiceDependencies(service, world.timers, options, pool)
+  const dependencies = new Dependencies(service, world.timers, options, pool)
   const { shutdownGraceMs = SHUTDOWN_GRACE_MS.fallback } = options
   const shutdown: { deadline?: Deadline } = {}
   const beginShutdown = (): unknown =>
     (shutdown.deadline ??= Deadline.in(world.clock, shutdownGraceMs))
-  const databases: ServiceDatabases = openDatabases(
-    options,
-    { ...parts, shutdown },
-    dependencies.use,
-  )
-  const serviceContext = databases.first.context
+  const inspector = new ServiceInspector(system, service)
+  const onTelemetry = inspector.tap(options.onTelemetry)
+  const { databases, calls, broker } = createServiceWorkers({ ...options, onTelemetry }, parts, {
+    use: dependencies.use,
+    shutdown,
+  })
+  const serviceContext: ServiceContext = databases.first.runtime
   let phase: Phase = 'starting'
   const enterPhase = (next: Phase, detail: string): void => {
     phase = next
-    for (const { inspector } of databases.all) inspector.phase = next
     serviceContext.onTelemetry({ type: 'lifecycle', service: service.name, phase, detail })
   }
-  const rpcServer = createServiceServer(serviceContext)
-  const broker = createBroker(serviceContext, options.broker ?? httpPush)
-  for (const each of databases.all)
-    each.attach(rpcServer.calls, withSendSpans(broker, options.tracer))
+  const topics = parts.topicReaderOf(serviceContext)
+  const receive: EventReceiver = (request, given) =>
+    databases.first.consumer.receive(request, { ...given, topics })
+  const rpcServer = createRpcServer(serviceContext, receive, calls)
   const health = databases.createHealth(() => phase)
   const serviceHealth: Health = {
     ...health,
@@ -161,15 +133,13 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
       health.failReadiness()
     },
   }
-  internals.set(serviceHealth, databases)
-  servers.set(serviceHealth, rpcServer)
   const drain = async (): Promise<void> => {
     beginShutdown()
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
     // Stop consuming before the server drains. Otherwise messages already fetched from the broker
     // would be rejected and redelivered.
     await broker.receiver?.stop()
-    await Promise.all([rpcServer.drain(), databases.stopWorkers()])
+    await Promise.all([rpcServer.drain(), databases.stopLoops()])
     await Promise.all(databases.all.map((each) => each.stopRelay()))
     await broker.receiver?.close()
     const unclosed = await dependencies.close()
@@ -180,14 +150,20 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
   return {
     health: serviceHealth,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
-    inspect: async () => ({
-      ...(await databases.inspect(rpcServer)),
-      ...inspectOverrides(serviceContext),
-    }),
+    databases,
+    drainTransfers: () => void rpcServer.transfers.drain(),
+    async inspect() {
+      const [snapshot, replicas] = await Promise.all([
+        databases.inspect(phase),
+        phase === 'ready' ? serviceContext.replicas?.inspect() : undefined,
+      ])
+      const own = inspector.inspect(rpcServer.inFlight(), calls.breakers())
+      return { ...snapshot, ...own, ...(replicas && { replicas }) }
+    },
     ...createHandlers(options, serviceHealth, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
-      checkReplacements(system, options.replacements)
+      checkReplacements(system.services, options.replacements)
       // This comes first, so that a release with an invalid configuration migrates nothing.
       await dependencies.open(serviceContext)
       rpcServer.verify()
@@ -222,32 +198,6 @@ function createHandlers(
       return rpcServer.formatError?.(request, response) ?? response
     }),
   }
-}
-
-function inspectOverrides({
-  operatorOverrides,
-  world,
-}: ServiceContext): Pick<ServiceSnapshot, 'overrides'> {
-  const active = operatorOverrides?.list(world.clock.monotonicMs()) ?? []
-  const overrides = active.map(({ stored, hasMatched }) => Object.assign({ hasMatched }, stored))
-  return overrides.length === 0 ? {} : { overrides }
-}
-
-function describeStop(unclosed: readonly string[]): string {
-  const suffix = unclosed.length === 0 ? '' : `; failed to close: ${unclosed.join(', ')}`
-  return `nothing in flight${suffix}`
-}
-
-function describeMigrations({ applied, adopted, newer }: MigrateResult): string {
-  const serviceMigrations = applied.filter(({ scope }) => scope === 'service')
-  const byOtherTool =
-    adopted.length === 0 ? '' : `; already applied by another tool: ${adopted.length}`
-  const files = serviceMigrations.map(({ fileName }) => fileName).join(', ')
-  const withoutFiles = applied.length === 0 ? 'none' : "only Holdfast's own"
-  const summary = `migrations applied: ${files || withoutFiles}${byOtherTool}`
-  if (newer.length === 0) return summary
-  const newerFiles = newer.map(({ scope, fileName }) => `${scope}/${fileName}`)
-  return `${summary}; by a newer release: ${newerFiles.join(', ')}`
 }
 
 /**

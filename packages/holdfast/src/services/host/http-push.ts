@@ -11,26 +11,21 @@
  *   H2. HF_CALL_NOT_SENT is reported only if the network layer, or a proxy in front of the
  *       consumer, knows that nothing was sent.
  */
-import type { Code } from '../../core/base/errors/code.ts'
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import { HTTP_PUSH } from '../../core/model/broker-guarantees.ts'
-import type { OutgoingRequest, WireResponse } from '../../core/base/world/network.ts'
+import type { OutgoingRequest } from '../../core/base/world/network.ts'
 import { withDeadline } from '../../core/base/world/wait.ts'
 import { EVENTS_PATH, header } from '../../core/http/headers.ts'
-import { classifyResponse } from '../../core/http/retry-hints.ts'
-import { readProblem } from '../../core/http/problem-details.ts'
-import type { ErrorClass } from '../../core/http/status.ts'
 import type { ServiceContext } from '../context/service-context.ts'
 import type { Broker } from '../../core/events/transport/broker.ts'
 import { Instances } from './instances.ts'
 import { encodeMessages, writeBinary } from '../../core/events/envelope/envelope.ts'
 import type { Message } from '../../core/events/envelope/message.ts'
+import { BATCH_WAIT, INSTANCE_HEADER } from '../../core/events/envelope/results.ts'
 import {
-  BATCH_WAIT,
-  INSTANCE_HEADER,
-  PartialDeliveryError,
-  readResults,
-} from '../../core/events/envelope/results.ts'
+  assertAcknowledged,
+  GATEWAY_STATUS_MIN,
+} from '../../core/events/transport/acknowledgment.ts'
 
 /** An acknowledgment is empty, and a problem document has at most 100 results. */
 const RESPONSE_BYTES_MAX = 524_288
@@ -188,43 +183,4 @@ function buildRequest(
     signal,
     responseBytesMax: RESPONSE_BYTES_MAX,
   }
-}
-
-/** @throws HoldfastError if the response from `target` is not an acknowledgment (H1). */
-export function assertAcknowledged(
-  { edge }: Pick<Message, 'edge'>,
-  target: string,
-  response: WireResponse,
-): void {
-  const { status, headers } = response
-  if (status >= 200 && status <= 299) return
-  const problem = readProblem(response)
-  const results = problem && readResults(edge, response)
-  const { kind, retryAfterMs } = classifyResponse(status, headers)
-  const code = problem?.code ?? fallbackErrorCode(status, kind)
-  const options = {
-    edge,
-    detail: problem?.detail ?? `${target} responded with status ${status} and no problem details`,
-    effect: problem?.effect ?? 'unknown',
-    ...(problem?.fix === undefined ? {} : { fix: problem.fix }),
-    ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-  }
-  if (results === undefined) throw new HoldfastError(code, options)
-  throw Object.assign(new PartialDeliveryError(code, options), { results })
-}
-
-/** A status of 502 or above may come from a gateway that received no response from the consumer. */
-const GATEWAY_STATUS_MIN = 502
-
-/**
- * Returns the error code for a response that has none. `errorClass` is how a call would classify
- * the response.
- */
-function fallbackErrorCode(status: number, errorClass: ErrorClass): Code {
-  // A service mesh or a proxy denies the producer, which is not the fault of this event.
-  if (status === 403) return 'HF_CALLER_DENIED'
-  if (errorClass === 'busy' || errorClass === 'throttled' || errorClass === 'unavailable')
-    return 'HF_CALL_REJECTED'
-  // That is no proof of a crash, because the consumer may pass on the status of its own dependency.
-  return status >= GATEWAY_STATUS_MIN ? 'HF_CALL_FAILED' : 'HF_EVENT_UNDELIVERED'
 }

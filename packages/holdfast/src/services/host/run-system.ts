@@ -17,12 +17,12 @@
  *   Y6. A process that serves no requests has no public routes. Its internal ports
  *       stay open, because its own services reach each other through them.
  */
-import type { BrokerFactory } from '../../core/events/transport/broker.ts'
+import type { BrokerFactory } from '../context/broker-factory.ts'
 import { type Lookup, ServiceDiscovery } from '../../calls/discovery/discovery.ts'
 import { servesRequests } from '../context/role.ts'
 import type { ServiceContext } from '../context/service-context.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import type { ServiceSnapshot } from '../../core/metrics/snapshot.ts'
+import type { ServiceSnapshot } from '../metrics/snapshot.ts'
 import type { Service } from '../model/service.ts'
 import type { System } from '../model/system.ts'
 import type { LogSink } from '../../core/telemetry/logger.ts'
@@ -39,14 +39,14 @@ import {
   type DependencySources,
 } from '../../core/worker/dependencies.ts'
 import { createGateway, type GatewayOptions, type UnknownRouteListener } from './gateway.ts'
-import { drainTransfers, type HostOptions, type ServiceHost } from './host.ts'
+import type { HostOptions, ServiceHost } from './host.ts'
 import { assertSeparateFolders, migrationsFor } from './migrations.ts'
 import { ShutdownDelay } from './shutdown-delay.ts'
-import type { EndpointConfig } from '../../calls/discovery/endpoint-config.ts'
+import type { DiscoveryConfig } from '../../calls/discovery/endpoint-config.ts'
 
 /** The dependencies of `runSystem`. */
 export interface SystemOptions extends DependencySources {
-  /** Creates the host of one service, with its features. */
+  /** Creates the host of one service, with its extensions. */
   readonly createHost: (options: HostOptions) => ServiceHost | Promise<ServiceHost>
   readonly system: System
   readonly world: World
@@ -81,9 +81,6 @@ export interface SystemOptions extends DependencySources {
   readonly lookup: (endpointConfig: DiscoveryConfig) => Lookup
 }
 
-/** An endpoint configuration that requires service discovery. */
-export type DiscoveryConfig = Exclude<EndpointConfig, { readonly kind: 'origins' }>
-
 /** A running system. */
 export interface RunningSystem {
   /** The origin of the public port, as `http://host:port`. */
@@ -109,7 +106,7 @@ export interface RunningSystem {
 export async function runSystem(options: SystemOptions): Promise<RunningSystem> {
   const { system, world, config, isDevelopment = false } = options
   const localServices = system.services.filter(({ name }) => config.services.includes(name))
-  checkReplacements(system, options.replacements)
+  checkReplacements(system.services, options.replacements)
   assertSeparateFolders(system, localServices)
   await checkConfigurations(localServices, world.timers, options)
   const hosts = new Map<string, ServiceHost>()
@@ -328,7 +325,7 @@ async function drainAll(
   publicListener: Listener | undefined,
   internalListeners: readonly Listener[],
 ): Promise<void> {
-  for (const host of hosts.values()) drainTransfers(host)
+  for (const host of hosts.values()) host.drainTransfers()
   await Promise.allSettled([publicListener?.close()])
   const drained = drainCallersFirst(system, hosts)
   // Services in one process may call each other until all have drained, so their ports stay open. A
@@ -367,7 +364,7 @@ function gatewayOptions({ system, onUnknownRoute, onTelemetry }: SystemOptions):
   return {
     onUnknownRoute,
     // The gateway belongs to no service, so the log names the system.
-    onError: (error) => reportError({ service: system, onTelemetry }, 'error body', error),
+    onError: (error) => reportError({ work: system, onTelemetry }, 'error body', error),
     allServices: system.services,
   }
 }

@@ -5,7 +5,8 @@
  * Holdfast does not run it, so it is one of the system's `external` services: it has a configured
  * address and a stub. On the network, it is treated like any other service of the system.
  */
-import type { Contract, Event, NamedOperation } from '../../calls/model/contract.ts'
+import type { Contract } from '../../calls/model/contract.ts'
+import type { Event, NamedOperation } from '../../core/model/event.ts'
 import type { Edge } from '../../calls/model/edge.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../core/model/options.ts'
 

@@ -2,7 +2,8 @@
  * Names the scope that a command's idempotency keys have in effect. If it differs between two
  * releases, one does not recognize a retry of a call that the other executed.
  */
-import type { Command, NamedOperation } from '../../calls/model/contract.ts'
+import type { Command } from '../../calls/model/contract.ts'
+import type { NamedOperation } from '../../core/model/event.ts'
 import type { IdempotencyScope } from '../../core/model/principal.ts'
 
 /** Which requests share a key. The scopes that begin with `caller` are for `'from-caller'` keys. */

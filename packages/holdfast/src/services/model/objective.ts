@@ -4,16 +4,16 @@
  *
  * Source: "The Site Reliability Workbook", chapter 2.
  */
-import { type Duration, durationMs } from '../../core/base/time/duration.ts'
+import type { Duration } from '../../core/base/time/duration.ts'
 import type { Contract } from '../../calls/model/contract.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../core/model/options.ts'
-
-/** Requires that the fraction `target` of requests or events take at most `within`. */
-export interface TimeObjective {
-  readonly within: Duration
-  /** A fraction of at least 0.5 and less than 1, such as 0.99. */
-  readonly target: number
-}
+import {
+  checkTarget,
+  type LagTarget,
+  resolveTime,
+  resolveWindow,
+  type TimeObjective,
+} from '../../core/model/lag-objective.ts'
 
 /**
  * The objectives of a command or query. A business error is good. A failed or shed request is bad.
@@ -24,14 +24,6 @@ export interface OperationObjectives {
   readonly availability?: number
   /** The fraction of requests that must be both good and fast. */
   readonly latency?: TimeObjective
-  /** The rolling window of the error budget, from 7 to 90 days. @defaultValue '30d' */
-  readonly window?: Duration
-}
-
-/** The objectives of a subscription. */
-export interface SubscriptionObjectives {
-  /** The fraction of events that must be handled within a time after they became due. */
-  readonly lag: TimeObjective
   /** The rolling window of the error budget, from 7 to 90 days. @defaultValue '30d' */
   readonly window?: Duration
 }
@@ -63,20 +55,10 @@ export type Objective = {
     }
 )
 
-/** A subscription's lag objective, before the subscription is part of a service. */
-export interface LagTarget {
-  readonly target: number
-  readonly withinMs: number
-  readonly windowMs: number
-}
-
 interface Subscribed {
   readonly event: { readonly contract: string; readonly name: string }
   readonly lag?: LagTarget
 }
-
-/** The longest alert looks at three days, which must be well within the window. */
-const WINDOW_MS = { min: 7 * 86_400_000, max: 90 * 86_400_000 }
 
 /** Lists the objectives of a service. @throws HF_DECLARATION_INVALID */
 export function resolveObjectives(
@@ -102,13 +84,6 @@ export function resolveObjectives(
   return [...ofOperations, ...ofSubscriptions]
 }
 
-/** Checks the objectives of a subscription. @throws HF_DECLARATION_INVALID */
-export function resolveLag(subscription: string, options: SubscriptionObjectives): LagTarget {
-  const where = `${subscription}: objectives`
-  assertKnownOptions(where, Object(options), ['lag', 'window'])
-  return { ...resolveTime(where, 'lag', options.lag), windowMs: resolveWindow(where, options) }
-}
-
 function resolveOperation(
   service: string,
   operation: string,
@@ -129,30 +104,4 @@ function resolveOperation(
   }
   if (objectives.length > 0) return objectives
   throw invalidDeclaration(where, 'declare `availability`, `latency` or both')
-}
-
-function resolveTime(
-  where: string,
-  name: string,
-  options: TimeObjective,
-): Omit<LagTarget, 'windowMs'> {
-  if (typeof options !== 'object' || options === null)
-    throw invalidDeclaration(where, `${name} must look like { within: '300ms', target: 0.99 }`)
-  assertKnownOptions(`${where}: ${name}`, options, ['within', 'target'])
-  const target = checkTarget(where, `${name}.target`, options.target)
-  return { target, withinMs: durationMs(options.within) }
-}
-
-function checkTarget(where: string, name: string, target: number): number {
-  if (typeof target === 'number' && target >= 0.5 && target < 1) return target
-  throw invalidDeclaration(
-    where,
-    `${name} is ${target}, but must be a fraction of at least 0.5 and less than 1, such as 0.999`,
-  )
-}
-
-function resolveWindow(where: string, { window = '30d' }: { readonly window?: Duration }): number {
-  const windowMs = durationMs(window)
-  if (windowMs >= WINDOW_MS.min && windowMs <= WINDOW_MS.max) return windowMs
-  throw invalidDeclaration(where, `window is ${window}, but must be from 7d to 90d`)
 }

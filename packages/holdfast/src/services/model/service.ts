@@ -24,18 +24,14 @@ import {
   withFollowerSubscriptions,
 } from '../../extensions/event-sourcing/declarations/follower.ts'
 import { deepFreeze } from '../../core/model/freeze.ts'
-import {
-  type Handler,
-  type HandlerDefinition,
-  type HandlersOf,
-  toHandler,
-} from '../../core/model/handler.ts'
+import { type Handler, type HandlerDefinition, toHandler } from '../../core/model/handler.ts'
+import type { HandlersOf } from './operation-handler.ts'
 import { assertJobsBelong, type Job } from '../../core/model/jobs/job.ts'
 import { assertLeadersFit, type Leader } from '../../extensions/leaders/declarations/leader.ts'
 import { findRouteProblems } from '../../calls/model/http-route.ts'
 import { type Objective, type OperationObjectives, resolveObjectives } from './objective.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration } from '../../core/model/options.ts'
-import type { CheckedHandlers, OptionNames, WithProblem } from '../../core/model/output-check.ts'
+import type { CheckedHandlers, OptionNames, WithProblem } from './handler-check.ts'
 import {
   checkProjections,
   type Projection,
@@ -43,13 +39,13 @@ import {
 import type { Reconciliation } from '../../extensions/reconciliation/declarations/reconciliation.ts'
 import { toLeader } from '../../extensions/reconciliation/declarations/reconciliation-leader.ts'
 import { assertRecordsAvoidProjections } from '../../extensions/reconciliation/declarations/record-queries.ts'
-import { assertClientsFit } from '../../core/model/own-client.ts'
+import { assertClientsAreListed, listClients } from '../../core/model/own-client.ts'
 import { routeShape } from '../../calls/model/route.ts'
 import type { Workflow } from '../../core/model/workflows/workflow.ts'
 import {
   assertWorkflowsBelong,
   withWorkflowSubscriptions,
-} from '../../core/model/workflows/service-workflows.ts'
+} from '../../core/model/workflows/workflow-list.ts'
 import { scheduleJobOf } from '../../core/model/schedules/schedule-job.ts'
 import { assertSchedulesFit, type Schedule } from '../../core/model/schedules/schedule.ts'
 import {
@@ -57,11 +53,8 @@ import {
   type ShardKeyTable,
 } from '../../extensions/sharding/declarations/shard-keys.ts'
 import { assertShardable } from '../../extensions/sharding/declarations/shard-limits.ts'
-import type {
-  MaybeSharded,
-  ShardKeys,
-  SubscriptionNeedsShardBy,
-} from '../../extensions/sharding/declarations/sharding.ts'
+import type { MaybeSharded, SubscriptionNeedsShardBy } from '../../core/model/shard-key.ts'
+import type { ShardKeys } from '../../extensions/sharding/declarations/sharding.ts'
 import { findCallerLocation } from '../../core/model/source-location.ts'
 import { checkStreams, type Stream } from '../../extensions/event-sourcing/declarations/stream.ts'
 import { findStreamingProblems } from '../../calls/model/streamed-routes.ts'
@@ -225,8 +218,8 @@ export function service<
   assertImplementsContract(contract, definitions)
   assertRecordsAvoidProjections(where, definitions, options.projections ?? [])
   const { workflows = [], jobs = [], schedules = [] } = options
-  assertJobsBelong(contract['~contract'].name, jobs)
-  assertWorkflowsBelong(contract['~contract'].name, workflows)
+  assertJobsBelong(where, contract['~contract'].name, jobs)
+  assertWorkflowsBelong(where, contract['~contract'].name, workflows)
   const leaders = [...(options.leaders ?? []), ...(options.reconciliations ?? []).map(toLeader)]
   assertLeadersFit(where, leaders, options.uses ?? [])
   const subscriptions = withFollowerSubscriptions(where, options)
@@ -267,6 +260,25 @@ export function service<
   assertShardable(where, declared)
   assertShardKeys(where, declared)
   return deepFreeze(declared)
+}
+
+/** Rejects `db` where a guarantee depends on Holdfast's own connections. */
+function assertClientsFit(where: string, declared: Service): void {
+  const { db, tenancy, streams } = declared
+  const [conflict] =
+    Object.entries({
+      'is sharded': db.sharding !== undefined,
+      "has durability: 'quorum'": db.durability === 'quorum',
+      'has `tenancy`': tenancy !== undefined,
+      'has `streams`': streams.length > 0,
+    }).find(([, isTrue]) => isTrue) ?? []
+  const [first] = listClients(declared)
+  if (first !== undefined && conflict !== undefined)
+    throw invalidDeclaration(
+      where,
+      `'${first.name}' has the option \`db\`, but the service ${conflict}, so Holdfast must open its transactions. Remove \`db\``,
+    )
+  assertClientsAreListed(where, declared)
 }
 
 function assertCommandsHaveTransactions(where: string, { contract, handlers }: Service): void {

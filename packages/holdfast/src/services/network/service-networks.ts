@@ -32,7 +32,7 @@ export async function openServiceNetworks(
   if (security.kind === 'plaintext') return networks
   for (const name of services) {
     const onError = (error: unknown): void =>
-      reportError({ service: { name }, onTelemetry }, security.kind, error)
+      reportError({ work: { name }, onTelemetry }, security.kind, error)
     const network =
       security.kind === 'mesh'
         ? meshNetwork(name, security, onError)

@@ -26,7 +26,7 @@ import {
 import { copyForAttempt } from '../../core/transaction/copy-for-attempt.ts'
 import { fingerprint, slowFingerprint } from '../../core/transaction/fingerprint.ts'
 import { inboxId } from '../../core/transaction/inbox-id.ts'
-import { issuePlaceholders, issueReceipts } from '../context/receipts.ts'
+import { issuePlaceholders } from '../context/receipts.ts'
 import type { KeyWait } from '../../core/transaction/key-wait.ts'
 import { openExecutor } from '../../core/transaction/application-executor.ts'
 import { openHandlerScope } from '../../core/transaction/handler-scope.ts'
@@ -342,7 +342,8 @@ async function runCommandHandler(
     const pending = encoder.encode(result)
     const encoded = pending instanceof Promise ? await pending : pending
     const { status, isRefused } = encoded
-    const { events, receipts } = issueReceipts(serviceContext, emitted)
+    const { events = emitted, receipts = [] } =
+      serviceContext.work.receipts?.issue(serviceContext.world, emitted) ?? {}
     // A replay skips the prepare phase, so the receipts of that are stored too.
     const stored = [
       ...(incoming.positions.receipts.changes()?.added ?? []),

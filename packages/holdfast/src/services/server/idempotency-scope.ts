@@ -12,7 +12,8 @@
  */
 import { ownerOf } from '../../core/runtime/principal.ts'
 import type { KeyOrigin } from '../../core/transaction/inbox-id.ts'
-import type { Command, NamedOperation } from '../../calls/model/contract.ts'
+import type { Command } from '../../calls/model/contract.ts'
+import type { NamedOperation } from '../../core/model/event.ts'
 import { header } from '../../core/http/headers.ts'
 import type { RequestContext } from './types.ts'
 

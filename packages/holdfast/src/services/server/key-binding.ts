@@ -55,7 +55,7 @@ export async function bindKey(
       detail: `the request ran without a check that its idempotency key was not used with another shard key: ${cause.detail}`,
       cause,
     })
-    reportError({ service, onTelemetry }, operationNameOf(incoming), error, {
+    reportError({ work: service, onTelemetry }, operationNameOf(incoming), error, {
       traceId: incoming.trace.traceId,
     })
     return

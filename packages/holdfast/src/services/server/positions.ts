@@ -27,7 +27,7 @@ import {
   unknownWrites,
 } from '../../calls/positions/receipts.ts'
 import { PositionSession } from '../../calls/positions/session.ts'
-import { servicesWithPositions } from '../../calls/client/positions.ts'
+import { servicesWithPositions } from '../context/service-calls.ts'
 import { header } from '../../core/http/headers.ts'
 import type { Reply } from '../../core/http/problem-details.ts'
 import { addToList } from './http/response-head.ts'

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Call } from '../../core/model/handler.ts'
 import { TimedSignal } from '../../core/base/world/wait.ts'
 import { pay } from '../../../../../test/support/payments.ts'
 import {
@@ -15,6 +14,7 @@ import {
 } from '../../../../../test/support/scripted-server.ts'
 import { createCallFactory } from '../../calls/client/client.ts'
 import { runPreparePhase } from './prepare-phase.ts'
+import type { Call } from '../../calls/model/call.ts'
 
 test('a request that times out aborts the calls that its prepare phase made', async () => {
   const signals: AbortSignal[] = []

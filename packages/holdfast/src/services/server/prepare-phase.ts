@@ -16,7 +16,8 @@ import { assert } from '../../core/base/errors/assert.ts'
 import { catalog } from '../../core/base/errors/catalog.ts'
 import type { Code } from '../../core/base/errors/code.ts'
 import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../core/base/errors/error.ts'
-import type { CallOptions, Handler } from '../../core/model/handler.ts'
+import type { CallOptions } from '../../calls/model/call.ts'
+import type { Handler } from '../../core/model/handler.ts'
 import type { EdgeOperation } from '../../calls/model/edge.ts'
 import { invalidDeclaration } from '../../core/model/options.ts'
 import { isPositionError } from '../../calls/positions/token.ts'
@@ -55,7 +56,7 @@ export async function runPreparePhase(
   const onIndirectRead = (): void => trackIndirectRead(serviceContext, incoming)
   const trackRead = <T>(read: () => Promise<T>): Promise<T> =>
     serviceContext.replicas?.track(positions, read) ?? read()
-  const scope = { serviceContext, deadline, onIndirectRead, trackRead }
+  const scope = { runtime: serviceContext, deadline, onIndirectRead, trackRead }
   try {
     // The handler was declared for this operation, and the input has passed its schema.
     return await handler.prepare(

@@ -6,8 +6,9 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { z } from 'zod'
-import { type Call, withPrepare } from '../../core/model/handler.ts'
-import { command, contract, event } from '../../calls/model/contract.ts'
+import { withPrepare } from '../../core/model/handler.ts'
+import { command, contract } from '../../calls/model/contract.ts'
+import { event } from '../../core/model/event.ts'
 import { edge } from '../../calls/model/edge.ts'
 import { service } from '../model/service.ts'
 import { sql } from '../../core/model/executor.ts'
@@ -22,6 +23,7 @@ import {
   type TestServer,
   createDatabaseWithTables,
 } from '../../../../../test/support/test-server.ts'
+import type { Call } from '../../calls/model/call.ts'
 
 const input = z.object({ cents: z.number() })
 const cards = contract('cards', { charge: command({ input, idempotencyKey: 'from-caller' }) })

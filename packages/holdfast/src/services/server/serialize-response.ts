@@ -13,7 +13,7 @@
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { describeIssues, type Schema } from '../../core/model/schema.ts'
-import type { Refusal } from '../../core/model/handler.ts'
+import type { Refusal } from '../../calls/model/refusal.ts'
 import {
   jsonOf,
   parsedAsData,

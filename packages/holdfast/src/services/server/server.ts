@@ -3,11 +3,8 @@
  */
 import type { WireHandler } from '../../core/base/world/network.ts'
 import type { ServiceContext } from '../context/service-context.ts'
-import {
-  type CallFactory,
-  createServiceCallFactory,
-  type Permits,
-} from '../../calls/client/client.ts'
+import type { CallFactory, Permits } from '../../calls/client/client.ts'
+import { createServiceCallFactory } from '../context/service-calls.ts'
 import { AccessControl } from './access-control.ts'
 import { Authentication } from './authentication.ts'
 import { DrainState } from './drain.ts'
@@ -53,10 +50,13 @@ export interface Server {
 }
 
 /** Creates the RPC server of a service. Event deliveries are passed on to `receive`. */
-export function createRpcServer(serviceContext: ServiceContext, receive: EventReceiver): Server {
+export function createRpcServer(
+  serviceContext: ServiceContext,
+  receive: EventReceiver,
+  dependencies: CallFactory = createServiceCallFactory(serviceContext),
+): Server {
   const drainState = new DrainState(serviceContext.world)
   const loadMonitor = new LoadMonitor(serviceContext.world)
-  const dependencies = createServiceCallFactory(serviceContext)
   const { basePath } = serviceContext.system.http
   const server = {
     serviceContext,

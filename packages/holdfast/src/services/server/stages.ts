@@ -230,21 +230,16 @@ export function drain({ drainState }: ServerContext): Interceptor {
 }
 
 /** Passes event deliveries to the event consumer. */
-export function events({
-  serviceContext,
-  drainState,
-  dependencies,
-  accessControl,
-  receive,
-}: ServerContext): Interceptor {
+export function events({ drainState, accessControl, receive }: ServerContext): Interceptor {
   const deliver = async ({
     request,
     deadline: requestDeadline,
   }: RequestContext): Promise<Reply> => {
     drainState.recordDeadline(requestDeadline)
-    const response = await receive(serviceContext, request, dependencies, accessControl, (work) =>
-      drainState.waitFor(work),
-    )
+    const response = await receive(request, {
+      assertMayDeliver: (...delivery) => accessControl.assertMayDeliver(...delivery),
+      onUnfinished: (work) => drainState.waitFor(work),
+    })
     return { ...response, headers: { ...response.headers }, code: undefined, isReplayed: false }
   }
   return {

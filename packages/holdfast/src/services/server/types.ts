@@ -48,6 +48,7 @@ import { ANONYMOUS, header } from '../../core/http/headers.ts'
 import type { SlowHashQueue } from '../../core/routes/slow-hash-queue.ts'
 import type { Transfers } from './streaming/transfers.ts'
 import type { Upload } from './streaming/upload.ts'
+import type { ReceiveOptions } from '../../core/events/consumer/consumer.ts'
 
 /** The state that all stages and requests of one service share. */
 export interface ServerContext {
@@ -67,12 +68,8 @@ export interface ServerContext {
 
 /** Handles a delivery of events. It never rejects. */
 export type EventReceiver = (
-  serviceContext: ServiceContext,
   request: IncomingRequest,
-  calls: CallFactory,
-  accessControl: AccessControl,
-  /** Receives the handlers that continue after the response. */
-  onUnfinished: (work: Promise<void>) => void,
+  options: ReceiveOptions,
 ) => Promise<WireResponse>
 
 /** The state of one request. Each stage records what it has determined and what it must release. */

@@ -9,7 +9,7 @@ import { edge } from '../../calls/model/edge.ts'
 import { service } from '../model/service.ts'
 import { sql } from '../../core/model/executor.ts'
 import { system } from '../model/system.ts'
-import { withCalls } from '../../core/model/handler.ts'
+import { withCalls } from '../model/operation-handler.ts'
 import { engines } from '../../../../../test/support/databases.ts'
 import {
   createDatabaseWithTables,

@@ -1,7 +1,8 @@
 /**
  * A system with one schedule, for the tests of the scheduler and its commands.
  */
-import { contract, schedule, service, sql, system, type System } from 'holdfast'
+import { schedule } from 'holdfast'
+import { contract, service, sql, system, type System } from 'holdfast/services'
 
 /** The database, whose table `run` has a row for each committed run. */
 export const db = sql({ migrations: new URL('./migrations/', import.meta.url) })

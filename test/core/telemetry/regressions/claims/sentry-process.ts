@@ -1,7 +1,6 @@
 /** A worker with Sentry, as in the guide. Its argument has the options of `runWithSentry` as JSON. */
 import * as Sentry from '@sentry/node'
-import { job, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker, workflow } from 'holdfast'
 import { z } from 'zod'
 
 function renderAddress(): never {

@@ -1,5 +1,5 @@
 /** A web process without a worker, which exports its spans with its own SDK. */
-import { connect } from 'holdfast/node'
+import { connect } from 'holdfast'
 import pg from 'pg'
 import { registerSdk } from '../../../../support/opentelemetry-sdk.ts'
 import { claim, claims, inSpan, letter } from './work.ts'

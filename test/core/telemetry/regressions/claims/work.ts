@@ -1,6 +1,7 @@
 /** Work that starts spans of its own, as an instrumented application does. */
 import { trace } from '@opentelemetry/api'
-import { contract, event, job, subscribe, workflow } from 'holdfast'
+import { event, job, subscribe, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import { z } from 'zod'
 
 /** Runs `work` in a span of the application's SDK. */

@@ -1,18 +1,8 @@
 /**
  * A system whose only service calls an external one, from a query and from a subscriber.
  */
-import {
-  command,
-  contract,
-  edge,
-  event,
-  external,
-  query,
-  service,
-  sql,
-  subscribe,
-  system,
-} from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { command, contract, edge, external, query, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 const input = z.object({ n: z.int() })

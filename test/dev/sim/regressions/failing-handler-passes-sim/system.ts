@@ -4,18 +4,8 @@
  */
 import { get } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import {
-  withPrepare,
-  command,
-  contract,
-  edge,
-  event,
-  query,
-  service,
-  sql,
-  system,
-  subscribe,
-} from 'holdfast'
+import { withPrepare, event, subscribe } from 'holdfast'
+import { command, contract, edge, query, service, sql, system } from 'holdfast/services'
 import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'
 

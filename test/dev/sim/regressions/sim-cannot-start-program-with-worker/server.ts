@@ -1,5 +1,5 @@
 import express from 'express'
-import { startWorker } from 'holdfast/node'
+import { startWorker } from 'holdfast'
 import pg from 'pg'
 import { HAS_BUG } from './bug.ts'
 import { index } from './jobs.ts'

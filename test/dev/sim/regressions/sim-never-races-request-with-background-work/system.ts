@@ -1,5 +1,6 @@
 /* oxlint-disable typescript/no-non-null-assertion, typescript/consistent-return -- The application is as reported. */
-import { command, contract, job, service, sql, system } from 'holdfast'
+import { job } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { HAS_BUG } from './bug.ts'
 

@@ -3,8 +3,7 @@ import { betterAuth } from 'better-auth'
 import { getMigrations } from 'better-auth/db/migration'
 import { fromNodeHeaders, toNodeHandler } from 'better-auth/node'
 import express from 'express'
-import { job } from 'holdfast'
-import { connect } from 'holdfast/node'
+import { connect, job } from 'holdfast'
 import pg from 'pg'
 
 const pool = new pg.Pool({ connectionString: process.env['DATABASE_URL'] })

@@ -1,6 +1,5 @@
 /** Without a key of ours, Stripe's SDK makes one up, which protects only its own retries. */
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import { Stripe } from 'stripe'
 
 const stripe = new Stripe('sk_test_1', { telemetry: false })

@@ -1,7 +1,6 @@
 /** Each route of this application has a bug that the first version of the sweep missed. */
 import express from 'express'
-import { job, workflow } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker, workflow } from 'holdfast'
 import pg from 'pg'
 import { z } from 'zod'
 

@@ -1,7 +1,6 @@
 /** An application with 40 job types, whose tables are not in the schema `public`. */
 import express from 'express'
-import { job } from 'holdfast'
-import { startWorker } from 'holdfast/node'
+import { job, startWorker } from 'holdfast'
 import pg from 'pg'
 
 const connectionString = process.env['DATABASE_URL']

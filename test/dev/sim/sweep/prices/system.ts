@@ -1,5 +1,6 @@
 /** A shelf that shows the price that a catalog publishes, in which one bug can be turned on. */
-import { command, contract, event, service, sql, subscribe, system } from 'holdfast'
+import { event, subscribe } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 export type Bug = 'ignores-late-events' | 'orders-by-clock'

@@ -1,7 +1,6 @@
 /** An application with Holdfast inside. The variable BUG plants one mistake in it. */
 import express from 'express'
-import { job, workflow } from 'holdfast'
-import { connect, startWorker } from 'holdfast/node'
+import { connect, job, startWorker, workflow } from 'holdfast'
 import pg from 'pg'
 import { z } from 'zod'
 

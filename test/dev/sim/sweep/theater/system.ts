@@ -1,18 +1,8 @@
 /**
  * A theater with workflows and a payment provider, in which one bug can be turned on.
  */
-import {
-  command,
-  contract,
-  edge,
-  external,
-  job,
-  workflow,
-  service,
-  sql,
-  system,
-  withPrepare,
-} from 'holdfast'
+import { job, workflow, withPrepare } from 'holdfast'
+import { command, contract, edge, external, service, sql, system } from 'holdfast/services'
 import { stub } from 'holdfast-dev/testing'
 import { z } from 'zod'
 

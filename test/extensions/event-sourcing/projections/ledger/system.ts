@@ -1,17 +1,8 @@
 /**
  * A service with one stream, and releases of it that differ in their projections.
  */
-import {
-  command,
-  contract,
-  event,
-  query,
-  service,
-  sql,
-  type SqlExecutor,
-  system,
-  type System,
-} from 'holdfast'
+import { event, type SqlExecutor } from 'holdfast'
+import { command, contract, query, service, sql, system, type System } from 'holdfast/services'
 import { type Projection, projection, type RecordedEvent, stream } from 'holdfast/event-sourcing'
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'

@@ -5,9 +5,9 @@ import { z } from 'zod'
 import {
   command,
   contract,
-  event,
   query,
 } from '../../../../../packages/holdfast/src/calls/model/contract.ts'
+import { event } from '../../../../../packages/holdfast/src/core/model/event.ts'
 import {
   projection,
   type Projection,

@@ -1,7 +1,7 @@
 /**
  * A sharded service that stores one row for each command, so that a test can count each shard's load.
  */
-import { command, contract, query, service, sql, system } from 'holdfast'
+import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { z } from 'zod'
 

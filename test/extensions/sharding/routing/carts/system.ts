@@ -3,23 +3,25 @@
  */
 import { z } from 'zod'
 import {
+  event as declareEvent,
+  on,
+  workflow,
+  type SqlExecutor,
+  subscribe,
+  subscribeBatch,
+  withPrepare,
+} from 'holdfast'
+import {
   client,
   command,
   compensation,
   contract,
   edge,
-  event as declareEvent,
   query,
-  on,
-  workflow,
   service,
   sql,
-  type SqlExecutor,
-  subscribe,
-  subscribeBatch,
   system,
-  withPrepare,
-} from 'holdfast'
+} from 'holdfast/services'
 import { scatterGather, sharded } from 'holdfast/sharding'
 
 const Note = z.object({ customer: z.string(), note: z.string() })

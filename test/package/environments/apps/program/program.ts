@@ -1,7 +1,7 @@
 /**
  * The program that runs in every environment. Each one starts its worker, and serves `placeOrder` as POST /orders/:id.
  */
-import { connect, startWorker } from 'holdfast/node'
+import { connect, startWorker } from 'holdfast'
 import pg from 'pg'
 import { booking, sendReceipt, tick, vendor } from './jobs'
 

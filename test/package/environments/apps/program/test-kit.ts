@@ -2,7 +2,8 @@
  * Tests that use the test kit, for any test runner.
  */
 import assert from 'node:assert/strict'
-import { command, contract, job, replace, service, sql, system, workflow } from 'holdfast'
+import { job, replace, workflow } from 'holdfast'
+import { command, contract, service, sql, system } from 'holdfast/services'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { booking, sendReceipt, vendor } from './jobs'

@@ -1,17 +1,6 @@
 /** Two services that exchange calls and events. */
-import {
-  command,
-  contract,
-  edge,
-  event,
-  job,
-  service,
-  sql,
-  subscribe,
-  system,
-  withPrepare,
-  workflow,
-} from 'holdfast'
+import { event, job, subscribe, withPrepare, workflow } from 'holdfast'
+import { command, contract, edge, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { everySlot, isVendorUp, PATIENT, send, write } from '../effects.ts'
 

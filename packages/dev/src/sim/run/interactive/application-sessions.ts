@@ -55,7 +55,7 @@ export class ApplicationSessions implements ApplicationDatabases {
 
   readonly transact: Transact = async (subject, work) => {
     const { cluster, system, runAsClient } = this.#context
-    const service = serviceOfSubject(system, subject)
+    const service = serviceOfSubject({ name: system.name, works: system.services }, subject)
     const server = cluster.servers.get(service)
     if (server === undefined)
       throw new Error(`'${service}' is sharded, or does not run in this test`)

@@ -10,7 +10,6 @@ import {
   createGateway,
   type Environment,
   isError,
-  refreshOverrides,
   serviceContextOf,
   type ServiceHost,
   type SettleResult,
@@ -149,7 +148,7 @@ export class InteractiveRun {
         const { health, handlePublic } = host
         this.#contexts.set(incarnation.process.service, serviceContextOf(host))
         this.#overrideReaders.set(incarnation.process.service, async () =>
-          runAs(incarnation, async () => refreshOverrides(serviceContextOf(host))),
+          runAs(incarnation, async () => host.databases.first.overrides.refresh()),
         )
         this.#hosts.set(incarnation.process.service, {
           health,

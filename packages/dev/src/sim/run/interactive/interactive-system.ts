@@ -45,7 +45,7 @@ export class InteractiveSystem {
     postgres: OpenPostgres,
   ): Promise<InteractiveSystem> {
     const all = [...system.services, ...system.external]
-    checkReplacements(system, options.replacements)
+    checkReplacements(system.services, options.replacements)
     validateAllow(system, options)
     const stubs = await resolveStubs(system, options.stubs, all)
     const names = system.services.map(({ name }) => name).filter((name) => !(name in stubs))

@@ -2,7 +2,14 @@
  * Reads when the work that is stored in the databases is due: delayed events, and the `dueWork` of
  * each feature. The liveness check, the skipping of idle time and the fault windows apply to all of it.
  */
-import { eventWork, type DueWork, type EventRoute, FEATURES, type System } from 'holdfast/internal'
+import {
+  eventWork,
+  type DueWork,
+  type EventRoute,
+  ALL_TABLES,
+  tablesFor,
+  type System,
+} from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { RunningJobs } from '../../features/jobs/running-jobs.ts'
 
@@ -49,7 +56,7 @@ export class DurableTimers {
     this.#jobs = jobs
     this.#servers = servers
     this.#system = system
-    this.#allSources = [eventWork(removed), ...FEATURES.flatMap(({ dueWork }) => dueWork ?? [])]
+    this.#allSources = [eventWork(removed), ...ALL_TABLES.flatMap(({ dueWork }) => dueWork ?? [])]
   }
 
   /** Returns the timers of all databases, earliest first. */
@@ -118,8 +125,9 @@ export class DurableTimers {
     // A program can start a worker at any time, which creates the tables that it needs.
     const owner = this.#system.services.find(({ name }) => name === server.service)
     const known = this.#sources.get(server)
-    const isComplete = FEATURES.filter(
-      (each) => owner && each.isUsedBy({ service: owner, hasReplicas: false }),
+    const tables = owner ? tablesFor({ service: owner, hasReplicas: false }) : []
+    const isComplete = ALL_TABLES.filter(({ name }) =>
+      tables.some((each) => each.name === name && each.isUsed),
     )
       .flatMap(({ dueWork }) => dueWork ?? [])
       .every((each) => known?.includes(each))

@@ -9,11 +9,11 @@
  *       and only by the skipped time. The lease of a holder that has crashed or stopped renewing
  *       therefore expires.
  */
-import { CORE_HEARTBEATS, FEATURES } from 'holdfast/internal'
+import { CORE_HEARTBEATS, ALL_TABLES } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
 
 /** The timestamps that a running process advances every few seconds. */
-const HEARTBEATS = [...CORE_HEARTBEATS, ...FEATURES.flatMap(({ heartbeat }) => heartbeat ?? [])]
+const HEARTBEATS = [...CORE_HEARTBEATS, ...ALL_TABLES.flatMap(({ heartbeat }) => heartbeat ?? [])]
 
 /**
  * Records the current heartbeats. Returns a function that moves those that have advanced since then

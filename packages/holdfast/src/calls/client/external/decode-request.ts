@@ -3,7 +3,8 @@
  * `request.ts`, and lets a stub implement a contract.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
-import type { Command, Contract, NamedOperation, Query } from '../../model/contract.ts'
+import type { Command, Contract, Query } from '../../model/contract.ts'
+import type { NamedOperation } from '../../../core/model/event.ts'
 import { ROUTE_PARAMETER } from '../../model/external-route.ts'
 import {
   decodeTextFields,

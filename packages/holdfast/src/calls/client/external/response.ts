@@ -17,7 +17,11 @@ import {
   isHoldfastError,
 } from '../../../core/base/errors/error.ts'
 import { describeIssues, type Issue, voidSchema } from '../../../core/model/schema.ts'
-import type { OutcomeClass } from '../../policy/outcome-class.ts'
+import {
+  classifyStatus,
+  failureForErrorClass,
+  type OutcomeClass,
+} from '../../../core/http/status.ts'
 import { decompress } from '../../../core/base/world/decompress.ts'
 import type { WireResponse } from '../../../core/base/world/network.ts'
 import {
@@ -36,7 +40,6 @@ import { classifyResponse } from '../../../core/http/retry-hints.ts'
 import { parseJson } from '../../../core/model/serialization/json.ts'
 import { publicIssues, validate } from '../../../core/model/serialization/validate.ts'
 import { type Problem, readProblem } from '../../../core/http/problem-details.ts'
-import { classifyStatus, failureForErrorClass } from '../../../core/http/status.ts'
 
 /** How much of a body is kept on an error, in bytes. */
 const MAX_ERROR_BODY_BYTES = 8_192

@@ -140,3 +140,8 @@ export type Code =
   | 'HF_TRACES_INVALID'
   | 'HF_ADMIN_FAILED'
   | 'HF_USAGE'
+
+/** Like `isOverridden`, for an error code or a stored error, which begins with its code. */
+export function isOverrideText(error: string): boolean {
+  return /^HF_(OVERRIDE_ACTIVE|CALLER_THROTTLED)\b/.test(error)
+}

@@ -3,8 +3,9 @@
  * does not fail on a package that is not installed.
  */
 import nodeModule from 'node:module'
-import { dirname, extname, join } from 'node:path'
+import { extname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
+import { MODULE_ROOT } from './module-root.ts'
 
 /** Imports a package or a file URL. */
 export async function importOptional<Module>(specifier: string): Promise<Module> {
@@ -26,21 +27,17 @@ export function resolveOptional(specifier: string): string {
   return createHiddenRequire().resolve(specifier)
 }
 
-/** Imports the module at `adapterFile(name)`. */
-export async function importAdapter<Module>(name: string): Promise<Module> {
-  return importOptional(pathToFileURL(adapterFile(name)).href)
+/** Imports the module at `moduleFile(name)`. */
+export async function importModule<Module>(name: string): Promise<Module> {
+  return importOptional(pathToFileURL(moduleFile(name)).href)
 }
 
 /**
- * Returns the path of an adapter's module, such as `redis/redis`. The file does not exist if the application has bundled
- * Holdfast.
- *
- * The published package has this code in `dist/chunks`, which is as deep as `src/adapters`. Each such module must be an
- * entry point in `tools/build.ts`.
+ * Returns the path of one of Holdfast's modules, such as `extensions/redis/redis`. Each such module must be an entry
+ * point in `tools/build.ts`. The file does not exist if the application has bundled Holdfast.
  */
-export function adapterFile(name: string): string {
-  const filename = import.meta.filename
-  return join(dirname(filename), '../../db', name + extname(filename))
+export function moduleFile(name: string): string {
+  return join(MODULE_ROOT, name + extname(import.meta.filename))
 }
 
 /** Bundlers recognize a direct call of `createRequire`, and try to bundle what its result loads. */

@@ -9,7 +9,7 @@ import * as timers from 'node:timers'
 import { devHooks } from './dev-hooks.ts'
 import { randomHex } from './random.ts'
 import { TimerWheel } from './timer-wheel.ts'
-import type { Clock, Random, Timers } from './world.ts'
+import type { Clock, Network, Random, Timers, World } from './world.ts'
 
 /** Importing `node:process` would evaluate its lazy properties, which opens standard input and takes 2 ms. */
 const nextTick = process.nextTick.bind(process)
@@ -150,4 +150,9 @@ function take(length: number): number {
   }
   poolUsed += length
   return poolUsed - length
+}
+
+/** Creates a `World` from the Node.js clock, timers and random source, and the given network. */
+export function nodeWorld(network: Network): World {
+  return { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom, network }
 }

@@ -16,7 +16,7 @@ import { STALE_TOKEN_SQLSTATE } from '../tables/leases.ts'
 import type { Statement } from '../connection.ts'
 import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
-import type { LeaderLease } from '../../../extensions/leaders/declarations/leader.ts'
+import type { LeaderLease } from '../../model/leader-lease.ts'
 import { toExecutor } from '../sql-clients/executor.ts'
 import { sqlTag } from '../statement-tags.ts'
 

@@ -4,7 +4,7 @@
  */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../base/errors/error.ts'
-import type { Distribution } from '../distribution.ts'
+import type { MigrationAdapter } from '../distribution.ts'
 
 /** A migration is one change to a service's schema. */
 export interface Migration {
@@ -30,7 +30,7 @@ export interface Migration {
   /** True if the file is a whole schema, which is replaced when the schema changes. */
   readonly isSchemaDump?: boolean
   /** Present if the service's database is distributed. */
-  readonly distribution?: Pick<Distribution, 'adaptMigration'>
+  readonly distribution?: MigrationAdapter
 }
 
 /** The name and contents of a file in the migrations directory. */

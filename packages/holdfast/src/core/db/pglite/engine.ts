@@ -9,8 +9,8 @@
 import { existsSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import { isError } from '../../base/errors/is-error.ts'
-import { adapterFile } from '../../base/modules/optional-module.ts'
 import { type OpenPglite, openPglite, packTemplate, type DatabaseLocation } from './open.ts'
+import { moduleFile } from '../../base/modules/optional-module.ts'
 
 /** The job that a worker thread is started with. */
 export type WorkerTask =
@@ -66,7 +66,7 @@ export function hasWorkerFile(): boolean {
 }
 
 function workerFile(): string {
-  return adapterFile('pglite/worker')
+  return moduleFile('core/db/pglite/worker')
 }
 
 interface PendingRequest {

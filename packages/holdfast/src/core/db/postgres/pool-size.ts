@@ -5,7 +5,6 @@
  */
 import { afterUnref } from '../../base/world/node.ts'
 import { POOL_SIZE_DEFAULT } from '../connection-share.ts'
-import type { Service } from '../../../services/model/service.ts'
 import { type ConnectionOptions, Connector } from './connector.ts'
 
 /** Selects the connections that the server, the database and the role allow. A limit of -1 means none. */
@@ -22,32 +21,16 @@ const POOL_SIZE_MIN = 2
 const LOOKUP_MS_MAX = 3_000
 
 /**
- * The most connections that one instance opens: its pool, one for notifications, one for the leases of queued
- * work, one for those of leaders and one for the quorum or for Citus. Instances can have any role, so all count alike.
- */
-export function connectionsPerInstance(service: Service, poolSize: number): number {
-  const { jobs, subscriptions, leaders, db } = service
-  const others = [
-    true,
-    jobs.length + subscriptions.length > 0,
-    leaders.length > 0,
-    db.durability === 'quorum' || db['~distribution'] !== undefined,
-  ]
-  return poolSize + others.filter(Boolean).length
-}
-
-/**
- * Returns the size of each pool of the services that share a URL. `taken` connections belong to the application's own
- * pool. It never rejects: a server that is down gets the largest size, and the pool then waits at its limit (G5).
+ * Returns the size of each of `pools` pools that share a URL. The process has `taken` connections besides them. It never
+ * rejects: a server that is down gets the largest size, and the pool then waits at its limit (G5).
  */
 export async function fitPoolSize(
   options: ConnectionOptions,
-  services: readonly Service[],
-  taken = 0,
+  pools: number,
+  taken: number,
 ): Promise<number> {
   const limit = await readLimit(options).catch(() => Infinity)
-  const fixed = services.reduce((sum, each) => sum + connectionsPerInstance(each, 0), taken)
-  const size = Math.floor((Math.floor(limit / 2) - fixed) / services.length)
+  const size = Math.floor((Math.floor(limit / 2) - taken) / pools)
   return Math.min(Math.max(size, POOL_SIZE_MIN), POOL_SIZE_DEFAULT)
 }
 

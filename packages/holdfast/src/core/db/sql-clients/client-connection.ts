@@ -18,6 +18,7 @@ import { findServerError } from './client-errors.ts'
 import { EndedByCallbackError } from './commit-guard.ts'
 import type { ClientLimits } from './library.ts'
 import { type ClientTransaction, openTransaction } from './open-transaction.ts'
+import type { ClientAdapter } from '../database.ts'
 
 /** The SQLSTATE of every statement in an aborted transaction. */
 export const ABORTED_SQLSTATE = '25P02'
@@ -41,13 +42,15 @@ export class ClientConnection implements Connection {
   readStatus: (() => Promise<unknown>) | undefined
   /** Receives an error that the client has thrown although it has committed, such as that of its own hook. */
   onErrorAfterCommit: ((error: unknown) => void) | undefined
+  readonly #adapter: ClientAdapter | undefined
   readonly #decision = Promise.withResolvers<'commit' | 'rollback'>()
   /** Resolves when the client is done, with its error if it has one. */
   readonly #ended: Promise<{ readonly error: unknown } | undefined>
   #hasEnded = false
   #hasCommitted = false
 
-  constructor(db: unknown, limits: ClientLimits, schema: string) {
+  constructor(db: unknown, limits: ClientLimits, schema: string, adapter?: ClientAdapter) {
+    this.#adapter = adapter
     const opened = Promise.withResolvers<Opened>()
     this.schema = schema
     this.opened = opened.promise
@@ -77,8 +80,17 @@ export class ClientConnection implements Connection {
       // postgres.js never answers a statement on a connection that it has closed.
       return await Promise.race([executor.query<Row>(text, params), this.#rejectAtEnd()])
     } catch (error) {
-      throw isHoldfastError(error) ? error : (findServerError(error) ?? connectionLostError(error))
+      throw isHoldfastError(error)
+        ? error
+        : (this.findServerError(error) ?? connectionLostError(error))
     }
+  }
+
+  /** Like `findServerError`, with the SQLSTATE that a single server would report. */
+  findServerError(thrown: unknown): Error | undefined {
+    const error = findServerError(thrown)
+    this.#adapter?.normalizeError(error)
+    return error
   }
 
   /** The only scripts of a transaction are its BEGIN and its ROLLBACK. */
@@ -117,7 +129,7 @@ export class ClientConnection implements Connection {
         'a statement that was not awaited has failed, so the server has rolled back',
       )
     if (isHoldfastError(failure.error)) throw abortedError(failure.error.message)
-    throw findServerError(failure.error) ?? connectionLostError(failure.error)
+    throw this.findServerError(failure.error) ?? connectionLostError(failure.error)
   }
 }
 

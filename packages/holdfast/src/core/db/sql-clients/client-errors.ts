@@ -23,7 +23,7 @@ export function findServerError(thrown: unknown): (Error & { readonly code: stri
       const code = sqlStateOf(each)
       if (code === undefined) continue
       const message = String(member(each, 'originalMessage') ?? member(each, 'message'))
-      const fields = ['constraint', 'table', 'column', 'routine'].map((name) => [
+      const fields = ['constraint', 'table', 'column', 'routine', 'where'].map((name) => [
         name,
         member(each, name),
       ])

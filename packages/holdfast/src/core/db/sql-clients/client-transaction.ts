@@ -19,9 +19,15 @@ import { afterMicrotasks } from '../../base/world/node.ts'
 import { devHooks } from '../../base/world/dev-hooks.ts'
 import { sleep } from '../../base/world/wait.ts'
 import type { Timers, World } from '../../base/world/world.ts'
-import type { ConnectionPool } from '../connection.ts'
+import type { ConnectionPool, Executor } from '../connection.ts'
 import { openDatabase } from '../create-database.ts'
-import type { ClientHandle, Database, Transaction, TransactionOptions } from '../database.ts'
+import type {
+  ClientAdapter,
+  ClientHandle,
+  Database,
+  Transaction,
+  TransactionOptions,
+} from '../database.ts'
 import { DEFAULT_SCHEMA } from '../framework-schema.ts'
 import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
 import { databaseError } from '../sqlstate.ts'
@@ -34,6 +40,7 @@ import { IDLE_MARGIN_MS, LOCK_MS_DEFAULT } from '../transaction.ts'
 import { ABORTED_SQLSTATE, ClientConnection } from './client-connection.ts'
 import { findServerError } from './client-errors.ts'
 import { EndedByCallbackError, explainCommit, forbidCommit } from './commit-guard.ts'
+import { qualify } from '../framework-schema.ts'
 
 /** What the transactions of a client need from Holdfast. */
 export interface ClientHost {
@@ -116,6 +123,8 @@ async function readStatus(
 ): Promise<unknown> {
   for (let reads = 0; ; reads += 1) {
     const status = (await database.query(SELECT_STATUS, [id, identity])).rows[0]?.['status']
+    // In a cluster, this is the coordinator's status. Only the client has seen the warning of a worker that missed the commit.
+    if (status === 'committed') await database.awaitCommits?.()
     const delayMs = STATUS_DELAYS_MS[reads]
     if (status !== 'in progress' || delayMs === undefined) return status
     await sleep(timers, delayMs)
@@ -163,7 +172,12 @@ class ClientPool implements ConnectionPool {
     const target = database && (targets.get(database) ?? (await readTarget(database, waitMsMax)))
     const timeoutMs = this.#options.timeoutMs + OVERDUE_MS_MAX
     const limits = { connectTimeoutMs: waitMsMax, timeoutMs }
-    const connection = new ClientConnection(this.#db, limits, target?.schema ?? DEFAULT_SCHEMA)
+    const connection = new ClientConnection(
+      this.#db,
+      limits,
+      target?.schema ?? DEFAULT_SCHEMA,
+      database?.clientAdapter,
+    )
     let setup: Setup
     try {
       setup = await withTimeout(world.timers, waitMsMax, this.#setUp(connection))
@@ -186,6 +200,8 @@ class ClientPool implements ConnectionPool {
       connection.release()
       throw await readOnlyError(database)
     }
+    if (database.clientAdapter !== undefined)
+      await this.#adapt(database.clientAdapter, connection, setup, waitMsMax)
     if (database.isServer === true && setup.id !== null)
       connection.readStatus = () => readStatus(database, world.timers, setup)
     return connection
@@ -222,6 +238,28 @@ class ClientPool implements ConnectionPool {
       return value
     } catch (error) {
       throw await explainFailure(connection, explainCommit(error))
+    }
+  }
+
+  async #adapt(
+    adapter: ClientAdapter,
+    connection: ClientConnection,
+    { isolation }: Setup,
+    waitMsMax: number,
+  ): Promise<void> {
+    const { lockTimeoutMs = LOCK_MS_DEFAULT, readOnly = false } = this.#options
+    const executor: Executor = {
+      query: (text, params) => connection.query(qualify(text, connection.schema), params),
+    }
+    try {
+      await withTimeout(
+        this.#host.world.timers,
+        waitMsMax,
+        adapter.setUp(executor, { isolation, readOnly, lockTimeoutMs }),
+      )
+    } catch (error) {
+      connection.release()
+      throw explainBegin(error)
     }
   }
 
@@ -293,7 +331,7 @@ async function explainFailure(connection: ClientConnection, thrown: unknown): Pr
   // postgres.js must first report a lost connection, because it throws an uncaught error if it has to write to one.
   await new Promise<void>((resolve) => afterMicrotasks(resolve))
   if (isHoldfastError(thrown) && thrown.code !== 'HF_DB_OUTSIDE_TRANSACTION') return thrown
-  const reported = findServerError(thrown)
+  const reported = connection.findServerError(thrown)
   const converted = reported && databaseError(reported)
   if (converted !== undefined && TRANSIENT.test(converted.code)) return converted
   // Only the connection can tell its own loss from a network error of the application's code.

@@ -32,10 +32,8 @@ import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
 import { receivePrincipal } from '../../runtime/principal.ts'
 import { AFTER_PREPARE_MS_MIN, DELIVERY_MS_MAX } from '../../model/limits.ts'
-import type { Call } from '../../model/handler.ts'
 import { describeIssues } from '../../model/schema.ts'
-import { isOnEdge } from '../../../services/model/system.ts'
-import { isThirdParty } from '../../../services/model/foreign-service.ts'
+import { isOnEdge } from '../../model/event-edge.ts'
 import type { Principal } from '../../model/principal.ts'
 import type { Subscription } from '../../model/subscription.ts'
 import { accountNameOf, runInContext } from '../../telemetry/context.ts'
@@ -47,7 +45,6 @@ import {
   findStoredResponse,
 } from '../../transaction/idempotent-transaction.ts'
 import { openHandlerScope } from '../../transaction/handler-scope.ts'
-import { reportUnawaitableEvents } from '../../../services/context/receipts.ts'
 import { awaitQueries } from '../../transaction/own-client.ts'
 import { copyForAttempt } from '../../transaction/copy-for-attempt.ts'
 import { inProgressError } from '../../transaction/key-wait.ts'
@@ -56,16 +53,13 @@ import { devHooks } from '../../base/world/dev-hooks.ts'
 import type { IncomingRequest, WireResponse } from '../../base/world/network.ts'
 import { uuid } from '../../base/world/random.ts'
 import { withDeadline } from '../../base/world/wait.ts'
-import { AccessControl } from '../../../services/server/access-control.ts'
-import { type CallFactory, createServiceCallFactory } from '../../../calls/client/client.ts'
+import type { Calls } from '../../runtime/calls.ts'
 import { createPrepareContext } from '../../transaction/prepare-context.ts'
 import { EVENTS_PATH, header, readDeadlineMs } from '../../http/headers.ts'
-import { HeldCalls } from '../../../calls/client/held-calls.ts'
 import { publicClientId } from '../../http/public-client.ts'
 import { validate } from '../../model/serialization/validate.ts'
 import type { PendingEvent } from '../../runtime/pending-event.ts'
-import type { Placement } from '../../../services/context/shards.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import { placementOf, type Runtime } from '../../runtime/runtime.ts'
 import {
   EVENT_MEDIA_TYPE,
   BATCH_MEDIA_TYPE,
@@ -88,21 +82,23 @@ import {
 import { HandlerSlots } from './handler-slots.ts'
 import { runInKeyOrder } from './key-order.ts'
 import { startProcessSpans, type TracedEvent } from './process-span.ts'
-import { deriveTopicPrincipal } from '../../../extensions/brokers/topic-principal.ts'
 import { upcastPayload } from '../envelope/upcast.ts'
-import { decodeTopicEnvelope, isTopicEnvelope } from '../../../extensions/brokers/topic-envelope.ts'
 import { runWithinOverrides } from './overrides.ts'
 import { isOverridden } from '../../runtime/active-overrides.ts'
+import type { PlacedKey } from '../../runtime/placement.ts'
+import { isTrustedProducer } from '../../runtime/work.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
 const BODY_BYTES_MAX = 1_048_576
 
 /** The state of one accepted delivery. */
 interface DeliveryContext {
-  readonly serviceContext: ServiceContext
+  readonly runtime: Runtime
   readonly deadline: Deadline
   readonly signal: AbortSignal
-  readonly dependencies: CallFactory
+  readonly instance: () => Instance
+  readonly calls: Calls
+  readonly topics: TopicReader | undefined
   /** True if the sender has other events that wait for the response. */
   readonly isInBatch: boolean
   readonly results: DeliveryResults
@@ -124,73 +120,101 @@ interface ReceivedEvent extends TracedEvent {
   readonly event: unknown
   readonly context: ErrorContext
   /** Present in a sharded service. */
-  readonly placement: Placement | undefined
+  readonly placement: PlacedKey | undefined
 }
 
-// Several instances in one process share their declarations, but each has its own context.
-const instances = new WeakMap<
-  ServiceContext,
-  { readonly id: string; readonly slots: Map<Subscription, HandlerSlots> }
->()
-
-function instanceOf(serviceContext: ServiceContext): NonNullable<ReturnType<typeof instances.get>> {
-  const { random, clock } = serviceContext.world
-  const instance = instances.get(serviceContext) ?? {
-    id: uuid(random, clock.wallMs()),
-    slots: new Map(),
-  }
-  instances.set(serviceContext, instance)
-  return instance
+/** Reads the messages of a topic that another program writes. `extensions/brokers` implements it. */
+export interface TopicReader {
+  /** Returns the event in a message, or `undefined` at once if `sent` is an ordinary event. */
+  decode(
+    sent: Envelope,
+    subscription: Subscription,
+  ): Promise<{ readonly envelope: Envelope; readonly event: unknown }> | undefined
+  /** Runs the function `principal` of a subscription. */
+  derivePrincipal(
+    subscription: Subscription,
+    event: unknown,
+    deadline: Deadline,
+  ): Promise<Principal | undefined>
 }
 
-/** Handles one delivery and returns its response. It never rejects. `onUnfinished` receives work that outlasts the response. */
-export async function receive(
-  serviceContext: ServiceContext,
-  request: IncomingRequest,
-  dependencies: CallFactory = createServiceCallFactory(serviceContext),
-  accessControl: AccessControl = new AccessControl(serviceContext),
-  onUnfinished: (work: Promise<void>) => void = () => {},
-): Promise<WireResponse> {
-  const { clock, random, timers } = serviceContext.world
-  const parent = parseTraceparent(request.headers[header.traceparent])
-  const trace = childTrace(random, parent)
-  try {
-    const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
-    const waitMs = readWaitMs(request.headers)
-    const results = new DeliveryResults(serviceContext, request.headers[header.attempt])
-    const delivery = {
-      serviceContext,
-      deadline,
-      signal: request.signal,
-      dependencies,
-      isInBatch: waitMs !== undefined,
-      results,
-    }
-    const sent = await readRequest(delivery, request)
-    accessControl.assertMayDeliver(request, sent)
-    const envelopes = deduplicate(sent, ({ id }) => id)
-    const work = handleAll(
-      delivery,
-      envelopes,
-      envelopes.length === 1 ? { trace, parent } : undefined,
-    )
-    await new Promise<void>((resolve, reject) => {
-      const respondEarly = (): void => resolve(onUnfinished(work))
-      const cancel = waitMs === undefined ? undefined : timers.after(waitMs, respondEarly)
-      work.finally(cancel).then(resolve, reject)
-    })
-    const response = results.respond(envelopes, trace.traceId)
-    return {
-      ...response,
-      headers: { ...response.headers, [INSTANCE_HEADER]: instanceOf(serviceContext).id },
-    }
-  } catch (error) {
-    return rejectDelivery(serviceContext, error, {
-      operation: EVENTS_PATH,
-      trace,
-      deadline: undefined,
-    })
+/** What the receiver of a delivery decides. */
+export interface ReceiveOptions {
+  /** Throws unless the sender may deliver all of these events. @defaultValue it may */
+  readonly assertMayDeliver?: (request: IncomingRequest, sent: readonly Envelope[]) => void
+  /** Receives work that outlasts the response. */
+  readonly onUnfinished?: (work: Promise<void>) => void
+  /** @defaultValue there are no topics */
+  readonly topics?: TopicReader
+}
+
+/** The consumer of one worker. All deliveries to it share the slots of their subscriptions. */
+export class Consumer {
+  readonly #runtime: Runtime
+  readonly #calls: Calls
+  #instance: Instance | undefined
+
+  constructor(runtime: Runtime, calls: Calls) {
+    this.#runtime = runtime
+    this.#calls = calls
   }
+
+  /** Handles one delivery and returns its response. It never rejects. */
+  async receive(
+    request: IncomingRequest,
+    { assertMayDeliver, onUnfinished, topics }: ReceiveOptions = {},
+  ): Promise<WireResponse> {
+    const runtime = this.#runtime
+    const { clock, random, timers } = runtime.world
+    const parent = parseTraceparent(request.headers[header.traceparent])
+    const trace = childTrace(random, parent)
+    try {
+      const deadline = Deadline.in(clock, readDeadlineMs(request.headers))
+      const waitMs = readWaitMs(request.headers)
+      const results = new DeliveryResults(runtime, request.headers[header.attempt])
+      const delivery = {
+        runtime,
+        instance: this.#getInstance,
+        deadline,
+        signal: request.signal,
+        calls: this.#calls,
+        topics,
+        isInBatch: waitMs !== undefined,
+        results,
+      }
+      const sent = await readRequest(delivery, request)
+      assertMayDeliver?.(request, sent)
+      const envelopes = deduplicate(sent, ({ id }) => id)
+      const work = handleAll(
+        delivery,
+        envelopes,
+        envelopes.length === 1 ? { trace, parent } : undefined,
+      )
+      await new Promise<void>((resolve, reject) => {
+        const respondEarly = (): void => resolve(onUnfinished?.(work))
+        const cancel = waitMs === undefined ? undefined : timers.after(waitMs, respondEarly)
+        work.finally(cancel).then(resolve, reject)
+      })
+      const response = results.respond(envelopes, trace.traceId)
+      return {
+        ...response,
+        headers: { ...response.headers, [INSTANCE_HEADER]: this.#getInstance().id },
+      }
+    } catch (error) {
+      return rejectDelivery(runtime, error, { operation: EVENTS_PATH, trace, deadline: undefined })
+    }
+  }
+
+  readonly #getInstance = (): Instance => {
+    const { random, clock } = this.#runtime.world
+    return (this.#instance ??= { id: uuid(random, clock.wallMs()), slots: new Map() })
+  }
+}
+
+/** What the deliveries to one consumer share. Senders tell instances apart by `id`. */
+interface Instance {
+  readonly id: string
+  readonly slots: Map<Subscription, HandlerSlots>
 }
 
 /** Records a result for each event that it starts. `own` is the trace of a request with one event. */
@@ -199,15 +223,15 @@ async function handleAll(
   envelopes: readonly Envelope[],
   own: { readonly trace: Trace; readonly parent: Trace | undefined } | undefined,
 ): Promise<void> {
-  const { serviceContext, results } = delivery
+  const { runtime, results } = delivery
   const parsed = await Promise.all(
     envelopes.map(async (sent) => {
       const trace =
-        own?.trace ?? childTrace(serviceContext.world.random, parseTraceparent(sent.traceparent))
+        own?.trace ?? childTrace(runtime.world.random, parseTraceparent(sent.traceparent))
       try {
         return await parseReceivedEvent(delivery, sent, trace, own?.parent)
       } catch (error) {
-        const operation = operationNameOf(serviceContext, sent)
+        const operation = operationNameOf(runtime, sent)
         return results.fail(sent, error, { operation, trace, deadline: undefined })
       }
     }),
@@ -223,18 +247,18 @@ async function handleAll(
   })
   // One lookup saves each transaction a round trip. With shards, each bucket would need its own.
   const single = events.filter(({ subscription }) => subscription.maxBatchSize === undefined)
-  if (single[0] !== undefined && single.length > 1 && serviceContext.shards === undefined)
+  if (single[0] !== undefined && single.length > 1 && !placementOf(runtime).isSharded)
     delivery.unclaimed = await awaitUntilDeadline(
       delivery,
       findUnclaimed(
-        serviceContext.database,
+        runtime.database,
         `event:${single[0].sent.edge}`,
         single.flatMap(({ ids }) => ids),
       ),
       'the inbox was read',
     )
   const limits = [...new Set(events.map(({ subscription }) => subscription))].map(
-    (each) => slotsOf(serviceContext, each).concurrency,
+    (each) => slotsOf(delivery, each).concurrency,
   )
   await runInKeyOrder(
     events,
@@ -280,17 +304,14 @@ async function parseReceivedEvent(
   trace: Trace,
   parent: Trace | undefined,
 ): Promise<ReceivedEvent> {
-  const { serviceContext, deadline } = delivery
-  const subscription = findSubscription(serviceContext, sent)
-  checkEventAge(serviceContext, sent)
-  const { envelope, event } = isTopicEnvelope(sent, subscription.event)
-    ? await awaitUntilDeadline(
-        delivery,
-        decodeTopicEnvelope(sent, subscription.event),
-        'the message was decoded',
-      )
+  const { runtime, deadline } = delivery
+  const subscription = findSubscription(runtime, sent)
+  checkEventAge(runtime, sent)
+  const decoding = delivery.topics?.decode(sent, subscription)
+  const { envelope, event } = decoding
+    ? await awaitUntilDeadline(delivery, decoding, 'the message was decoded')
     : { envelope: sent, event: await validatePayload(sent, subscription) }
-  const operation = operationNameOf(serviceContext, envelope)
+  const operation = operationNameOf(runtime, envelope)
   // A payload can contain bad input from a public client, which must not open a circuit breaker for
   // everyone. Breakers therefore count each subscription as one public client. Counting each event
   // or ordering key as a client would not help, because one client can create any number of them.
@@ -298,19 +319,18 @@ async function parseReceivedEvent(
   const principal =
     envelope.principal === undefined
       ? undefined
-      : await validatePrincipal(serviceContext, envelope, subscription)
-  const { shardBy, concurrency } = subscription
+      : await validatePrincipal(runtime, envelope, subscription)
+  const { concurrency } = subscription
   // An external producer cannot act for a tenant.
   const isTrusted =
-    envelope.tenant !== undefined &&
-    !isThirdParty(serviceContext.system, subscription.event.contract)
+    envelope.tenant !== undefined && isTrustedProducer(runtime.work, subscription.event.contract)
   const tenant = isTrusted ? envelope.tenant : undefined
   const account = accountNameOf(principal) ?? tenant
   const background = { kind: 'events', account, concurrency } as const
   return {
     placement:
       subscription.principal === undefined
-        ? shardBy && serviceContext.shards?.place(shardBy, { event, principal }, envelope.event)
+        ? placementOf(runtime).placeEvent(subscription, { event, principal }, envelope.event)
         : undefined,
     sent,
     envelope,
@@ -336,22 +356,22 @@ async function withDerivedPrincipal(
   delivery: DeliveryContext,
   received: ReceivedEvent,
 ): Promise<ReceivedEvent> {
-  const { serviceContext, deadline } = delivery
+  const { runtime, deadline } = delivery
   const { subscription, event, envelope, context } = received
   const { shardBy, concurrency } = subscription
   try {
-    const principal = await deriveTopicPrincipal(delivery, subscription, event)
+    const principal = await delivery.topics?.derivePrincipal(subscription, event, deadline)
     const background = { kind: 'events', account: accountNameOf(principal), concurrency } as const
-    const placement =
-      shardBy && serviceContext.shards?.place(shardBy, { event, principal }, envelope.event)
+    const placement = placementOf(runtime).placeEvent(
+      subscription,
+      { event, principal },
+      envelope.event,
+    )
     return { ...received, placement, context: { ...context, principal, background } }
   } catch (error) {
     // A duplicate needs no principal, and its first delivery may have deleted the rows of the lookup.
     const claim = { scope: `event:${envelope.edge}`, id: envelope.id }
-    if (
-      shardBy === undefined &&
-      (await findStoredResponse(serviceContext, claim, deadline.remainingMs()))
-    )
+    if (shardBy === undefined && (await findStoredResponse(runtime, claim, deadline.remainingMs())))
       return received
     throw error
   }
@@ -359,13 +379,13 @@ async function withDerivedPrincipal(
 
 /** Returns the event's principal, if it has one and this service's contract declares one. */
 async function validatePrincipal(
-  { service, system }: ServiceContext,
+  { work }: Runtime,
   { event, principal }: Envelope,
   { event: { contract: producer } }: Subscription,
 ): Promise<Principal | undefined> {
-  const schema = service.contract['~contract'].principal
+  const schema = work.events['~contract'].principal
   if (schema === undefined || principal === undefined) return undefined
-  if (isThirdParty(system, producer)) {
+  if (!isTrustedProducer(work, producer)) {
     throw new HoldfastError('HF_EVENT_INVALID', {
       detail: `${event}: it has a principal, but an external producer cannot act for a user`,
       fix: 'Send the event without the attribute `holdfastprincipal`.',
@@ -384,9 +404,9 @@ async function consumeAndReport(
   group: readonly ReceivedEvent[],
   onSpan: (context: ErrorContext) => void,
 ): Promise<void> {
-  const { serviceContext, results } = delivery
-  const startedMs = serviceContext.world.clock.monotonicMs()
-  const spans = startProcessSpans(serviceContext.tracer, group)
+  const { runtime, results } = delivery
+  const startedMs = runtime.world.clock.monotonicMs()
+  const spans = startProcessSpans(runtime.tracer, group)
   const receivedEvents = group.map((each, index) => {
     const trace = spans[index]
     devHooks.onValues?.(trace, { input: each.event })
@@ -413,14 +433,14 @@ async function consumeAndReport(
     const duplicate = !newEvents.has(sent)
     results.record(sent, duplicate ? 'duplicate' : 'done')
     spans[index]?.end(undefined, { 'holdfast.duplicate': duplicate })
-    serviceContext.onTelemetry({
+    runtime.onTelemetry({
       type: 'event.consumed',
-      service: serviceContext.service.name,
+      service: runtime.work.name,
       edge: envelope.edge,
       event: envelope.event,
       id: envelope.id,
       duplicate,
-      durationMs: serviceContext.world.clock.monotonicMs() - startedMs,
+      durationMs: runtime.world.clock.monotonicMs() - startedMs,
       traceId: context.trace.traceId,
     })
   }
@@ -432,10 +452,10 @@ async function consumeInTurn(
   first: ReceivedEvent,
   group: readonly ReceivedEvent[],
 ): Promise<ReadonlySet<Envelope> | undefined> {
-  const { serviceContext, results } = delivery
-  const { clock, timers } = serviceContext.world
+  const { runtime, results } = delivery
+  const { clock, timers } = runtime.world
   const startBy = Deadline.in(clock, delivery.deadline.remainingMs() / 2)
-  const slots = slotsOf(serviceContext, first.subscription)
+  const slots = slotsOf(delivery, first.subscription)
   const ids = group.map(({ sent }) => sent.id)
   const start = async (): Promise<ReadonlySet<Envelope> | undefined> => {
     if (results.isClosed) return undefined
@@ -454,30 +474,27 @@ async function consumeInTurn(
 const DEFAULT_CONCURRENCY_MIN = { withPrepare: 16, without: 4 }
 
 /** Returns the slots of a subscription, which all deliveries to this instance share. */
-function slotsOf(serviceContext: ServiceContext, subscription: Subscription): HandlerSlots {
-  const { slots: all } = instanceOf(serviceContext)
+function slotsOf({ runtime, instance }: DeliveryContext, subscription: Subscription): HandlerSlots {
+  const { slots: all } = instance()
   const known = all.get(subscription)
   if (known !== undefined) return known
-  const { database, shards, world } = serviceContext
+  const { database, world } = runtime
   const byDefault = Math.max(
     DEFAULT_CONCURRENCY_MIN[subscription.handler.prepare ? 'withPrepare' : 'without'],
-    (shards?.all.length ?? 1) * (database.share?.placesPerOperation ?? 0),
+    placementOf(runtime).databases * (database.share?.placesPerOperation ?? 0),
   )
   const slots = new HandlerSlots(subscription.concurrency ?? byDefault, world.timers)
-  warnIfPoolIsSmaller(serviceContext, subscription)
+  warnIfPoolIsSmaller(runtime, subscription)
   all.set(subscription, slots)
   return slots
 }
 
-function warnIfPoolIsSmaller(
-  serviceContext: ServiceContext,
-  { concurrency = 0, handler }: Subscription,
-): void {
-  const { database, shards } = serviceContext
-  const connections = (database.share?.poolSize ?? Infinity) * (shards?.all.length ?? 1)
+function warnIfPoolIsSmaller(runtime: Runtime, { concurrency = 0, handler }: Subscription): void {
+  const { database } = runtime
+  const connections = (database.share?.poolSize ?? Infinity) * placementOf(runtime).databases
   if (database.isServer !== true || handler.prepare !== undefined || concurrency <= connections)
     return
-  createLogger(serviceContext).warn(
+  createLogger(runtime).warn(
     `this subscription's concurrency is ${concurrency}, but its handlers share ${connections} connections. Raise HOLDFAST_DB_POOL_SIZE, or move the slow work to a prepare phase.`,
   )
 }
@@ -489,11 +506,14 @@ function route(
 ): DeliveryContext {
   // The client's statements would not wait for a deferred claim, so the claim must come first.
   if (subscription.db !== undefined) {
-    const serviceContext = { ...delivery.serviceContext, sqlClient: subscription.db }
-    return { ...delivery, serviceContext, unclaimed: new Set() }
+    const runtime = { ...delivery.runtime, sqlClient: subscription.db }
+    return { ...delivery, runtime, unclaimed: new Set() }
   }
-  const serviceContext = placement && delivery.serviceContext.shards?.contextFor(placement)
-  return serviceContext === undefined ? delivery : { ...delivery, serviceContext }
+  if (placement === undefined) return delivery
+  return {
+    ...delivery,
+    runtime: placementOf(delivery.runtime).runtimeFor(delivery.runtime, placement),
+  }
 }
 
 async function readRequest(
@@ -527,11 +547,11 @@ function deduplicate<T>(events: readonly T[], idOf: (event: T) => string): reado
  * @throws HF_EVENT_NO_SUBSCRIPTION (effect none) if the edge does not target this service or does
  *   not carry the event.
  */
-function findSubscription(serviceContext: ServiceContext, { edge, event }: Envelope): Subscription {
-  const known = serviceContext.system.eventEdges.find(
-    ({ name, target }) => name === edge && target === serviceContext.service.name,
+function findSubscription(runtime: Runtime, { edge, event }: Envelope): Subscription {
+  const known = runtime.work.eventEdges.find(
+    ({ name, target }) => name === edge && target === runtime.work.name,
   )
-  const found = serviceContext.service.subscriptions.find(
+  const found = runtime.work.subscriptions.find(
     (each) =>
       `${each.event.contract}.${each.event.name}` === event &&
       known !== undefined &&
@@ -539,7 +559,7 @@ function findSubscription(serviceContext: ServiceContext, { edge, event }: Envel
   )
   if (found !== undefined) return found
   throw new HoldfastError('HF_EVENT_NO_SUBSCRIPTION', {
-    detail: `${serviceContext.service.name} has no subscription to ${event} over ${edge}`,
+    detail: `${runtime.work.name} has no subscription to ${event} over ${edge}`,
   })
 }
 
@@ -548,19 +568,16 @@ async function consume(
   delivery: DeliveryContext,
   receivedEvents: readonly ReceivedEvent[],
 ): Promise<ReadonlySet<Envelope>> {
-  const { serviceContext } = delivery
+  const { runtime } = delivery
   const deadlineIn = (ms: number): Deadline =>
-    Deadline.in(serviceContext.world.clock, Math.min(ms, delivery.deadline.remainingMs()))
+    Deadline.in(runtime.world.clock, Math.min(ms, delivery.deadline.remainingMs()))
   let deadline = deadlineIn(DELIVERY_MS_MAX)
   const [first] = receivedEvents
   assert(first !== undefined, 'a delivery must contain at least one message')
   const scope = `event:${first.envelope.edge}`
   const { prepare } = first.subscription.handler
   const claim = { scope, id: first.envelope.id }
-  if (
-    prepare !== undefined &&
-    (await findStoredResponse(serviceContext, claim, deadline.remainingMs()))
-  )
+  if (prepare !== undefined && (await findStoredResponse(runtime, claim, deadline.remainingMs())))
     return new Set()
   const prepared =
     prepare &&
@@ -579,7 +596,7 @@ async function consume(
   const areUnclaimed = ids.every((id) => delivery.unclaimed?.delete(id))
   const transact = (): Promise<ReadonlySet<string>> =>
     executeEventHandler(
-      serviceContext,
+      runtime,
       { scope, ids, areUnclaimed, timeoutMs: deadline.remainingMs() },
       (tx, newIds) => {
         const newEvents = selectNew(newIds).map((each) => ({
@@ -588,7 +605,7 @@ async function consume(
         }))
         return newEvents.length === 0
           ? Promise.resolve([])
-          : runHandler(serviceContext, tx, newEvents, prepared)
+          : runHandler(runtime, tx, newEvents, prepared)
       },
     )
   // A function of `db` receives the tenant, and the events of a batch can have different ones.
@@ -596,9 +613,8 @@ async function consume(
   const context = { ...first.context, principal: undefined, tenant: principal?.tenant ?? tenant }
   const transactForTenant =
     first.subscription.db === undefined ? transact : () => runInContext(context, transact)
-  const bindCall = (): Call => delivery.dependencies.bind(delivery.signal)
-  const subject = { subscription: first.subscription, deadline, bindCall }
-  const wrapped = (serviceContext.hooks ?? []).reduceRight(
+  const subject = { subscription: first.subscription, deadline, signal: delivery.signal }
+  const wrapped = (runtime.hooks ?? []).reduceRight(
     (next, hooks) => () => hooks.aroundDelivery?.(subject, next) ?? next(),
     transactForTenant,
   )
@@ -616,7 +632,7 @@ function actorOf({
 
 /** Calls the handler once: with the only event, or with all of them for a batch subscription. */
 async function runHandler(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   tx: Transaction,
   receivedEvents: readonly ReceivedEvent[],
   prepared: unknown,
@@ -629,15 +645,15 @@ async function runHandler(
     ...(context.tenant === undefined ? {} : { tenant: context.tenant }),
     event: copyForAttempt(event),
     id,
-    hlc: hlc ?? formatHlc(getHybridClock(serviceContext.world.clock).tick()),
+    hlc: hlc ?? formatHlc(getHybridClock(runtime.world.clock).tick()),
   }))
   const received =
     maxBatchSize === undefined ? { ...events[0], prepared: copyForAttempt(prepared) } : { events }
   return runInContext({ ...first.context, ...actorOf(first) }, async () => {
-    const scope = openHandlerScope(serviceContext, tx)
-    const { hooks = [] } = serviceContext
+    const scope = openHandlerScope(runtime, tx)
+    const { hooks = [] } = runtime
     for (const each of hooks)
-      if (each.beforeEvents) await each.beforeEvents(serviceContext, tx, receivedEvents)
+      if (each.beforeEvents) await each.beforeEvents(runtime, tx, receivedEvents)
     const endings = new Endings()
     // The cast is safe because the handler was declared for this payload, contract and database.
     endings.accept(
@@ -646,9 +662,9 @@ async function runHandler(
       ),
     )
     for (const each of hooks)
-      if (each.afterEvents) await each.afterEvents(serviceContext, tx, receivedEvents)
+      if (each.afterEvents) await each.afterEvents(runtime, tx, receivedEvents)
     const emitted = await scope.collect()
-    reportUnawaitableEvents(serviceContext, emitted)
+    runtime.work.receipts?.reportUnawaitable(runtime, emitted, 'A subscription')
     return emitted
   })
 }
@@ -686,11 +702,11 @@ async function runPrepare(
   { envelope, subscription, event }: ReceivedEvent,
   claim: Claim,
 ): Promise<unknown> {
-  const { serviceContext, deadline, dependencies } = delivery
+  const { runtime, deadline, calls } = delivery
   const { prepare } = subscription.handler
   if (prepare === undefined) return undefined
   const timed = withDeadline(
-    serviceContext.world.timers,
+    runtime.world.timers,
     deadline.remainingMs(),
     () => createDeadlineError(envelope),
     delivery.signal,
@@ -698,7 +714,7 @@ async function runPrepare(
   const endings = new Endings()
   try {
     // The cast below is safe because the handler was declared for this event's payload.
-    const call = dependencies.bind(timed, undefined, claim, new HeldCalls())
+    const call = calls.bind(timed, claim)
     const preparing = prepare(
       createPrepareContext(
         { event, id: envelope.id, ...endings.context },
@@ -739,13 +755,13 @@ function createDependencyError(cause: HoldfastError): HoldfastError {
 
 /** Waits for `work` until the sender's deadline. */
 function awaitUntilDeadline<T>(
-  { serviceContext, deadline }: DeliveryContext,
+  { runtime, deadline }: DeliveryContext,
   work: Promise<T> | T,
   step: string,
 ): Promise<T> {
   const detail = `the sender's deadline passed before ${step}`
   const createError = (): Error => new HoldfastError('HF_DEADLINE_EXPIRED', { detail })
-  return withTimeout(serviceContext.world.timers, deadline.remainingMs(), work, createError)
+  return withTimeout(runtime.world.timers, deadline.remainingMs(), work, createError)
 }
 
 function createDeadlineError({ edge, event }: Envelope): HoldfastError {
@@ -756,6 +772,6 @@ function createDeadlineError({ edge, event }: Envelope): HoldfastError {
 }
 
 /** Returns the operation name for telemetry, such as `inventory<orders.placed`. */
-function operationNameOf({ service }: ServiceContext, { event }: Envelope): string {
-  return `${service.name}<${event}`
+function operationNameOf({ work }: Runtime, { event }: Envelope): string {
+  return `${work.name}<${event}`
 }

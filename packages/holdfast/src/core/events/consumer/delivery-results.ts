@@ -16,8 +16,7 @@ import type { WireResponse } from '../../base/world/network.ts'
 import { ConnectionWaitError } from '../../db/connection-share.ts'
 import { findDatabaseError } from '../../db/sqlstate.ts'
 import { describeError, toStoredText } from '../../runtime/background/stored-values.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
-import { isThirdParty } from '../../../services/model/foreign-service.ts'
+import { placementOf, type Runtime } from '../../runtime/runtime.ts'
 import { isOverridden } from '../../runtime/active-overrides.ts'
 import { isOperatorOnly, problemReply } from '../../http/problem-details.ts'
 import type { FailedWork } from '../../telemetry/events.ts'
@@ -26,6 +25,7 @@ import { reportError } from '../../telemetry/report-error.ts'
 import { isDatabaseDown, toResultKind } from '../delivery/failures.ts'
 import type { Envelope } from '../envelope/envelope.ts'
 import type { WireResult } from '../envelope/results.ts'
+import { isTrustedProducer } from '../../runtime/work.ts'
 
 /** The response header that tells the sender that the delivery was a duplicate. */
 const DUPLICATE = 'holdfast-duplicate'
@@ -53,7 +53,7 @@ const STILL_RUNNING = {
 
 /** The results of one delivery. Events are identified by the envelopes that were sent. */
 export class DeliveryResults {
-  readonly #serviceContext: ServiceContext
+  readonly #runtime: Runtime
   readonly #attempt: number | undefined
   readonly #states = new Map<Envelope, 'running' | 'done' | 'duplicate' | Failure | undefined>()
   readonly #stoppedKeys = new Set<string>()
@@ -62,9 +62,9 @@ export class DeliveryResults {
   #stackBytes = 0
 
   /** `attempt` is the request's header. It applies to each event, because a retry is sent alone. */
-  constructor(serviceContext: ServiceContext, attempt = '') {
+  constructor(runtime: Runtime, attempt = '') {
     this.#attempt = /^[1-9]\d{0,8}$/.test(attempt) ? Number(attempt) : undefined
-    this.#serviceContext = serviceContext
+    this.#runtime = runtime
   }
 
   /** True once no further event may start. */
@@ -96,13 +96,13 @@ export class DeliveryResults {
       tenant: context.tenant,
       attempt: this.#attempt,
     } as const
-    const failure = report(this.#serviceContext, thrown, context, work)
+    const failure = report(this.#runtime, thrown, context, work)
     const hasStarted = this.#states.get(sent) === 'running'
     this.#states.set(sent, { ...failure, origin: hasStarted ? this.#originOf(failure) : undefined })
     // Slow handlers have used up a part of the pool. An outage would also pause the other subscriptions.
     if (failure.error instanceof ConnectionWaitError) return
     // With shards, the databases of other events may work.
-    if (isDatabaseDown(failure.error) && this.#serviceContext.shards === undefined)
+    if (isDatabaseDown(failure.error) && !placementOf(this.#runtime).isSharded)
       this.#outage ??= failure
   }
 
@@ -130,7 +130,7 @@ export class DeliveryResults {
   #originOf({ error, traceId }: Failure): AttemptOrigin {
     const own =
       error.code === 'HF_HANDLER_FAILED' || error.code === 'HF_FAIL_REQUESTED' ? error.cause : error
-    const origin = originOf(this.#serviceContext, own, traceId)
+    const origin = originOf(this.#runtime, own, traceId)
     this.#stackBytes += Buffer.byteLength(JSON.stringify(origin.stack ?? ''))
     return this.#stackBytes > STACK_BYTES_MAX ? { ...origin, stack: undefined } : origin
   }
@@ -143,16 +143,16 @@ export class DeliveryResults {
     if (typeof state === 'string') return { id, result: 'done' }
     const { error, traceId, origin } = state
     const { code, retryAfterMs } = error
-    const { system, service } = this.#serviceContext
+    const { work } = this.#runtime
     const source = edge.slice(0, edge.indexOf('>'))
     // The messages of another program's topic are sent by this service.
-    const isTopic = service.subscriptions.some(
+    const isTopic = work.subscriptions.some(
       ({ event }) => event.topic && `${event.contract}.${event.name}` === sent.event,
     )
-    const isTrusted = isTopic || !isThirdParty(system, source)
+    const isTrusted = isTopic || isTrustedProducer(work, source)
     const reason = (isTrusted ? describeCause(error) : undefined) ?? kindOf(error)
     const detail = isOperatorOnly(code)
-      ? `${reason === undefined ? '' : `${reason}; `}see the service log for details, under trace ${traceId}`
+      ? `${reason === undefined ? '' : `${reason}; `}see the log for details, under trace ${traceId}`
       : (code === 'HF_FAIL_REQUESTED' && reason) || error.detail
     return {
       id,
@@ -167,11 +167,11 @@ export class DeliveryResults {
 
 /** Builds the response to a request that has failed as a whole, and reports its error. */
 export function rejectDelivery(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   thrown: unknown,
   context: ErrorContext,
 ): WireResponse {
-  return toResponse(report(serviceContext, thrown, context))
+  return toResponse(report(runtime, thrown, context))
 }
 
 /** Returns the error with which anything that a handler has thrown is reported. */
@@ -189,12 +189,12 @@ export function createHandlerError(cause: unknown): HoldfastError {
 
 /** Server errors are reported to telemetry. The sender logs the other failures of an event, such as `fail`. */
 function report(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   thrown: unknown,
   context: ErrorContext,
   work?: FailedWork,
 ): Failure {
-  const error = toWireError(serviceContext, toFailure(thrown))
+  const error = toWireError(runtime, toFailure(thrown))
   const { traceId } = context.trace
   // A newer event is normal during a deploy. It waits at its sender, which logs a warning.
   const isExpected = isOverridden(error) || error.code === 'HF_EVENT_VERSION_UNSUPPORTED'
@@ -202,7 +202,7 @@ function report(
   const hasFailed = !hasOwnEvent || (work !== undefined && toResultKind(error) === 'failed')
   if (hasFailed && !isExpected)
     runInContext(context, () =>
-      reportError(serviceContext, context.operation, thrown, {
+      reportError(runtime, context.operation, thrown, {
         code: error.code,
         traceId,
         work,
@@ -213,7 +213,7 @@ function report(
 }
 
 /** Converts the value of `retryAfter` to a delay, and keeps the reason of `fail` out of the problem document (R3). */
-function toWireError({ world }: ServiceContext, error: HoldfastError): HoldfastError {
+function toWireError({ world }: Runtime, error: HoldfastError): HoldfastError {
   const { code, detail } = error
   if (error instanceof RetryRequest)
     return new HoldfastError(code, { detail, retryAfterMs: error.delayMs(world.clock.wallMs()) })

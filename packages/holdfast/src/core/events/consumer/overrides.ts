@@ -3,7 +3,7 @@
  * it waits on the work queue like any other, in order, and does not hold up other subscriptions or tenants.
  */
 import type { Deadline } from '../../base/time/deadline.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import type { Subscription } from '../../model/subscription.ts'
 import type { ActiveOverride } from '../../runtime/active-overrides.ts'
 import type { OperationContext } from '../../telemetry/context.ts'
@@ -16,7 +16,7 @@ const slotsByOverride = new WeakMap<ActiveOverride['inFlight'], HandlerSlots>()
 const QUEUE_WAIT_MS = 25
 
 interface Delivery {
-  readonly serviceContext: ServiceContext
+  readonly runtime: Runtime
   /** The latest start of the handler. */
   readonly deadline: Deadline
   /** True if the sender has other events that wait for the response. */
@@ -29,11 +29,11 @@ interface Delivery {
  * @throws HF_OVERRIDE_ACTIVE, HF_OVERLOADED (effect none)
  */
 export function runWithinOverrides<T>(
-  { serviceContext, deadline, isInBatch }: Delivery,
+  { runtime, deadline, isInBatch }: Delivery,
   events: readonly { readonly context: OperationContext; readonly subscription: Subscription }[],
   work: () => Promise<T>,
 ): Promise<T> {
-  const { operatorOverrides: all, world } = serviceContext
+  const { operatorOverrides: all, world } = runtime
   if (all === undefined || all.isEmpty) return work()
   const nowMs = world.clock.monotonicMs()
   const matches = events.flatMap(({ context }) =>

@@ -131,12 +131,10 @@ export const DEAD_LETTER_OPERATIONS: AdminOperations<DeadLetterResults> = {
     )
   }),
   'deadLetters.purge': change(['edge'], async (call) => {
-    const { parameters, system, world } = call
+    const { parameters, work, world } = call
     const edge = parameters.text('edge')
     const retired = await findRetirable(call, edge)
-    const declared = declaredRoutes(system).flatMap((each) =>
-      each.edge === edge ? each.event : [],
-    )
+    const declared = declaredRoutes(work).flatMap((each) => (each.edge === edge ? each.event : []))
     return decide(call, parameters.text('reason'), async (database, decision) => {
       await retireSubscriptions(database, world, retired, purgeAuditStatement(edge, decision, 0))
       return purgeOrphanedEvents(database, edge, decision, declared)
@@ -174,19 +172,19 @@ async function decide(
   try {
     return await onEachDatabase(call, (database) => apply(database, { by, reason, entryId }))
   } finally {
-    for (const { context } of call.running?.all ?? []) context.wake()
+    for (const { runtime } of call.running ?? []) runtime.wake()
   }
 }
 
 async function findOrphaned(call: OperationCall): Promise<readonly OrphanedEvents[]> {
-  return collect(call, (database) => findOrphanedEvents(database, call.system))
+  return collect(call, (database) => findOrphanedEvents(database, call.work))
 }
 
 /** Returns the active subscriptions that the system does not declare. */
 async function findUndeclaredSubscriptions(
   call: OperationCall,
 ): Promise<readonly ActiveSubscription[]> {
-  return subtractRoutes(await collect(call, readSubscriptions), declaredRoutes(call.system))
+  return subtractRoutes(await collect(call, readSubscriptions), declaredRoutes(call.work))
 }
 
 /** Returns the undeclared subscriptions on an edge. @throws HF_USAGE if one is still in use. */

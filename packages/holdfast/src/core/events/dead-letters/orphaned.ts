@@ -11,7 +11,6 @@
  *   Z2. The check costs one index lookup per edge, plus a count of at most COUNT_MAX rows per
  *       unknown edge.
  */
-import type { System } from '../../../services/model/system.ts'
 import type { Database } from '../../db/database.ts'
 import { queryWithRelaySettings } from '../../db/planner-settings.ts'
 import type { Statement } from '../../db/connection.ts'
@@ -22,6 +21,7 @@ import {
   type Decision,
   decisionAuditStatement,
 } from './dead-letters.ts'
+import type { Work } from '../../runtime/work.ts'
 
 /** The pending events of an edge that the system no longer has. */
 export interface OrphanedEvents {
@@ -41,7 +41,7 @@ const COUNT_MAX = 1_000_000
  */
 export async function findOrphanedEvents(
   database: Database,
-  { eventEdges }: Pick<System, 'eventEdges'>,
+  { eventEdges }: Pick<Work, 'eventEdges'>,
 ): Promise<readonly OrphanedEvents[]> {
   const params = [eventEdges.map(({ name }) => name)]
   const [found] = await queryWithRelaySettings(database, [{ text: SELECT_ORPHANED, params }])

@@ -13,7 +13,7 @@ import { DELIVERABLE_MS } from '../envelope/retention.ts'
 import type { Code } from '../../base/errors/code.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { adjustBacklog } from '../../transaction/outbox/backlog.ts'
 import type { EventRelease } from '../../transaction/outbox/waiting.ts'
 import type { StoredEvent } from '../../transaction/outbox/stored-event.ts'
@@ -24,7 +24,7 @@ import { CRASHES_PARKED, PARKED_BY_CRASHES } from '../../queue/crashes.ts'
 import type { Release } from '../../queue/transitions.ts'
 import { toAttemptRecord } from '../../queue/history.ts'
 import { AFTER_PREPARE_MS_MIN, DELIVERY_MS_MAX } from '../../model/limits.ts'
-import { type EventEdge, isOnEdge, type System } from '../../../services/model/system.ts'
+import { type EventEdge, isOnEdge } from '../../model/event-edge.ts'
 import { RETRY_DEFAULT } from '../../model/work-queue.ts'
 import type { Subscription } from '../../model/subscription.ts'
 import type { Broker } from '../transport/broker.ts'
@@ -90,7 +90,7 @@ export class EdgeSender {
   readonly isPublishing: boolean
   /** The number of handlers that one instance of the consumer is expected to run at once. */
   readonly concurrency: number
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #broker: Broker
   readonly #subscriptions: ReadonlyMap<string, Subscription>
   readonly #sendsPrincipal: boolean
@@ -102,19 +102,18 @@ export class EdgeSender {
 
   /** `isAbandoned` is true for an event type whose subscription no running instance declares. */
   constructor(
-    context: ServiceContext,
+    context: Runtime,
     broker: Broker,
     edge: EventEdge,
     isAbandoned: (event: string) => boolean = () => false,
   ) {
-    const { system, service, world } = context
-    const declared = (
-      system.services.find(({ name }) => name === edge.target)?.subscriptions ?? []
-    ).filter((each) => isOnEdge(each, edge))
+    const { work, world } = context
+    const subscriber = work.subscribers.get(edge.target)
+    const declared = (subscriber?.subscriptions ?? []).filter((each) => isOnEdge(each, edge))
     this.edge = edge
     this.backoff = new ConsumerBackoff(world.clock, world.random)
     this.isPublishing =
-      edge.topic !== undefined || (broker.receiver !== undefined && edge.target !== service.name)
+      edge.topic !== undefined || (broker.receiver !== undefined && edge.target !== work.name)
     const limits = declared.map((each) => each.concurrency ?? ASSUMED_CONCURRENCY)
     this.concurrency = limits.length === 0 ? ASSUMED_CONCURRENCY : Math.max(...limits)
     this.#context = context
@@ -122,7 +121,8 @@ export class EdgeSender {
     this.#subscriptions = new Map(
       declared.map((each) => [`${each.event.contract}.${each.event.name}`, each]),
     )
-    this.#sendsPrincipal = acceptsPrincipal(system, edge)
+    // A subscriber that this release does not know may need the principal.
+    this.#sendsPrincipal = subscriber?.acceptsPrincipal ?? true
     this.#outages = new FailureStreaks(world.clock)
     this.#isAbandoned = isAbandoned
   }
@@ -355,8 +355,8 @@ export class EdgeSender {
     key,
     headers,
   }: StoredEvent): Record<'service' | 'edge' | 'event' | 'id' | 'key', string> {
-    const { service } = this.#context
-    return { service: service.name, edge: this.edge.name, event: headers.event, id, key }
+    const { work } = this.#context
+    return { service: work.name, edge: this.edge.name, event: headers.event, id, key }
   }
 
   #toMessage({ id, key, payload, headers }: StoredEvent, { failures }: History): Message {
@@ -397,13 +397,4 @@ function toResult(error: unknown, isAttributable: boolean): Result {
   if (isHoldfastError(error)) return { kind: toResultKind(error), error }
   const detail = isError(error) ? error.name : typeof error
   return { kind: 'failed', error: new HoldfastError('HF_EVENT_UNDELIVERED', { detail }) }
-}
-
-/**
- * Returns false if the subscriber's contract declares no principal. A subscriber that this release
- * does not know may need it.
- */
-function acceptsPrincipal({ services, external }: System, { target }: EventEdge): boolean {
-  const subscriber = [...services, ...external].find(({ name }) => name === target)
-  return subscriber === undefined || subscriber.contract['~contract'].principal !== undefined
 }

@@ -11,7 +11,7 @@
 import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import { sleep } from '../../base/world/wait.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import {
   type ClaimedEvent,
   type EventRelease,
@@ -36,7 +36,7 @@ const FAILED_REQUEST_MS_MIN = 100
 
 /** The worker for the waiting events of some edges. It sends no statement until it is started. */
 export class EventQueue {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #worker: QueueWorker<ClaimedEvent>
   readonly #notifier: Notifier
   /** For each event in flight here, the monotonic time from which it is late. */
@@ -46,7 +46,7 @@ export class EventQueue {
 
   /** `mayClaim` is false while another instance works on the edge. */
   constructor(
-    context: ServiceContext,
+    context: Runtime,
     senders: readonly EdgeSender[],
     mayClaim: (edge: string) => boolean = () => true,
   ) {

@@ -9,7 +9,7 @@
  */
 import type { Clock } from '../../base/world/world.ts'
 import { BATCH_SIZE_MAX } from '../../model/batch-subscription.ts'
-import { producerOf } from '../../../services/model/system.ts'
+import { producerOf } from '../../model/event-edge.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
 import { ASSUMED_CONCURRENCY, type EdgeSender } from './edge-sender.ts'
 

@@ -30,12 +30,13 @@
 import { getHybridClock, parseHlc } from '../../base/time/hlc.ts'
 import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
-import { type Contract, RETENTION_MS_DEFAULT } from '../../../calls/model/contract.ts'
+import type { EventGroup } from '../../model/event.ts'
+import { RETENTION_MS_DEFAULT } from '../../model/limits.ts'
 import { EVENT_AGE_MS_MAX } from '../../model/subscription.ts'
 import type { Executor } from '../../db/connection.ts'
 import { isHeldSql } from '../../db/bucket-fence.ts'
 import { parseDateMs } from '../../base/world/timestamp.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { inboxKind, KEY_ORIGINS } from '../../transaction/inbox-id.ts'
 import type { Envelope } from './envelope.ts'
 
@@ -66,7 +67,7 @@ const RETENTION_SQL = `($1::jsonb -> kind::text)::float8 * interval '1 milliseco
  * @throws HF_CLOCK_SKEW, HF_EVENT_EXPIRED (effect none)
  */
 export function checkEventAge(
-  { world }: Pick<ServiceContext, 'world'>,
+  { world }: Pick<Runtime, 'world'>,
   { edge, event, hlc, time, ageFrom = time }: Envelope,
 ): void {
   const timestamp = hlc === undefined ? undefined : parseHlc(hlc)
@@ -93,7 +94,7 @@ export async function countInboxRanges(database: Executor): Promise<number> {
  */
 export async function purgeInboxRange(
   database: Executor,
-  contract: Contract | undefined,
+  contract: EventGroup | undefined,
   range: number,
 ): Promise<number> {
   const { rowCount } = await database.query(
@@ -144,7 +145,7 @@ export interface InboxUsage {
 const SAMPLE_BLOCKS = 2_000
 
 /** Measures the inbox, reading a bounded part of it. */
-export async function measureInbox(executor: Executor, contract: Contract): Promise<InboxUsage> {
+export async function measureInbox(executor: Executor, contract: EventGroup): Promise<InboxUsage> {
   const { rows } = await executor.query<InboxUsage>(
     `with sample as (
        select now() - created_at as age, ${RETENTION_SQL} as retention from hf.inbox
@@ -164,7 +165,7 @@ export async function measureInbox(executor: Executor, contract: Contract): Prom
 }
 
 /** Returns the retentions in ms, as a JSON object. If two kinds are equal, the longer retention wins. */
-function retentionsByKind(contract: Contract | undefined): string {
+function retentionsByKind(contract: EventGroup | undefined): string {
   const { name = '', operations = {} } = contract?.['~contract'] ?? {}
   const commands = Object.values(operations).filter((each) => each.kind === 'command')
   const retentions = [

@@ -11,7 +11,7 @@
  *       message.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
-import type { Event, NamedOperation } from '../../../calls/model/contract.ts'
+import type { Event, NamedOperation } from '../../model/event.ts'
 import type { Envelope } from './envelope.ts'
 
 /**

@@ -10,7 +10,7 @@
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import { sleep } from '../../base/world/wait.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { deleteAndFetch, deleteDelivered, type OutboxRow } from '../../transaction/outbox/reader.ts'
 import { moveToQueue } from '../../transaction/outbox/waiting.ts'
 import type { WatermarkLookup } from '../../transaction/outbox/scan-bounds.ts'
@@ -44,20 +44,20 @@ export interface DispatchControl {
 /** Dispatches the messages of one edge. */
 export class Dispatcher {
   readonly sender: EdgeSender
-  readonly #serviceContext: ServiceContext
+  readonly #runtime: Runtime
   readonly #queue: EventQueue
   #nextFetch: Deadline
 
-  constructor(serviceContext: ServiceContext, sender: EdgeSender, queue: EventQueue) {
+  constructor(runtime: Runtime, sender: EdgeSender, queue: EventQueue) {
     this.sender = sender
-    this.#serviceContext = serviceContext
+    this.#runtime = runtime
     this.#queue = queue
-    this.#nextFetch = Deadline.in(serviceContext.world.clock, 0)
+    this.#nextFetch = Deadline.in(runtime.world.clock, 0)
   }
 
   /** Dispatches the partitions until nothing more can be delivered now. @throws HF_DB_* */
   async dispatch(partitions: readonly number[], control: DispatchControl): Promise<void> {
-    const { database, world } = this.#serviceContext
+    const { database, world } = this.#runtime
     const { shouldContinue, watermarkOf } = control
     const { isPublishing, backoff } = this.sender
     const edge = this.sender.edge.name

@@ -10,9 +10,8 @@
  *   P4. A round limits only the ranges in which little has expired, so cleanup speeds up with the
  *       rate of writes.
  */
-import { purgeQuotas } from '../../db/rate-limit-store.ts'
 import { randomInteger } from '../../base/world/random.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
 import { BackgroundLoop } from '../../runtime/background/background-loop.ts'
 
@@ -39,18 +38,18 @@ export interface MaintenanceOptions {
 
 /** Runs the maintenance of one service's database. */
 export class Maintenance {
-  readonly #serviceContext: ServiceContext
+  readonly #runtime: Runtime
   readonly #onError: (error: unknown) => void
   readonly #onIncomingEvents: () => void
   readonly #loop: BackgroundLoop
   /** The inbox range that was scanned last. */
   #lastRange: number | undefined
 
-  constructor(serviceContext: ServiceContext, { onError, onIncomingEvents }: MaintenanceOptions) {
-    this.#serviceContext = serviceContext
+  constructor(runtime: Runtime, { onError, onIncomingEvents }: MaintenanceOptions) {
+    this.#runtime = runtime
     this.#onError = onError
     this.#onIncomingEvents = onIncomingEvents
-    this.#loop = new BackgroundLoop(serviceContext, {
+    this.#loop = new BackgroundLoop(runtime, {
       name: 'maintenance',
       step: () => this.#runRound(),
     })
@@ -73,13 +72,13 @@ export class Maintenance {
   }
 
   #nextDelayMs(): number {
-    return ROUND_INTERVAL_MS_MIN * (1 + this.#serviceContext.world.random.float())
+    return ROUND_INTERVAL_MS_MIN * (1 + this.#runtime.world.random.float())
   }
 
   async #checkLeftoverRows(): Promise<void> {
-    const { database, service, system } = this.#serviceContext
-    const incoming = system.eventEdges
-      .filter(({ source, target }) => target === service.name && source !== target)
+    const { database, work } = this.#runtime
+    const incoming = work.eventEdges
+      .filter(({ source, target }) => target === work.name && source !== target)
       .map(({ name }) => name)
     if (incoming.length === 0) return
     const text = 'select from hf.waiting_event where name = any($1::text[]) limit 1'
@@ -87,8 +86,8 @@ export class Maintenance {
   }
 
   async #purgeExpiredRows(): Promise<void> {
-    const { database, service, world } = this.#serviceContext
-    if (service.quota?.scope === 'global') await purgeQuotas(database)
+    const { database, work, world } = this.#runtime
+    for (const each of this.#runtime.hooks ?? []) if (each.purge) await each.purge()
     const rangeCount = await countInboxRanges(database)
     let unproductive = 0
     for (let count = 0; count < rangeCount && unproductive < RANGES_PER_ROUND_MAX; count += 1) {
@@ -97,7 +96,7 @@ export class Maintenance {
       // large inbox.
       this.#lastRange =
         ((this.#lastRange ?? randomInteger(world.random, rangeCount)) + 1) % rangeCount
-      const deleted = await purgeInboxRange(database, service.contract, this.#lastRange)
+      const deleted = await purgeInboxRange(database, work.events, this.#lastRange)
       if (deleted < PRODUCTIVE_ROWS_MIN) unproductive += 1
     }
   }

@@ -11,7 +11,7 @@ import {
   selectOverdue,
   selectStoredNames,
 } from '../../queue/orphans.ts'
-import type { System } from '../../../services/model/system.ts'
+import type { Work } from '../../runtime/work.ts'
 
 /** The events of an abandoned subscription become `failed`, and are sent again if it returns. */
 const UNDELIVERED = ['scheduled', 'ready', 'running', 'parked', 'failed']
@@ -58,8 +58,8 @@ const selectOrphans = (edges: string, events: string): string => `
     and (name, type) not in (select edge, event from live)`
 
 /** Returns the orphans in the outbox and among the waiting events, for a release of `system`. */
-export function eventOrphans(system: System): OrphanSource {
-  const routes = declaredRoutes(system)
+export function eventOrphans(work: Pick<Work, 'eventEdges'>): OrphanSource {
+  const routes = declaredRoutes(work)
   return {
     select: (bind) =>
       selectOrphans(bind(routes.map(({ edge }) => edge)), bind(routes.map(({ event }) => event))),

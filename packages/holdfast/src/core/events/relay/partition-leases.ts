@@ -15,7 +15,7 @@
 import { createLeaseStore } from '../../db/leases/lease.ts'
 import { HeldLeases } from '../../db/leases/held-leases.ts'
 import { uuid } from '../../base/world/random.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import type { Partition } from '../../transaction/outbox/partition.ts'
 
 /**
@@ -31,11 +31,11 @@ export class PartitionLeases {
   #timeline = 0n
   readonly #inherited = new Set<string>()
 
-  constructor(serviceContext: ServiceContext, partitions: readonly Partition[]) {
-    const { clock, random } = serviceContext.world
+  constructor(runtime: Runtime, partitions: readonly Partition[]) {
+    const { clock, random } = runtime.world
     this.#partitions = partitions
     const store = createLeaseStore({
-      database: serviceContext.database,
+      database: runtime.database,
       clock,
       holder: uuid(random, clock.wallMs()),
       ttlMs: LEASE_MS,
@@ -45,9 +45,9 @@ export class PartitionLeases {
       clock,
       ttlMs: LEASE_MS,
       onChange: (name, change) =>
-        serviceContext.onTelemetry({
+        runtime.onTelemetry({
           type: 'lease',
-          service: serviceContext.service.name,
+          service: runtime.work.name,
           name,
           change,
         }),

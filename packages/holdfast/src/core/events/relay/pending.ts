@@ -1,7 +1,7 @@
 /**
  * Says whether a worker's subscriptions still have events, for `settle`.
  */
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 
 /** The events of the edges that a service sends. */
 export interface PendingEvents {
@@ -13,12 +13,10 @@ export interface PendingEvents {
 
 /** Asks no database if the service sends no events. @throws HF_DB_* (effect none) */
 export async function findPendingEvents(
-  { system, service, database }: ServiceContext,
+  { work, database }: Runtime,
   withinMs: number,
 ): Promise<PendingEvents> {
-  const edges = system.eventEdges.flatMap(({ name, source }) =>
-    source === service.name ? name : [],
-  )
+  const edges = work.eventEdges.flatMap(({ name, source }) => (source === work.name ? name : []))
   const { rows } =
     edges.length === 0
       ? { rows: [] }

@@ -28,7 +28,7 @@ import { Deadline } from '../../base/time/deadline.ts'
 import { assert } from '../../base/errors/assert.ts'
 import { isHoldfastError } from '../../base/errors/error.ts'
 import { selectNextWork } from '../../queue/poll.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { Wakeup } from '../../base/async/wakeup.ts'
 import { BacklogGauge, backlogOf } from '../../transaction/outbox/backlog.ts'
 import { LowWatermarks } from '../../transaction/outbox/low-watermark.ts'
@@ -39,9 +39,7 @@ import { LongTransactionMonitor } from '../../transaction/outbox/long-transactio
 import { isProducer } from '../../transaction/outbox/subscriptions.ts'
 import { OUTBOX_CHANNEL, selectNextDue } from '../../transaction/outbox/next-due.ts'
 import { WAITING_TABLE } from '../../transaction/outbox/waiting.ts'
-import type { Broker } from '../transport/broker.ts'
-import { httpPush } from '../../../services/host/http-push.ts'
-import { withSendSpans } from '../transport/traced-broker.ts'
+import type { Broker, Transport } from '../transport/broker.ts'
 import { reportError } from '../../telemetry/report-error.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { type DueAt, IdleBackoff } from '../../runtime/background/idle-backoff.ts'
@@ -85,12 +83,12 @@ const BUSY_POLL_MS = 250
 const FULL_PROBE_MS = 60_000
 
 /** Creates the relay for all outgoing event edges of a service. */
-export function createRelay(serviceContext: ServiceContext, broker: Broker): Relay {
-  return new EventRelay(serviceContext, broker)
+export function createRelay(runtime: Runtime, transport: Transport): Relay {
+  return new EventRelay(runtime, transport)
 }
 
 class EventRelay implements Relay {
-  readonly #serviceContext: ServiceContext
+  readonly #runtime: Runtime
   readonly #broker: Broker
   readonly #dispatchers: ReadonlyMap<string, Dispatcher>
   readonly #queue: EventQueue
@@ -123,63 +121,55 @@ class EventRelay implements Relay {
   #backgroundChecks: Promise<void> | undefined
   #heartbeat: Promise<void> | undefined
 
-  constructor(serviceContext: ServiceContext, broker: Broker) {
-    const { clock } = serviceContext.world
-    const { service, system } = serviceContext
-    const edges = system.eventEdges.filter(({ source }) => source === service.name)
-    this.#serviceContext = serviceContext
+  constructor(runtime: Runtime, { broker, direct }: Transport) {
+    const { clock } = runtime.world
+    const { work } = runtime
+    const edges = work.eventEdges.filter(({ source }) => source === work.name)
+    this.#runtime = runtime
     this.#broker = broker
     this.#nextBusyPoll = Deadline.in(clock, 0)
-    const pushed = withSendSpans(httpPush(serviceContext), serviceContext.tracer)
     const senders = edges.map(
       (edge) =>
-        new EdgeSender(
-          serviceContext,
-          edge.isPushed || edge.local ? pushed : broker,
-          edge,
-          (event) => this.#subscriptions.isAbandoned(edge.name, event),
+        new EdgeSender(runtime, edge.isPushed || edge.local ? direct : broker, edge, (event) =>
+          this.#subscriptions.isAbandoned(edge.name, event),
         ),
     )
     // A broker's reader sends its own waiting events. These remain after the broker has been removed.
-    const leftovers = system.eventEdges
+    const leftovers = work.eventEdges
       .filter(
         ({ source, target }) =>
-          broker.receiver === undefined && target === service.name && source !== target,
+          broker.receiver === undefined && target === work.name && source !== target,
       )
-      .map((edge) => new EdgeSender(serviceContext, broker, edge))
+      .map((edge) => new EdgeSender(runtime, broker, edge))
     this.#queue = new EventQueue(
-      serviceContext,
+      runtime,
       [...senders, ...leftovers],
       (edge) =>
         !this.#dispatchers.has(edge) || this.#leases.tokenOf({ edge, partition: 0 }) !== undefined,
     )
     this.#dispatchers = new Map(
-      senders.map((each) => [each.edge.name, new Dispatcher(serviceContext, each, this.#queue)]),
+      senders.map((each) => [each.edge.name, new Dispatcher(runtime, each, this.#queue)]),
     )
-    this.#idle = new IdleBackoff(serviceContext)
+    this.#idle = new IdleBackoff(runtime)
     this.#failures = new FailureStreaks(clock)
-    this.#subscriptions = new SubscriptionMonitor(serviceContext)
+    this.#subscriptions = new SubscriptionMonitor(runtime)
     this.#leases = new PartitionLeases(
-      serviceContext,
+      runtime,
       edges.flatMap(({ name }) => partitionsOf(name)),
     )
     this.#backlogGauge = new BacklogGauge(
-      { database: serviceContext.database, clock },
+      { database: runtime.database, clock },
       edges,
-      serviceContext.service.contract,
-      service.subscriptions.flatMap(({ event, subscriber }) =>
+      runtime.work.events,
+      work.subscriptions.flatMap(({ event, subscriber }) =>
         subscriber === undefined ? [] : event,
       ),
     )
-    this.#transactionMonitor = new LongTransactionMonitor(serviceContext.database, clock)
-    this.#watermarks = new LowWatermarks(serviceContext.database, clock)
+    this.#transactionMonitor = new LongTransactionMonitor(runtime.database, clock)
+    this.#watermarks = new LowWatermarks(runtime.database, clock)
     this.#watermarkOf = this.#watermarks.lookup
-    this.#notifier = new Notifier(
-      serviceContext.database,
-      serviceContext.world.timers,
-      OUTBOX_CHANNEL,
-    )
-    this.#maintenance = new Maintenance(serviceContext, {
+    this.#notifier = new Notifier(runtime.database, runtime.world.timers, OUTBOX_CHANNEL)
+    this.#maintenance = new Maintenance(runtime, {
       onError: (error) => this.#reportError(error),
       onIncomingEvents: () => {
         if (leftovers.length > 0) this.#queue.start()
@@ -236,7 +226,7 @@ class EventRelay implements Relay {
    * declare.
    */
   #hasWork(): boolean {
-    return this.#dispatchers.size > 0 || isProducer(this.#serviceContext)
+    return this.#dispatchers.size > 0 || isProducer(this.#runtime)
   }
 
   #allPartitions(): readonly Partition[] {
@@ -250,7 +240,7 @@ class EventRelay implements Relay {
 
   async #run(): Promise<void> {
     this.#notifier.listen(() => this.#wakeAll())
-    const { timers, random } = this.#serviceContext.world
+    const { timers, random } = this.#runtime.world
     let failures = 0
     while (!this.#shutdown.signal.aborted) {
       try {
@@ -274,12 +264,12 @@ class EventRelay implements Relay {
   /** A backlog keeps the relay awake even if it cannot be delivered, because it must be measured. */
   #canSleep(): boolean {
     if (!this.#idle.isIdle || this.#dispatches.size > 0) return false
-    const { database } = this.#serviceContext
+    const { database } = this.#runtime
     return [...this.#dispatchers.keys()].every((edge) => !backlogOf(database, edge)?.oldestMs)
   }
 
   async #sleep(): Promise<void> {
-    const { clock } = this.#serviceContext.world
+    const { clock } = this.#runtime.world
     const partitions = this.#allPartitions()
     let nextFullProbe = Deadline.in(clock, FULL_PROBE_MS)
     const dueAt: DueAt = (bind) => {
@@ -304,7 +294,7 @@ class EventRelay implements Relay {
   /** Renews the leases and starts a dispatch for every idle edge that is due. */
   async #poll(): Promise<void> {
     const { timeline } = this.#leases
-    this.#nextBusyPoll = Deadline.in(this.#serviceContext.world.clock, BUSY_POLL_MS)
+    this.#nextBusyPoll = Deadline.in(this.#runtime.world.clock, BUSY_POLL_MS)
     if (this.#leases.isRenewalDue) {
       const isWanted = ({ edge }: Partition): boolean =>
         this.#dispatches.has(edge) || !this.#shouldYieldLeases(edge)
@@ -339,7 +329,7 @@ class EventRelay implements Relay {
     if (idle.length === 0) return
     const due = await this.#failures.track(
       ['outbox'],
-      findDueEdges(this.#serviceContext.database, idle, this.#watermarkOf),
+      findDueEdges(this.#runtime.database, idle, this.#watermarkOf),
     )
     // An empty outbox had nothing in flight.
     this.#leases.takeInherited(idle.filter(({ edge }) => !due.has(edge)))
@@ -351,7 +341,7 @@ class EventRelay implements Relay {
    * one call runs at a time, and it never rejects.
    */
   async #runBackgroundChecks(): Promise<void> {
-    const { database } = this.#serviceContext
+    const { database } = this.#runtime
     // The backlog and the metrics also scan the partitions that other relays hold.
     if (this.#watermarks.isAdvanceDue)
       await this.#watermarks
@@ -457,6 +447,6 @@ class EventRelay implements Relay {
   }
 
   #reportError(error: unknown): void {
-    reportError(this.#serviceContext, 'relay', error)
+    reportError(this.#runtime, 'relay', error)
   }
 }

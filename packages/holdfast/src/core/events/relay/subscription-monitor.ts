@@ -8,7 +8,7 @@
  * They are redriven when the subscription returns.
  */
 import { Deadline } from '../../base/time/deadline.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { redrive } from '../dead-letters/dead-letters.ts'
 import {
   declaredRoutes,
@@ -25,17 +25,17 @@ const RESTORED_DECISION = { by: 'holdfast', reason: 'the subscription is declare
 
 /** The active subscriptions of one producer, as one of its instances sees them. */
 export class SubscriptionMonitor {
-  readonly #serviceContext: ServiceContext
+  readonly #runtime: Runtime
   readonly #declared: readonly Route[]
   /** Edges with a subscription that was abandoned and is declared by this release. */
   readonly #restoredEdges = new Map<string, Deadline>()
   #abandoned: readonly Route[] = []
   #nextHeartbeat: Deadline
 
-  constructor(serviceContext: ServiceContext) {
-    this.#serviceContext = serviceContext
-    this.#declared = declaredRoutes(serviceContext.system, serviceContext.service.name)
-    this.#nextHeartbeat = Deadline.in(serviceContext.world.clock, 0)
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime
+    this.#declared = declaredRoutes(runtime.work, runtime.work.name)
+    this.#nextHeartbeat = Deadline.in(runtime.world.clock, 0)
   }
 
   /** True if the subscription was abandoned at the last heartbeat. */
@@ -45,16 +45,16 @@ export class SubscriptionMonitor {
 
   /** The time until `refresh` has something to do, in milliseconds. */
   get dueInMs(): number {
-    return isProducer(this.#serviceContext) ? this.#nextHeartbeat.remainingMs() : HEARTBEAT_MS
+    return isProducer(this.#runtime) ? this.#nextHeartbeat.remainingMs() : HEARTBEAT_MS
   }
 
   /** Sends a heartbeat if one is due. */
   async refresh(): Promise<void> {
-    if (!this.#nextHeartbeat.hasPassed() || !isProducer(this.#serviceContext)) return
-    const { database, world } = this.#serviceContext
+    if (!this.#nextHeartbeat.hasPassed() || !isProducer(this.#runtime)) return
+    const { database, world } = this.#runtime
     this.#nextHeartbeat = Deadline.in(world.clock, HEARTBEAT_MS)
     const all = await readSubscriptions(database, this.#declared)
-    const contracts = listSentContracts(this.#serviceContext)
+    const contracts = listSentContracts(this.#runtime)
     const active = all.filter(({ event }) => contracts.some((each) => event.startsWith(`${each}.`)))
     const withoutHeartbeat = active.filter(({ isAbandoned }) => isAbandoned)
     this.#abandoned = subtractRoutes(withoutHeartbeat, this.#declared)
@@ -70,7 +70,7 @@ export class SubscriptionMonitor {
   async #redriveRestored(): Promise<void> {
     for (const [edge, until] of this.#restoredEdges) {
       await redrive(
-        this.#serviceContext.database,
+        this.#runtime.database,
         { edge, code: 'HF_EVENT_NO_SUBSCRIPTION' },
         RESTORED_DECISION,
       )

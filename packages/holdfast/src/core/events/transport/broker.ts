@@ -14,7 +14,6 @@
  */
 import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
 import type { WireHandler } from '../../base/world/network.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
 import type { Message } from '../envelope/message.ts'
 import type { RelayProblem } from '../delivery/health.ts'
 
@@ -60,16 +59,11 @@ export interface BrokerReceiver {
   close(): Promise<void>
 }
 
-/** Creates the broker for one service. */
-export interface BrokerFactory {
-  (serviceContext: ServiceContext): Broker
-  /** True for Kafka, which needs tables in the service's database, and supports named topics. */
-  readonly isKafka?: boolean
-  /** The options of `kafka(…)`, with which the CLI connects too. */
-  readonly kafka?: {
-    readonly url: string
-    readonly replicas: number
-    readonly prefix?: string
-    readonly connection?: object
-  }
+/** How the events of one worker travel. */
+export interface Transport {
+  readonly broker: Broker
+  /** Carries the edges that bypass `broker`. */
+  readonly direct: Broker
+  /** Waits for the handlers that continue after their response, if no server does. */
+  drain?(): Promise<void>
 }

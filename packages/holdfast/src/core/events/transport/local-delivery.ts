@@ -3,13 +3,17 @@
  * service sends to itself, go through the same handler as HTTP deliveries.
  */
 import type { WireHandler } from '../../base/world/network.ts'
-import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
+import { type BrokerGuarantees, HTTP_PUSH } from '../../model/broker-guarantees.ts'
 import { EVENTS_PATH, header } from '../../http/headers.ts'
 import { encodeMessages } from '../envelope/envelope.ts'
 import type { Message } from '../envelope/message.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
-import type { Broker } from './broker.ts'
-import { assertAcknowledged } from '../../../services/host/http-push.ts'
+import type { Broker, Transport } from './broker.ts'
+import { assertAcknowledged } from './acknowledgment.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
+import { Consumer } from '../consumer/consumer.ts'
+import { canCommit } from '../../db/write-probe.ts'
+import { withSendSpans } from './traced-broker.ts'
 
 /** Returns a broker that calls `inbox`. */
 export function deliverLocally(
@@ -50,4 +54,18 @@ export function deliverLocally(
     deliverAll: (target, all, ms) =>
       send(target, all, ms, { [BATCH_WAIT.header]: BATCH_WAIT.value }),
   }
+}
+
+/** Returns the transport of a worker that is the only consumer of its events. It needs no network. */
+export function localTransport(runtime: Runtime, consumer: Consumer): Transport {
+  const unfinished = new Set<Promise<unknown>>()
+  const onUnfinished = (work: Promise<void>): void => {
+    const ended = work.catch(() => {}).finally(() => unfinished.delete(ended))
+    unfinished.add(ended)
+  }
+  const local = deliverLocally(HTTP_PUSH, (request) => consumer.receive(request, { onUnfinished }))
+  // The relay asks after a timeout, which counts against the event only if the database works.
+  const probe = (): Promise<boolean> => canCommit(runtime.database)
+  const broker = withSendSpans({ ...local, probe }, runtime.tracer)
+  return { broker, direct: broker, drain: async () => void (await Promise.all(unfinished)) }
 }

@@ -406,3 +406,9 @@ async function* fetchChunks(request: Request, responded: AbortSignal): AsyncGene
     yield next.value
   }
 }
+
+/** Returns the bytes if they are within the limit (W1). @throws HF_BODY_TOO_LARGE */
+export function withinLimit(bytes: Uint8Array, bytesMax: number): Uint8Array {
+  if (bytes.length > bytesMax) throw tooLargeError(`received ${bytes.length} bytes`, bytesMax)
+  return bytes
+}

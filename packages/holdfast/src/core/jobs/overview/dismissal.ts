@@ -63,10 +63,10 @@ export async function readDismissal(database: Database, work: WorkKey): Promise<
 /** Dismisses one job or run. @throws HF_USAGE (effect none) without a reason, or if it has no failure that counts */
 export async function dismissOne(call: OperationCall): Promise<{ readonly count: number }> {
   assertReason(call)
-  const { parameters, service } = call
+  const { parameters } = call
   const [given, id] = [parameters.text('queue'), parameters.text('id')]
   // The page of a run has the current name of a workflow that was renamed.
-  const workflow = service.workflows.find((each) => WORKFLOW_JOB_PREFIX + each.name === given)
+  const workflow = call.work.workflows.find((each) => WORKFLOW_JOB_PREFIX + each.name === given)
   const name = workflow === undefined ? given : WORKFLOW_JOB_PREFIX + workflow.storedName
   const work = { name, id, tenant: parameters.optionalText('tenant') ?? '' }
   const marked = await onEachDatabase(call, async (database) =>

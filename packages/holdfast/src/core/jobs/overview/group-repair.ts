@@ -93,8 +93,8 @@ interface GroupBatch {
 
 /** Finds the next batch of a repair or a dismissal. @throws HF_USAGE (effect none) */
 export async function readBatch(call: OperationCall): Promise<GroupBatch> {
-  const { database, parameters, service } = call
-  if (service.db.sharding !== undefined)
+  const { database, parameters, work } = call
+  if (work.db.sharding !== undefined)
     throw usageError(
       'a group of errors cannot be changed in a sharded service. ' +
         'Use `holdfast jobs retry` or `holdfast workflows retry` with `--all --error`, ' +
@@ -114,7 +114,7 @@ export async function readBatch(call: OperationCall): Promise<GroupBatch> {
   const selection = {
     kind: JOBS,
     bucketSql: 'true',
-    thresholds: breakerThresholds(service.jobs),
+    thresholds: breakerThresholds(work.jobs),
     conditionSql: isMember,
   }
   const rows = await selectRows<GroupMember & { isMember: boolean; position: string }>(

@@ -3,7 +3,6 @@
  */
 import type { Database } from '../../db/database.ts'
 import { isOwnedSql } from '../../db/bucket-fence.ts'
-import type { FailureCounts } from '../../metrics/snapshot.ts'
 import { IS_UNRESOLVED_SQL, selectErrors } from '../failures.ts'
 import { ENDED_AT_SQL } from '../selection.ts'
 import { selectNames, selectRows } from './bounded-reads.ts'
@@ -34,4 +33,12 @@ export async function measureFailures(
     recentFailures: failed.find((each) => each.name === name)?.count ?? 0,
     failingSchedules: schedules.find((each) => each.name === name)?.count ?? 0,
   })
+}
+
+/** The failures of the jobs or runs with one name. A business rejection is not a failure. */
+export interface FailureCounts {
+  /** Those that have failed for good in the last hour, and have not been repaired. It stops at 1,000. */
+  readonly recentFailures: number
+  /** The schedules whose last slot has an error, or that cannot be evaluated. */
+  readonly failingSchedules: number
 }

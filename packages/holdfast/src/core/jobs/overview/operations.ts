@@ -112,12 +112,8 @@ function redact<Item extends { readonly message: string | null }>(
 }
 
 /** Runs its statements one after the other, so that it needs only one connection. */
-async function readShard(
-  { service }: OperationCall,
-  database: Database,
-  queue: string | undefined,
-) {
-  const measured = await measureQueues(database, 'job', service.jobs, MEASURE_MS)
+async function readShard({ work }: OperationCall, database: Database, queue: string | undefined) {
+  const measured = await measureQueues(database, 'job', work.jobs, MEASURE_MS)
   const problems: (WorkProblem & { readonly name: string })[] = []
   for (const each of await countErrors(database, queue))
     problems.push({ ...each, kind: each.state })
@@ -171,7 +167,7 @@ async function readOverview(call: OperationCall): Promise<OverviewResults['jobs.
     return {
       name,
       problems: mergeProblems(problems.get(name) ?? []).map((each) => redact(call, each)),
-      isPaused: paused.includes(storedTargetOf(call.service.name, name)),
+      isPaused: paused.includes(storedTargetOf(call.work.name, name)),
       backlog: toBacklog(statistics, name, points),
       ageMs: Math.max(0, ...counts.map(({ ageMs }) => ageMs)),
       running: addCounts(counts.map(({ running }) => toCount(running))),

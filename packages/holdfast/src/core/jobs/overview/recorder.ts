@@ -16,7 +16,7 @@ import { sqlTag } from '../../db/statement-tags.ts'
 import type { Statement } from '../../db/connection.ts'
 import { BackgroundLoop } from '../../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../../runtime/background/background-worker.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { HEARTBEAT_MS, selectStoredNames } from '../../queue/orphans.ts'
 import type { Job } from '../../model/jobs/job.ts'
 import type { Rows } from '../../model/executor.ts'
@@ -93,7 +93,7 @@ const DELETE_EXPIRED = `
 
 /** The statistics of one worker on one database. */
 export class StatisticsRecorder {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #loop: BackgroundLoop
   readonly #pending = new IntervalSet(PERIODS.hour.widthMs)
   readonly #id: string
@@ -104,7 +104,7 @@ export class StatisticsRecorder {
   /** The latest step or flush. They run one after the other. */
   #writing: Promise<void> | undefined
 
-  constructor(context: ServiceContext, jobs: readonly Job[]) {
+  constructor(context: Runtime, jobs: readonly Job[]) {
     this.#context = context
     this.#id = uuid(context.world.random, context.world.clock.wallMs())
     this.#names = JSON.stringify(jobs.map(({ name }) => name))
@@ -177,12 +177,12 @@ export class StatisticsRecorder {
   }
 
   async #step(): Promise<void> {
-    const { database, worker, world } = this.#context
-    const program = [worker?.release ?? null, this.#names]
+    const { database, settings, world } = this.#context
+    const program = [settings?.release ?? null, this.#names]
     const [claim] = await this.#query([
       { text: CLAIM_SAMPLE, params: [] },
       ...(this.#isRegistered ? [] : [{ text: RECORD_DEPLOY, params: program }]),
-      { text: RECORD_PROCESS, params: [...program, this.#id, worker?.name] },
+      { text: RECORD_PROCESS, params: [...program, this.#id, settings?.name] },
     ])
     this.#isRegistered = true
     assert(claim !== undefined, 'each statement has a result')

@@ -3,7 +3,7 @@
  */
 import type { AttemptEnding, EndingContext } from '../attempt-ending.ts'
 import type { Duration } from '../../base/time/duration.ts'
-import type { Contract } from '../../../calls/model/contract.ts'
+import type { EventGroup } from '../event.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
 import type { PrincipalContext } from '../principal.ts'
 import type { JobProgress } from './job-client.ts'
@@ -32,7 +32,7 @@ export interface CheckpointSaver<Checkpoint> {
 }
 
 /** The context of a job's function. It holds no transaction. */
-export interface JobContext<C extends Contract, Tx, Input, Result, Checkpoint>
+export interface JobContext<C extends EventGroup, Tx, Input, Result, Checkpoint>
   extends BasePrepareContext<Tx>, PrincipalContext<C>, CheckpointSaver<Checkpoint>, EndingContext {
   readonly id: string
   /** The tenant for which the job was enqueued, if any. The work that the job starts inherits it. */

@@ -2,7 +2,8 @@
  * A job is a function that runs in the background, outside a transaction, for up to days (ADR 0088).
  */
 import type { Duration } from '../../base/time/duration.ts'
-import { checkVersions, type Contract, type Upcasters } from '../../../calls/model/contract.ts'
+import { checkVersions, type Upcasters } from '../versions.ts'
+import type { EventGroup } from '../event.ts'
 import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration, optionMs } from '../options.ts'
@@ -24,11 +25,7 @@ import {
 import type { RetryPolicy } from '../retry-policy.ts'
 import type { Timing } from '../schedules/timing.ts'
 import { findSchemaProblem, type InputOf, type Schema } from '../schema.ts'
-import type {
-  ShardKey,
-  ShardKeyFunction,
-} from '../../../extensions/sharding/declarations/sharding-options.ts'
-import type { MaybeSharded } from '../../../extensions/sharding/declarations/sharding.ts'
+import type { MaybeSharded, ShardKey, ShardKeyFunction } from '../shard-key.ts'
 import { findCallerLocation } from '../source-location.ts'
 import type { InferredFrom, StoredOutput } from '../stored.ts'
 import { type Unchecked, unchecked } from '../unchecked.ts'
@@ -37,7 +34,7 @@ import type { JobContext, JobReturn } from './job-context.ts'
 
 /** The schemas, the function and the limits of a job. */
 export interface JobOptions<
-  C extends Contract,
+  C extends EventGroup,
   Tx,
   I extends Schema,
   R extends Schema,
@@ -168,7 +165,7 @@ export function splitArguments<Options>(
   given: readonly unknown[],
 ): [Pick<Job, 'service' | 'principal'>, Options] {
   // These are the two overloads of `job` and `workflow`.
-  const args = given as [Options] | [Contract, unknown, Options]
+  const args = given as [Options] | [EventGroup, unknown, Options]
   if (args.length === 1) return [{ service: undefined, principal: undefined }, args[0]]
   const { name, principal } = args[0]['~contract']
   return [{ service: name, principal }, args[2]]
@@ -229,13 +226,13 @@ export function job<
   Run = unknown,
   Db = undefined,
 >(
-  options: JobOptions<Contract, TransactionOf<NoInfer<Db>, HandlerExecutor>, I, R, P> &
+  options: JobOptions<EventGroup, TransactionOf<NoInfer<Db>, HandlerExecutor>, I, R, P> &
     ClientOption<Db> &
     CheckedRun<InputOf<R>, Run> &
     InferredFrom<Input, AnnotatedOptions<Input>>,
 ): Job<InputOf<I>, StoredOutput<R>>
 export function job<
-  C extends Contract,
+  C extends EventGroup,
   Tx,
   Input = unknown,
   I extends Schema = Unchecked<Input>,
@@ -297,8 +294,7 @@ export function jobOperation(service: string, { name, workflow, schedule }: Job)
 }
 
 /** Checks a service's `jobs`. @throws HF_DECLARATION_INVALID */
-export function assertJobsBelong(service: string, jobs: readonly Job[]): void {
-  const where = `service '${service}'`
+export function assertJobsBelong(where: string, service: string, jobs: readonly Job[]): void {
   for (const [index, { name, run, service: owner = service }] of jobs.entries()) {
     if (run === undefined) throw invalidDeclaration(where, describeMissingRun('job', name))
     if (owner !== service)

@@ -2,7 +2,7 @@
  * A schedule runs a handler, enqueues a job or starts a workflow, by a cron expression or at an interval.
  */
 import { type Duration, durationMs } from '../../base/time/duration.ts'
-import type { Contract } from '../../../calls/model/contract.ts'
+import type { EventGroup } from '../event.ts'
 import type { HandlerExecutor } from '../executor.ts'
 import {
   type BasePrepareContext,
@@ -53,13 +53,13 @@ export interface SchedulePrepareContext<Tx = unknown> extends BasePrepareContext
 }
 
 /** The context of a schedule's transaction phase. */
-export interface ScheduleContext<C extends Contract, Tx> extends TransactionContext<C, Tx> {
+export interface ScheduleContext<C extends EventGroup, Tx> extends TransactionContext<C, Tx> {
   /** The time for which the run was scheduled. It is the same in every attempt. */
   readonly slot: Date
 }
 
 /** A declared schedule, with the defaults applied. */
-export interface Schedule<C extends Contract = Contract, Tx = unknown> extends JobSchedule {
+export interface Schedule<C extends EventGroup = EventGroup, Tx = unknown> extends JobSchedule {
   readonly db?: ClientSource | undefined
   readonly retry: RetryPolicy
   /** The file and line of the declaration, if the stack trace provides them. */
@@ -91,7 +91,7 @@ const TIMEOUT_MS_MAX = 3_600_000
  *   matches a date.
  */
 export function schedule<
-  C extends Contract = Contract,
+  C extends EventGroup = EventGroup,
   Tx = HandlerExecutor,
   Input = unknown,
   Db = undefined,

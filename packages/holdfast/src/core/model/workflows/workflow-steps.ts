@@ -4,8 +4,8 @@
 import type { AttemptEnding, EndingContext } from '../attempt-ending.ts'
 import type { Delay } from '../../base/time/delay.ts'
 import type { Duration } from '../../base/time/duration.ts'
-import type { CallerInput, CallerOutput, Contract } from '../../../calls/model/contract.ts'
-import type { EdgeOperation } from '../../../calls/model/edge.ts'
+import type { CallerInput, CallerOutput, EdgeOperation } from '../service-types.ts'
+import type { EventGroup } from '../event.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
 import type { JobProgress, JobReference } from '../jobs/job-client.ts'
 import type { PrincipalContext, PrincipalOf } from '../principal.ts'
@@ -34,7 +34,7 @@ interface ProgressContext {
 }
 
 /** What the function of a `step` receives. It holds no transaction. */
-export interface StepContext<C extends Contract, Tx, Chunk = never>
+export interface StepContext<C extends EventGroup, Tx, Chunk = never>
   extends BasePrepareContext<Tx>, PrincipalContext<C>, EndingContext, ProgressContext {
   /** A UUID that is the same in every attempt, also after a shard move or a restore. Pass it to an SDK. */
   readonly idempotencyKey: string
@@ -167,7 +167,7 @@ export type ReceivedWorkflowEvent<Events, Type extends keyof Events> = {
  * `Promise.race` or `Promise.any`, or whose `Promise.all` has failed. It is stopped and compensated.
  */
 export interface WorkflowSteps<
-  C extends Contract = Contract,
+  C extends EventGroup = EventGroup,
   Tx = unknown,
   Input = never,
   Events = unknown,

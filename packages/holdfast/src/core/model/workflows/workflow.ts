@@ -5,14 +5,8 @@
  * "Microservices Patterns" (2018).
  */
 import type { Duration } from '../../base/time/duration.ts'
-import {
-  checkVersions,
-  type Contract,
-  type Event,
-  type NamedOperation,
-  type ReceivedPayload,
-  type Upcasters,
-} from '../../../calls/model/contract.ts'
+import { checkVersions, type Upcasters } from '../versions.ts'
+import type { Event, EventGroup, NamedOperation, ReceivedPayload } from '../event.ts'
 import type { HandlerExecutor } from '../executor.ts'
 import { deepFreeze } from '../freeze.ts'
 import type { TransactionContext } from '../handler.ts'
@@ -26,11 +20,7 @@ import {
 import { assertKnownOptions, invalidDeclaration, optionMs } from '../options.ts'
 import { type ClientOption, toClientSource, type TransactionOf } from '../own-client.ts'
 import { findSchemaProblem, type InputOf, type Schema } from '../schema.ts'
-import type { ShardKeyFunction } from '../../../extensions/sharding/declarations/sharding-options.ts'
-import type {
-  EventShardKey,
-  MaybeSharded,
-} from '../../../extensions/sharding/declarations/sharding.ts'
+import type { EventShardKey, MaybeSharded, ShardKeyFunction } from '../shard-key.ts'
 import { findCallerLocation } from '../source-location.ts'
 import type { InferredFrom, Stored, StoredOutput } from '../stored.ts'
 import { type Unchecked, unchecked } from '../unchecked.ts'
@@ -71,7 +61,7 @@ type ReceivedPayloads<Events> = {
  *   such an event reaches only runs without a tenant, and fails if every run has one.
  *   A sharded service needs `shardBy`, with the run's shard key.
  */
-export function on<E extends NamedOperation<Event>, C extends Contract = Contract>(
+export function on<E extends NamedOperation<Event>, C extends EventGroup = EventGroup>(
   event: E,
   id: (payload: ReceivedPayload<E>) => string | undefined,
   options: {
@@ -86,7 +76,7 @@ export function on<E extends NamedOperation<Event>, C extends Contract = Contrac
 
 /** The schemas, the function and the limits of a workflow. `retry` applies to each step, and a limit to each time a run gets a slot. */
 export interface WorkflowOptions<
-  C extends Contract,
+  C extends EventGroup,
   Tx,
   I extends Schema,
   R,
@@ -233,7 +223,7 @@ export function workflow<
   Db = undefined,
 >(
   options: WorkflowOptions<
-    Contract,
+    EventGroup,
     TransactionOf<NoInfer<Db>, HandlerExecutor>,
     I,
     R,
@@ -244,7 +234,7 @@ export function workflow<
     InferredFrom<Input, AnnotatedOptions<Input>>,
 ): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, StoredOutput<O>>
 export function workflow<
-  C extends Contract,
+  C extends EventGroup,
   Tx,
   Input = unknown,
   I extends Schema = Unchecked<Input>,

@@ -18,7 +18,6 @@ import {
   type OverrideSelector,
   partOf,
 } from '../../runtime/active-overrides.ts'
-import type { Feature } from '../../../services/host/service-extension.ts'
 import { type AdminOperations, change, type OperationCall, read } from '../operation.ts'
 import { Parameters } from '../parameters.ts'
 import {
@@ -31,12 +30,8 @@ import {
   selectInForce,
   selectSince,
 } from './store.ts'
-import {
-  describeExposure,
-  listOverrideTargets,
-  type OverrideTarget,
-  type Target,
-} from './targets.ts'
+import { listOverrideTargets } from './targets.ts'
+import type { OverrideTarget, Target } from '../../runtime/override-target.ts'
 
 /** The override that was set or cleared, and what the operator should know. */
 export interface OverrideChange {
@@ -60,10 +55,8 @@ const CHANGES_PER_DAY_MAX = 1_000
 
 const SELECTOR = ['target', 'tenant', 'caller']
 
-/** Returns the operations by name. */
-export const overrideOperations = (
-  features: readonly Feature[],
-): AdminOperations<OverrideResults> => ({
+/** The operations by name. */
+export const OVERRIDE_OPERATIONS: AdminOperations<OverrideResults> = {
   'overrides.list': read(['sinceMs'], async (call) => {
     const sinceMs = call.parameters.number('sinceMs', 0, 1e14)
     const { changes, nowMs, databases } = await readState(call, sinceMs)
@@ -73,10 +66,10 @@ export const overrideOperations = (
   }),
   'overrides.set': change(
     [...SELECTOR, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline', 'yes'],
-    (call) => set(call, features),
+    set,
   ),
   'overrides.clear': change([...SELECTOR, 'only'], clear),
-})
+}
 
 /** Returns the targets that are paused for all accounts. */
 export async function listPausedTargets(call: OperationCall): Promise<readonly string[]> {
@@ -93,10 +86,10 @@ export async function listOverridesInForce(
   return selectInForce(changes, nowMs)
 }
 
-async function set(call: OperationCall, features: readonly Feature[]): Promise<OverrideChange> {
+async function set(call: OperationCall): Promise<OverrideChange> {
   const { parameters, operator } = call
   const selector = readSelector(parameters)
-  const target = findTarget(call, selector, features)
+  const target = findTarget(call, selector)
   const limits = readLimits(parameters, target)
   const forMs = readDuration(parameters, 'for') ?? Infinity
   // Any other target can hold back events, which cannot wait forever.
@@ -107,7 +100,7 @@ async function set(call: OperationCall, features: readonly Feature[]): Promise<O
     )
   if ((operator.reason ?? '').trim() === '' || operator.actor.trim() === '')
     throw usage('an override needs a reason and an author')
-  const exposure = describeExposure(call.system, target.name)
+  const exposure = call.work.otherTargets?.().describeExposure(target.name)
   if (parameters.flag('yes') !== true && exposure !== undefined)
     throw new HoldfastError('HF_USAGE', {
       detail: exposure,
@@ -136,7 +129,7 @@ function assertRoom({ changes, nowMs }: Log): void {
   const recent = changes.filter((each) => each.startsAtMs > nowMs - OVERRIDE_MS_MAX)
   if (recent.length >= CHANGES_PER_DAY_MAX)
     throw usage(
-      `the overrides of this service have changed ${CHANGES_PER_DAY_MAX} times within a day. They can still be cleared`,
+      `the overrides have changed ${CHANGES_PER_DAY_MAX} times within a day. They can still be cleared`,
     )
 }
 
@@ -291,7 +284,7 @@ async function append(call: OperationCall, state: State, next: NewChange): Promi
   const written = await onReachable(state.databases, (database) =>
     database.transaction(OVERRIDE_TIMEOUT, (tx) => tx.queryAll(statements)),
   ).finally(() => {
-    for (const each of call.running?.all ?? []) each.overrideWatcher.wake()
+    for (const each of call.running ?? []) each.overrideWatcher.wake()
   })
   return { override, notes: describeMissed(call, written) }
 }
@@ -308,13 +301,10 @@ async function onReachable<T>(
   return results.length > 0 ? results : Promise.all(all)
 }
 
-function describeMissed(
-  { databases, service }: OperationCall,
-  reached: readonly unknown[],
-): string[] {
+function describeMissed({ databases, work }: OperationCall, reached: readonly unknown[]): string[] {
   if (reached.length === databases.length) return []
   return [
-    `Only ${reached.length} of the ${databases.length} shards of ${service.name} responded. Instances combine the overrides of all shards that they can reach.`,
+    `Only ${reached.length} of the ${databases.length} shards of ${work.name} responded. Instances combine the overrides of all shards that they can reach.`,
   ]
 }
 
@@ -338,19 +328,20 @@ function isAddress(text: string): boolean {
 }
 
 function findTarget(
-  { system, service, parameters }: OperationCall,
+  { work, parameters }: OperationCall,
   selector: OverrideSelector,
-  features: readonly Feature[],
 ): OverrideTarget {
-  const targets = listOverrideTargets(service, features)
+  const targets = listOverrideTargets(work)
+  const { subscriptionNames = targets.map(({ name }) => name), callers: known = [] } =
+    work.otherTargets?.() ?? {}
   const target = targets.find(({ name }) => name === selector.target)
   if (target === undefined) {
     // The map and the dead letters name a subscription after its edge.
     const [, producer, consumer, event = ''] = /^(\w+)>(\w+):?(\w+)?$/.exec(selector.target) ?? []
-    const meant = system.services
-      .flatMap((each) => listOverrideTargets(each, features))
-      .filter(({ name }) => name.startsWith(`${consumer}<${producer}.${event}`))
-    const names = (meant.length > 0 ? meant : targets).map(({ name }) => name)
+    const meant = subscriptionNames.filter((name) =>
+      name.startsWith(`${consumer}<${producer}.${event}`),
+    )
+    const names = meant.length > 0 ? meant : targets.map(({ name }) => name)
     throw usage(`unknown target '${selector.target}'. Use one of: ${names.join(', ')}`)
   }
   if (target.refusal !== undefined)
@@ -359,7 +350,7 @@ function findTarget(
     if (selector[filter] !== '' && !target.filters.includes(filter))
       throw usage(`${target.name} cannot be overridden for one ${filter}`)
   const caller = parameters.optionalText('caller') ?? 'public'
-  const callers = ['public', ...[...system.services, ...system.clients].map(({ name }) => name)]
+  const callers = ['public', ...known]
   if (callers.includes(caller) || isAddress(caller)) return target
   throw usage(`unknown caller '${caller}'. Use an IP address, or one of: ${callers.join(', ')}`)
 }

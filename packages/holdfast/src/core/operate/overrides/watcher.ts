@@ -6,13 +6,13 @@
  */
 import { BackgroundLoop } from '../../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../../runtime/background/background-worker.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import {
   ActiveOverride,
   describeLimits,
   describeSelector,
   type OperatorOverride,
-  type OperatorOverrides,
+  OperatorOverrides,
   overrideKey,
 } from '../../runtime/active-overrides.ts'
 import { createLogger } from '../../telemetry/logger.ts'
@@ -33,30 +33,31 @@ const POLL_MS = 3_000
 /** Only its own process can change an embedded database, and that wakes the watcher. */
 const EMBEDDED_POLL_MS = 600_000
 
-/** The latest log of each database of an instance. */
-const logsByInstance = new WeakMap<OperatorOverrides, Map<OverrideWatcher, OverrideLog>>()
+/** The overrides of one process, which the watchers of all its databases keep up to date. */
+export class WatchedOverrides extends OperatorOverrides {
+  /** The latest log of each database. */
+  readonly logs: Map<OverrideWatcher, OverrideLog> = new Map()
 
-/** Makes an instance read the overrides that it has just changed. After a failure, its next poll does. */
-export async function refreshOverrides({ operatorOverrides }: ServiceContext): Promise<void> {
-  const watchers = [...((operatorOverrides && logsByInstance.get(operatorOverrides)?.keys()) ?? [])]
-  await Promise.allSettled(watchers.map((each) => each.verify()))
-  for (const each of watchers) each.wake()
+  /** Reads the overrides that this process has just changed. After a failure, its next poll does. */
+  async refresh(): Promise<void> {
+    const watchers = [...this.logs.keys()]
+    await Promise.allSettled(watchers.map((each) => each.verify()))
+    for (const each of watchers) each.wake()
+  }
 }
 
 /** Watches one database. */
 export class OverrideWatcher implements BackgroundWorker {
-  readonly startsInEveryRole = true
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #overrides: OperatorOverrides
   readonly #logs: Map<OverrideWatcher, OverrideLog>
   readonly #loop: BackgroundLoop
   readonly #pollMs: number
 
-  constructor(context: ServiceContext, overrides: OperatorOverrides) {
+  constructor(context: Runtime, overrides: WatchedOverrides) {
     this.#context = context
     this.#overrides = overrides
-    this.#logs = logsByInstance.get(overrides) ?? new Map()
-    logsByInstance.set(overrides, this.#logs)
+    this.#logs = overrides.logs
     this.#pollMs = context.database.exclusive ? EMBEDDED_POLL_MS : POLL_MS
     this.#loop = new BackgroundLoop(context, {
       name: 'overrides',

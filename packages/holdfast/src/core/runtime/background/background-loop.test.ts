@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ManualWorld, settle } from '../../../../../../test/support/manual-world.ts'
 import type { TelemetryEvent } from '../../telemetry/events.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
 import { BackgroundLoop, type LoopOptions } from './background-loop.ts'
+import type { Runtime } from '../runtime.ts'
 
 function startLoop(options: Omit<LoopOptions, 'name'>) {
   const world = new ManualWorld()
@@ -15,12 +15,12 @@ function startLoop(options: Omit<LoopOptions, 'name'>) {
   const errors: TelemetryEvent[] = []
   const context = {
     world,
-    service: { name: 'orders' },
+    work: { name: 'orders' },
     database: {},
     onTelemetry: (event: TelemetryEvent) => void errors.push(event),
   }
   // A loop that never sleeps uses nothing else.
-  const loop = new BackgroundLoop(context as unknown as ServiceContext, {
+  const loop = new BackgroundLoop(context as unknown as Runtime, {
     ...options,
     name: 'worker',
     step(previous) {

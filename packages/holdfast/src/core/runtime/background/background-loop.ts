@@ -14,7 +14,7 @@ import { Wakeup } from '../../base/async/wakeup.ts'
 import { isHoldfastError } from '../../base/errors/error.ts'
 import { findDatabaseError } from '../../db/sqlstate.ts'
 import { reportError } from '../../telemetry/report-error.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../runtime.ts'
 import type { BackgroundWorker } from './background-worker.ts'
 import { type Chore, type DueAt, IdleBackoff } from './idle-backoff.ts'
 
@@ -45,7 +45,7 @@ const BACKOFF_MS = { first: 250, max: 2_000 }
 
 /** Repeats a step until it is stopped. */
 export class BackgroundLoop implements BackgroundWorker {
-  readonly #context: ServiceContext
+  readonly #context: Runtime
   readonly #options: LoopOptions
   readonly #idle: IdleBackoff
   readonly #wakeup = new Wakeup()
@@ -54,7 +54,7 @@ export class BackgroundLoop implements BackgroundWorker {
   readonly #tasks = new Set<Promise<unknown>>()
   #running: Promise<void> | undefined
 
-  constructor(context: ServiceContext, options: LoopOptions) {
+  constructor(context: Runtime, options: LoopOptions) {
     this.#context = context
     this.#options = options
     this.#idle = new IdleBackoff(context)

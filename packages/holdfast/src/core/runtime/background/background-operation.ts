@@ -10,7 +10,7 @@ import { type ErrorDetails, reportError } from '../../telemetry/report-error.ts'
 import type { FailedWork } from '../../telemetry/events.ts'
 import { isSampled, newTrace, type Trace } from '../../telemetry/trace-context.ts'
 import type { SpanAttributes, SpanLink } from '../../telemetry/span.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../runtime.ts'
 
 /** Describes the work. The fields of `OperationContext` apply to everything that it calls. */
 export interface BackgroundOperationOptions extends Pick<
@@ -41,12 +41,12 @@ export interface BackgroundOperation {
 
 /** Starts a span that has no parent, even if the caller is inside another one. */
 export function startBackgroundOperation(
-  serviceContext: ServiceContext,
+  runtime: Runtime,
   { kind, spanName, attributes, link, work, ...fields }: BackgroundOperationOptions,
 ): BackgroundOperation {
   const { operation } = fields
-  const ids = newTrace(serviceContext.world.random)
-  const span = serviceContext.tracer?.start(undefined, {
+  const ids = newTrace(runtime.world.random)
+  const span = runtime.tracer?.start(undefined, {
     name: spanName,
     kind: 'internal',
     attributes: { 'holdfast.operation': operation, ...attributes },
@@ -57,7 +57,7 @@ export function startBackgroundOperation(
   // Viewers follow a link in only one direction, so the other trace gets a span that links back.
   const backLink =
     span !== undefined && link !== undefined && isSampled(link)
-      ? serviceContext.tracer?.start(link, {
+      ? runtime.tracer?.start(link, {
           name: `attempt of ${spanName}`,
           kind: 'internal',
           attributes: { ...attributes },
@@ -72,7 +72,7 @@ export function startBackgroundOperation(
     run: (part) => runInContext(context, part),
     report: (error, details) =>
       runInContext(context, () =>
-        reportError(serviceContext, operation, error, { ...details, traceId, work }),
+        reportError(runtime, operation, error, { ...details, traceId, work }),
       ),
     end(errorType) {
       span?.end(errorType)

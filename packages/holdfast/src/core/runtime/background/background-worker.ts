@@ -5,12 +5,6 @@
 /** A component that the host starts after the migrations and stops before closing the database. */
 export interface BackgroundWorker {
   /**
-   * True if the worker decides itself what to do in the process's role.
-   *
-   * @defaultValue it is always verified, but starts only in a role that runs all background work
-   */
-  readonly startsInEveryRole?: boolean
-  /**
    * Checks that this release can run on the stored data. It is called before any worker starts, and
    * an error prevents the service from starting.
    */

@@ -9,7 +9,7 @@ import { HoldfastError } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
 import { describeIssues, type Schema } from '../../model/schema.ts'
 import type { Principal } from '../../model/principal.ts'
-import type { Upcasters } from '../../../calls/model/contract.ts'
+import type { Upcasters } from '../../model/versions.ts'
 import { mayHaveMarks } from '../../model/serialization/stored-json.ts'
 import {
   readStored,

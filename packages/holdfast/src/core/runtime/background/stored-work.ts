@@ -4,10 +4,10 @@
  * The simulator skips the time during which a system only waits (ADR 0041). It cannot learn from a
  * worker's timers when that wait ends, because workers poll.
  */
-import type { Service } from '../../../services/model/service.ts'
+import type { Work } from '../work.ts'
 
 /** A table whose rows become due at a time on the database's clock. */
-export interface DueWork {
+export interface DueWork<Declared = Pick<Work, 'name' | 'jobs'>> {
   /** The table. Databases that do not have it are not queried. */
   readonly table: string
   /**
@@ -30,13 +30,13 @@ export interface DueWork {
    * - `is_endless` (boolean): the work may repeat forever by design, so a run can end while it waits.
    * - `parent` (text): the `name` of the work from which it inherits `is_endless`.
    *
-   * The result is cached until the next commit, so the query must not read the clock. `services` are
-   * those of the latest release.
+   * The result is cached until the next commit, so the query must not read the clock. `declared` is
+   * the work of the latest release.
    */
-  readonly query: (
-    services: readonly Service[],
+  query(
+    declared: readonly Declared[],
     database: { readonly service: string; readonly shards: number },
-  ) => string
+  ): string
   /**
    * Set for work that recurs forever, which never keeps a run alive. `stop` is a statement after
    * which none of it becomes due again. Without it, a run ends only after every timer has fired.

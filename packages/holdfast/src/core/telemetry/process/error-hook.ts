@@ -43,7 +43,7 @@ export function createErrorHook(
     } catch (cause) {
       if (nodeClock.monotonicMs() < nextWarningMs) return
       nextWarningMs = nodeClock.monotonicMs() + WARNING_INTERVAL_MS
-      const log = createLogger({ service: { name: service }, world: { clock: nodeClock }, logs })
+      const log = createLogger({ work: { name: service }, world: { clock: nodeClock }, logs })
       log.warn('`onError` failed, so an error may not have been reported', { error: cause })
     }
   }

@@ -1,7 +1,7 @@
 /**
  * Sets up the traces and logs of a process from its environment.
  */
-import { readRelease } from '../../worker/admin/admin-config.ts'
+import { readRelease, readTelemetrySettings, type TelemetrySettings } from './settings.ts'
 import type { Environment } from '../../model/dependency.ts'
 import type { ErrorEvent, TelemetryListener } from '../events.ts'
 import { LocalTracer } from '../local-tracer.ts'
@@ -15,7 +15,6 @@ import { type ApplicationLogger, createApplicationLog } from './application-log.
 import { findRegistrations } from './application-sdk.ts'
 import { createErrorHook, type ErrorListener } from './error-hook.ts'
 import { JoiningTracer } from './joining-tracer.ts'
-import { readTelemetrySettings, type TelemetrySettings } from './settings.ts'
 import { StdoutLog } from './stdout-log.ts'
 
 /** Where the errors, log lines and spans of a process go. */

@@ -113,3 +113,8 @@ class Variables {
     return undefined
   }
 }
+
+/** Returns the name of the deployed code, if it has one. */
+export function readRelease(environment: Environment): string | undefined {
+  return environment['HOLDFAST_RELEASE']?.slice(0, 200) || undefined
+}

@@ -10,10 +10,10 @@
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Executor } from '../../db/connection.ts'
-import type { Contract, Event, NamedOperation } from '../../../calls/model/contract.ts'
+import type { Event, EventGroup, NamedOperation } from '../../model/event.ts'
 import { describeUnknownOption } from '../../model/options.ts'
 import type { EventOptions } from '../../model/handler.ts'
-import { producerOf } from '../../../services/model/system.ts'
+import { producerOf } from '../../model/event-edge.ts'
 import { unstorable } from '../../model/serialization/encoder.ts'
 import { type Actor, currentActor } from '../../telemetry/context.ts'
 import type { PendingEvent } from '../../runtime/pending-event.ts'
@@ -54,7 +54,7 @@ function findProblem(
   actor: Actor | undefined,
 ): string | undefined {
   if (event?.kind !== 'event' || event.contract === undefined || event.topic !== undefined)
-    return 'the first argument must be an event of a contract, such as `orders.placed`'
+    return 'the first argument must be a declared event, such as `orders.placed`'
   const { tenant } = options
   if (tenant !== undefined) {
     if (typeof tenant !== 'string' || tenant === '' || tenant.length > TENANT_LENGTH_MAX)
@@ -105,7 +105,7 @@ export class ApplicationOutbox {
   }
 
   async #assertSubscribed(executor: Executor, event: NamedOperation<Event>): Promise<void> {
-    const isDeclared = this.#context.system.eventEdges.some(
+    const isDeclared = this.#context.work.eventEdges.some(
       (edge) => producerOf(edge) === event.contract && edge.events.includes(event.name),
     )
     const type = `${event.contract}.${event.name}`
@@ -120,20 +120,20 @@ export class ApplicationOutbox {
 
   #stateOf(name: string, events: readonly NamedOperation<Event>[]): ContractState {
     const known = this.#byContract.get(name)
-    const operations = known?.context.service.contract['~contract'].operations ?? {}
+    const operations = known?.context.work.events['~contract'].operations ?? {}
     if (known !== undefined && events.every((each) => operations[each.name] === each)) return known
-    const { service, system, world, onTelemetry } = this.#context
+    const { work, world, onTelemetry } = this.#context
     const earlier = Object.values(operations).filter((each) => each.kind === 'event')
     const contract = contractOf(name, [...earlier, ...events])
     // The backlogs are cached by the identity of this object.
     const database = {}
-    const edges = system.eventEdges.filter((edge) => producerOf(edge) === name)
+    const edges = work.eventEdges.filter((edge) => producerOf(edge) === name)
     const state: ContractState = {
       context: {
         ...this.#context,
-        service: { ...service, name, contract },
+        work: { ...work, name, events: contract },
         database,
-        onTelemetry: (event) => onTelemetry({ ...event, service: service.name }),
+        onTelemetry: (event) => onTelemetry({ ...event, service: work.name }),
       },
       gauge: new BacklogGauge({ database, clock: world.clock }, edges, contract),
     }
@@ -143,7 +143,7 @@ export class ApplicationOutbox {
 }
 
 /** An event does not refer to its contract, so this builds the part that is known. */
-function contractOf(name: string, events: readonly NamedOperation<Event>[]): Contract {
+function contractOf(name: string, events: readonly NamedOperation<Event>[]): EventGroup {
   const operations = Object.fromEntries(events.map((each) => [each.name, each]))
   return { '~contract': { name, operations } }
 }

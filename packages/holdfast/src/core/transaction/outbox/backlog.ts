@@ -27,8 +27,8 @@
  *       three to show that the subscriber is behind.
  */
 import { Deadline } from '../../base/time/deadline.ts'
-import type { Contract, Event } from '../../../calls/model/contract.ts'
-import type { EventEdge } from '../../../services/model/system.ts'
+import type { Event, EventGroup } from '../../model/event.ts'
+import type { EventEdge } from '../../model/event-edge.ts'
 import type { Rows } from '../../model/executor.ts'
 import type { Database } from '../../db/database.ts'
 import type { Executor, Statement } from '../../db/connection.ts'
@@ -109,7 +109,7 @@ export class BacklogGauge {
   constructor(
     { database, clock }: { readonly database: object; readonly clock: Clock },
     edges: readonly EventEdge[],
-    contract: Contract,
+    contract: EventGroup,
     others: readonly Event[] = [],
   ) {
     this.#database = database
@@ -231,7 +231,7 @@ const undeclaredByDatabase = new WeakMap<object, readonly Route[]>()
 // The cache is keyed by the database object, which the emitters and the relay of a process share.
 const backlogsByDatabase = new WeakMap<object, Map<string, Backlog>>()
 
-function eventsOf(contract: Contract): readonly Event[] {
+function eventsOf(contract: EventGroup): readonly Event[] {
   return Object.values(contract['~contract'].operations).filter((each) => each.kind === 'event')
 }
 

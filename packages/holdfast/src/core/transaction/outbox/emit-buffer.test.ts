@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { contract, event } from '../../../calls/model/contract.ts'
+import { contract } from '../../../calls/model/contract.ts'
+import { event } from '../../model/event.ts'
 import { createEmitter } from './emit-buffer.ts'
 
 test('emit rejects an unknown option and lists the valid ones', () => {

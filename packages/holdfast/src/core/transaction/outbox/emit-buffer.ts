@@ -4,16 +4,16 @@
 import { toDueTime } from '../../base/time/delay.ts'
 import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
-import type { Contract, Event, NamedOperation } from '../../../calls/model/contract.ts'
+import type { Event, EventGroup, NamedOperation } from '../../model/event.ts'
 import { describeIssues } from '../../model/schema.ts'
 import { describeUnknownOption } from '../../model/options.ts'
 import type { EmitOptions } from '../../model/handler.ts'
-import type { Stream } from '../../../extensions/event-sourcing/declarations/stream.ts'
 import { accountNameOf, currentContext } from '../../telemetry/context.ts'
 import { encodePrincipal } from '../../runtime/principal.ts'
 import { unstorable } from '../../model/serialization/encoder.ts'
 import { jsonOf, type Serialization, serializeWork } from '../../model/serialization/serialize.ts'
 import type { BufferedEvent, DeliveryTime, PendingEvent } from '../../runtime/pending-event.ts'
+import type { Work } from '../../runtime/work.ts'
 
 /** The run-time form of one member of `Emit`. */
 type EmitFunction = (payload: unknown, options?: EmitOptions) => void
@@ -52,7 +52,10 @@ export interface Emitter {
 export const EVENTS_PER_TRANSACTION_MAX = 1_000
 
 /** Creates the emitter for one handler invocation. Calling `emit` after `collect` is a bug and throws. */
-export function createEmitter(contract: Contract, streams: readonly Stream[] = []): Emitter {
+export function createEmitter(
+  contract: EventGroup,
+  assertMayEmit?: Work['assertMayEmit'],
+): Emitter {
   const { name: service, operations } = contract['~contract']
   const emitted: BufferedEvent[] = []
   let isOpen = true
@@ -66,7 +69,7 @@ export function createEmitter(contract: Contract, streams: readonly Stream[] = [
   }
   const append = (event: NamedOperation<Event>, payload: unknown, options?: EmitOptions): void => {
     assert(isOpen, `${service}.${event.name} must be emitted before its handler returns`)
-    assertNotInStream(streams, event)
+    assertMayEmit?.(event)
     addAll([bufferEvent(event, payload, options && parseDeliveryTime(options))])
   }
   const emit: Record<string, EmitFunction> = {}
@@ -90,20 +93,6 @@ export function createEmitter(contract: Contract, streams: readonly Stream[] = [
     return () => void emitted.splice(length)
   }
   return { emit, addAll, mark, collect }
-}
-
-/**
- * Refuses to emit an event that belongs to a stream. Subscribers would otherwise receive an event that is
- * missing from the stream's history.
- */
-function assertNotInStream(streams: readonly Stream[], event: NamedOperation<Event>): void {
-  const owner = streams.find(({ events }) => events.includes(event))
-  if (owner === undefined) return
-  throw new HoldfastError('HF_EVENT_INVALID', {
-    detail:
-      `${event.contract}.${event.name} belongs to the stream '${owner.name}', so it cannot be emitted. ` +
-      'Use `streams.append`',
-  })
 }
 
 /**

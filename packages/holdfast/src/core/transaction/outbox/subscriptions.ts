@@ -22,13 +22,14 @@
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
-import { producerOf, type System } from '../../../services/model/system.ts'
+import { producerOf } from '../../model/event-edge.ts'
 import type { Database } from '../../db/database.ts'
 import type { Statement } from '../../db/connection.ts'
 import { sleep } from '../../base/world/wait.ts'
 import type { World } from '../../base/world/world.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { ABANDONED_MS } from '../../queue/orphans.ts'
+import type { Work } from '../../runtime/work.ts'
 
 /** An event type and an edge that carries it. */
 export interface Route {
@@ -59,8 +60,8 @@ type Timing = Pick<World, 'clock' | 'timers'>
  * Returns the subscriptions that a system declares, optionally only those whose events one
  * service sends.
  */
-export function declaredRoutes(system: Pick<System, 'eventEdges'>, producer?: string): Route[] {
-  return system.eventEdges
+export function declaredRoutes(work: Pick<Work, 'eventEdges'>, producer?: string): Route[] {
+  return work.eventEdges
     .filter(({ source }) => producer === undefined || source === producer)
     .flatMap((edge) =>
       edge.events.map((event) => ({ edge: edge.name, event: `${producerOf(edge)}.${event}` })),
@@ -85,23 +86,17 @@ export function undeclaredFix(edge: string): string {
  * Returns true if the service declares any event, and may therefore have subscribers in some
  * release, or if it sends the application's events to its own subscribers.
  */
-export function isProducer({
-  service,
-  system,
-}: Pick<ServiceContext, 'service' | 'system'>): boolean {
+export function isProducer({ work }: Pick<Runtime, 'work'>): boolean {
   return (
-    Object.values(service.contract['~contract'].operations).some(({ kind }) => kind === 'event') ||
-    system.eventEdges.some(({ source }) => source === service.name)
+    Object.values(work.events['~contract'].operations).some(({ kind }) => kind === 'event') ||
+    work.eventEdges.some(({ source }) => source === work.name)
   )
 }
 
 /** Returns the names of the contracts whose events the service sends. */
-export function listSentContracts({
-  service,
-  system,
-}: Pick<ServiceContext, 'service' | 'system'>): string[] {
-  const edges = system.eventEdges.filter(({ source }) => source === service.name)
-  return [...new Set([service.name, ...edges.map(producerOf)])]
+export function listSentContracts({ work }: Pick<Runtime, 'work'>): string[] {
+  const edges = work.eventEdges.filter(({ source }) => source === work.name)
+  return [...new Set([work.name, ...edges.map(producerOf)])]
 }
 
 /**
@@ -112,13 +107,11 @@ export function listSentContracts({
  * @throws HF_DB_LOCK_TIMEOUT (effect none) if transactions that have emitted stay open for 60
  *   seconds.
  */
-export async function activateSubscriptions(serviceContext: ServiceContext): Promise<void> {
-  if (!isProducer(serviceContext)) return
-  const { database, service, system, world } = serviceContext
-  const declared = declaredRoutes(system, service.name)
-  const { rows: active } = await database.query<Route>(SELECT_ACTIVE, [
-    listSentContracts(serviceContext),
-  ])
+export async function activateSubscriptions(runtime: Runtime): Promise<void> {
+  if (!isProducer(runtime)) return
+  const { database, work, world } = runtime
+  const declared = declaredRoutes(work, work.name)
+  const { rows: active } = await database.query<Route>(SELECT_ACTIVE, [listSentContracts(runtime)])
   const missing = subtractRoutes(declared, active)
   if (missing.length > 0)
     await changeWithRetries(database, world, buildStatement(ACTIVATE, missing))

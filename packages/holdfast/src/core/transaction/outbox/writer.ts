@@ -30,14 +30,15 @@ import { PRODUCER_CONDITION } from '../../db/producer.ts'
 import { sqlTag } from '../../db/statement-tags.ts'
 import type { Statement } from '../../db/connection.ts'
 import type { Transaction } from '../../db/database.ts'
-import { producerOf } from '../../../services/model/system.ts'
+import { producerOf } from '../../model/event-edge.ts'
 import { formatTimestamp } from '../../base/world/timestamp.ts'
 import type { PendingEvent } from '../../runtime/pending-event.ts'
-import type { ServiceContext } from '../../../services/context/service-context.ts'
+import type { Runtime } from '../../runtime/runtime.ts'
 import { backlogFor, backlogOf, adjustBacklog, undeclaredEdgesOf } from './backlog.ts'
 import { KEY_LENGTH_MAX, partitionOf, type LockSlot, lockSlotOf } from './partition.ts'
 import { undeclaredFix } from './subscriptions.ts'
 import type { OutboxHeaders } from './stored-event.ts'
+import type { Work } from '../../runtime/work.ts'
 
 /** Payloads with at least this many characters have their size stored in the headers. */
 const LARGE_PAYLOAD_LENGTH_MIN = 4_096
@@ -51,10 +52,10 @@ export function buildSizeHeader(json: string): Pick<OutboxHeaders, 'bytes'> {
 
 /** The parts of the service context that the writer needs. */
 export interface WriterContext extends Pick<
-  ServiceContext,
-  'service' | 'system' | 'onTelemetry' | 'wake' | 'tracer' | 'onEmitted'
+  Runtime,
+  'work' | 'onTelemetry' | 'wake' | 'tracer' | 'onEmitted'
 > {
-  readonly world: Pick<ServiceContext['world'], 'clock' | 'random'>
+  readonly world: Pick<Runtime['world'], 'clock' | 'random'>
   /**
    * The key of the cached backlog measurements (`backlog.ts`). Without it, no backlog limit is
    * enforced.
@@ -89,11 +90,11 @@ interface OutgoingMessage {
 
 /** Writes one row for each message and each edge that carries it, in one round trip. */
 export async function writeEvents(
-  serviceContext: WriterContext,
+  runtime: WriterContext,
   tx: Pick<Transaction, 'query'>,
   pendingEvents: readonly PendingEvent[],
 ): Promise<OutboxWrite> {
-  const write = prepareOutboxWrite(serviceContext, pendingEvents)
+  const write = prepareOutboxWrite(runtime, pendingEvents)
   const { statement } = write
   if (statement !== undefined) await tx.query(statement.text, statement.params)
   return write
@@ -107,27 +108,26 @@ const NO_EVENTS: OutboxWrite = { statement: undefined, dropped: [], afterCommit:
  * @throws HF_OUTBOX_FULL, HF_EVENT_INVALID
  */
 export function prepareOutboxWrite(
-  serviceContext: WriterContext,
+  runtime: WriterContext,
   pendingEvents: readonly PendingEvent[],
 ): OutboxWrite {
   if (pendingEvents.length === 0) return NO_EVENTS
-  const trace = currentContext()?.trace ?? newTrace(serviceContext.world.random)
+  const trace = currentContext()?.trace ?? newTrace(runtime.world.random)
   const dropped: HoldfastError[] = []
   const acceptedByEdge = new Map<string, number>()
   const outgoing = pendingEvents.map((pendingEvent) =>
-    routeMessage(serviceContext, pendingEvent, { trace, dropped, acceptedByEdge }),
+    routeMessage(runtime, pendingEvent, { trace, dropped, acceptedByEdge }),
   )
   return {
-    statement: buildInsert(serviceContext, outgoing),
+    statement: buildInsert(runtime, outgoing),
     dropped: dropped.flatMap(({ edge }) => edge ?? []),
     afterCommit: () => {
-      for (const each of outgoing) if (each.edges.length > 0) reportEmitted(serviceContext, each)
-      for (const each of pendingEvents) serviceContext.onEmitted?.(each)
-      for (const each of dropped) reportDropped(serviceContext, each)
-      if (serviceContext.database !== undefined)
-        for (const [edge, events] of acceptedByEdge)
-          adjustBacklog(serviceContext.database, edge, events)
-      if (acceptedByEdge.size > 0) serviceContext.wake([...acceptedByEdge.keys()])
+      for (const each of outgoing) if (each.edges.length > 0) reportEmitted(runtime, each)
+      for (const each of pendingEvents) runtime.onEmitted?.(each)
+      for (const each of dropped) reportDropped(runtime, each)
+      if (runtime.database !== undefined)
+        for (const [edge, events] of acceptedByEdge) adjustBacklog(runtime.database, edge, events)
+      if (acceptedByEdge.size > 0) runtime.wake([...acceptedByEdge.keys()])
     },
   }
 }
@@ -145,14 +145,14 @@ interface WriteState {
  * ends before the commit, because the event is also delivered if the commit is never confirmed.
  */
 function traceCreation(
-  { tracer, service }: WriterContext,
+  { tracer, work }: WriterContext,
   pendingEvent: PendingEvent,
   id: string,
   fallback: Trace,
 ): Trace {
   const parent = pendingEvent.trace ?? fallback
   if (tracer?.isEnabled !== true) return parent
-  const event = `${service.name}.${pendingEvent.event}`
+  const event = `${work.name}.${pendingEvent.event}`
   const attributes = {
     'messaging.system': 'holdfast',
     'messaging.operation.type': 'create',
@@ -167,23 +167,19 @@ function traceCreation(
 
 /** Builds the message for an event and selects its edges from those that this process knows. */
 function routeMessage(
-  serviceContext: WriterContext,
+  runtime: WriterContext,
   pendingEvent: PendingEvent,
   writeState: WriteState,
 ): OutgoingMessage {
-  const own = findDeclaredEdges(serviceContext, pendingEvent.event)
-  const others = undeclaredEdgesOf(
-    serviceContext.database,
-    `${serviceContext.service.name}.${pendingEvent.event}`,
-  )
+  const own = findDeclaredEdges(runtime, pendingEvent.event)
+  const others = undeclaredEdgesOf(runtime.database, `${runtime.work.name}.${pendingEvent.event}`)
   const known = [...own, ...others]
-  const edges = known.filter((edge) => admitEvent(serviceContext, edge, pendingEvent, writeState))
+  const edges = known.filter((edge) => admitEvent(runtime, edge, pendingEvent, writeState))
   const full = known.filter((edge) => !edges.includes(edge))
   const declared = own.filter((edge) => edges.includes(edge))
-  const payloadJson = serializePayload(serviceContext, pendingEvent)
-  const { id, hlc } =
-    pendingEvent.stored ?? pendingEvent.identity ?? createEventId(serviceContext.world)
-  const trace = traceCreation(serviceContext, pendingEvent, id, writeState.trace)
+  const payloadJson = serializePayload(runtime, pendingEvent)
+  const { id, hlc } = pendingEvent.stored ?? pendingEvent.identity ?? createEventId(runtime.world)
+  const trace = traceCreation(runtime, pendingEvent, id, writeState.trace)
   return { id, hlc, pendingEvent, payloadJson, trace, edges, declared, full }
 }
 
@@ -197,17 +193,17 @@ export function createEventId({ clock, random }: WriterContext['world']): {
 }
 
 /** Systems are immutable, so the edges of each event type are computed once. */
-const edgesBySystem = new WeakMap<WriterContext['system'], Map<string, readonly string[]>>()
+const edgesByWork = new WeakMap<Work, Map<string, readonly string[]>>()
 
 /** Returns the names of the edges that carry the event. */
-function findDeclaredEdges({ service, system }: WriterContext, event: string): readonly string[] {
-  const known = edgesBySystem.get(system) ?? new Map<string, readonly string[]>()
-  edgesBySystem.set(system, known)
-  const name = `${service.name}.${event}`
+function findDeclaredEdges({ work }: WriterContext, event: string): readonly string[] {
+  const known = edgesByWork.get(work) ?? new Map<string, readonly string[]>()
+  edgesByWork.set(work, known)
+  const name = `${work.name}.${event}`
   const found =
     known.get(name) ??
-    system.eventEdges
-      .filter((edge) => producerOf(edge) === service.name && edge.events.includes(event))
+    work.eventEdges
+      .filter((edge) => producerOf(edge) === work.name && edge.events.includes(event))
       .map((edge) => edge.name)
   known.set(name, found)
   return found
@@ -223,10 +219,7 @@ const PAYLOAD_BYTES_MAX = 1_000_000
  * Serializes the payload and checks its size, so that an event too large for its consumer never
  * enters the outbox.
  */
-function serializePayload(
-  { service }: WriterContext,
-  { event, key, payload }: PendingEvent,
-): string {
+function serializePayload({ work }: WriterContext, { event, key, payload }: PendingEvent): string {
   const payloadJson = JSON.stringify(payload ?? null)
   // A UTF-16 code unit takes at most three bytes in UTF-8, so short payloads need not be encoded.
   const bytes =
@@ -235,8 +228,8 @@ function serializePayload(
   const isLarge = bytes > PAYLOAD_BYTES_MAX
   throw new HoldfastError('HF_EVENT_INVALID', {
     detail: isLarge
-      ? `${service.name}.${event} has ${bytes} bytes, the limit is ${PAYLOAD_BYTES_MAX}`
-      : `the key of ${service.name}.${event} has ${key.length} characters, the limit is ${KEY_LENGTH_MAX}`,
+      ? `${work.name}.${event} has ${bytes} bytes, the limit is ${PAYLOAD_BYTES_MAX}`
+      : `the key of ${work.name}.${event} has ${key.length} characters, the limit is ${KEY_LENGTH_MAX}`,
     fix: isLarge
       ? 'Store the large data elsewhere and emit a reference to it.'
       : 'Use a shorter ordering key.',
@@ -248,13 +241,13 @@ function serializePayload(
  * @throws HF_OUTBOX_FULL
  */
 function admitEvent(
-  serviceContext: WriterContext,
+  runtime: WriterContext,
   edge: string,
   { event: name, account }: PendingEvent,
   { dropped, acceptedByEdge }: WriteState,
 ): boolean {
-  const { database, service } = serviceContext
-  const event = service.contract['~contract'].operations[name]
+  const { database, work } = runtime
+  const event = work.events['~contract'].operations[name]
   const measured = database && backlogOf(database, edge)
   const backlog = measured && backlogFor(measured, account)
   const own = acceptedByEdge.get(edge) ?? 0
@@ -269,9 +262,9 @@ function admitEvent(
     edge,
     detail:
       `${backlog.events + own} events are pending, the oldest for ${Math.round(backlog.oldestMs)} ms; ` +
-      `the limit of ${service.name}.${name} is ${limit}`,
+      `the limit of ${work.name}.${name} is ${limit}`,
     retryAfterMs: 1_000,
-    ...(findDeclaredEdges(serviceContext, name).includes(edge) ? {} : { fix: undeclaredFix(edge) }),
+    ...(findDeclaredEdges(runtime, name).includes(edge) ? {} : { fix: undeclaredFix(edge) }),
   })
   if (overflow === 'reject') throw error
   dropped.push(error)
@@ -280,11 +273,11 @@ function admitEvent(
 
 /** Returns the lock slots of all emitted keys. */
 function collectLockSlots(
-  { service }: WriterContext,
+  { work }: WriterContext,
   outgoing: readonly OutgoingMessage[],
 ): readonly LockSlot[] {
   const keyed = outgoing.filter(({ pendingEvent }) => pendingEvent.key !== '')
-  return sortDistinct(keyed.map(({ pendingEvent }) => lockSlotOf(service.name, pendingEvent.key)))
+  return sortDistinct(keyed.map(({ pendingEvent }) => lockSlotOf(work.name, pendingEvent.key)))
 }
 
 /**
@@ -296,16 +289,16 @@ function sortDistinct(slots: readonly LockSlot[]): LockSlot[] {
 }
 
 function createHeaderBuilder({
-  service,
+  work,
   world,
 }: WriterContext): (outgoing: OutgoingMessage) => OutboxHeaders {
   const wallMs = world.clock.wallMs()
-  const { operations } = service.contract['~contract']
+  const { operations } = work.events['~contract']
   return ({ pendingEvent, hlc, trace, payloadJson }) => {
     const event = operations[pendingEvent.event]
-    assert(event?.kind === 'event', `${service.name}.${pendingEvent.event} must be an event`)
+    assert(event?.kind === 'event', `${work.name}.${pendingEvent.event} must be an event`)
     return {
-      event: `${service.name}.${pendingEvent.event}`,
+      event: `${work.name}.${pendingEvent.event}`,
       traceparent: formatTraceparent(trace),
       time: formatTimestamp(pendingEvent.stored?.atMs ?? computeDueTimeMs(pendingEvent, wallMs)),
       hlc,
@@ -353,13 +346,10 @@ const FIELDS = [
   'headers',
 ] as const
 
-function buildInsert(
-  serviceContext: WriterContext,
-  outgoing: readonly OutgoingMessage[],
-): Statement {
-  const buildHeaders = createHeaderBuilder(serviceContext)
+function buildInsert(runtime: WriterContext, outgoing: readonly OutgoingMessage[]): Statement {
+  const buildHeaders = createHeaderBuilder(runtime)
   const rows = outgoing.map((each) => buildRow(each, buildHeaders(each)))
-  const slots = collectLockSlots(serviceContext, outgoing)
+  const slots = collectLockSlots(runtime, outgoing)
   const [first] = rows
   const statement =
     first !== undefined && rows.length === 1 && first.afterMs === null && first.atMs === null
@@ -480,18 +470,18 @@ const INSERT_ONE = insertOneSql()
 const INSERT_ONE_LOCKED = `${insertOneSql(`,
     (select count(pg_advisory_xact_lock($9::int, $10::int))) as held`)} ${sqlTag('emit')}`
 
-function reportDropped(serviceContext: WriterContext, error: HoldfastError): void {
-  reportError(serviceContext, `drop ${error.edge}`, error)
+function reportDropped(runtime: WriterContext, error: HoldfastError): void {
+  reportError(runtime, `drop ${error.edge}`, error)
 }
 
 function reportEmitted(
-  serviceContext: WriterContext,
+  runtime: WriterContext,
   { id, pendingEvent, trace, edges }: OutgoingMessage,
 ): void {
-  serviceContext.onTelemetry({
+  runtime.onTelemetry({
     type: 'event.emitted',
-    service: serviceContext.service.name,
-    event: `${serviceContext.service.name}.${pendingEvent.event}`,
+    service: runtime.work.name,
+    event: `${runtime.work.name}.${pendingEvent.event}`,
     id,
     key: pendingEvent.key,
     edges,

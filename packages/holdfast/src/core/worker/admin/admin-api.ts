@@ -15,10 +15,14 @@
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Code } from '../../base/errors/code.ts'
 import { isHoldfastError } from '../../base/errors/error.ts'
-import type { AdminToken } from './admin-config.ts'
-import { databasesOf, serviceContextOf, type ServiceHost } from '../../../services/host/host.ts'
-import type { Feature } from '../../../services/host/service-extension.ts'
-import type { System } from '../../../services/model/system.ts'
+import {
+  type AdminToken,
+  isPermitted,
+  type OperationGroup,
+  type RegisteredOperation,
+  registerOperations,
+  runOperation,
+} from '../../operate/registry.ts'
 import type { TelemetryListener } from '../../telemetry/events.ts'
 import type { IncomingRequest, WireResponse } from '../../base/world/network.ts'
 import { sleep } from '../../base/world/wait.ts'
@@ -27,12 +31,9 @@ import { uuid } from '../../base/world/random.ts'
 import type { World } from '../../base/world/world.ts'
 import { Parameters } from '../../operate/parameters.ts'
 import { type Batches, Recorder } from './recorder.ts'
-import {
-  isPermitted,
-  type RegisteredOperation,
-  registerOperations,
-  runOperation,
-} from '../../operate/registry.ts'
+import type { JudgedObjective } from './tally.ts'
+import type { OperationTarget } from '../../operate/operation.ts'
+import type { WorkerSnapshot } from '../../metrics/snapshot.ts'
 
 /** Identifies one run of one process. */
 export interface InstanceIdentity {
@@ -54,14 +55,19 @@ export interface PollResult {
 }
 
 /** The dependencies of the admin API. */
-export interface AdminApiOptions extends Pick<InstanceIdentity, 'release' | 'services'> {
-  readonly system: System
+export interface AdminApiOptions extends Pick<InstanceIdentity, 'system' | 'release' | 'services'> {
   readonly world: Omit<World, 'network'>
   readonly tokens: readonly AdminToken[]
-  /** Their operations are offered together with those of the core. The first operation calls it. */
-  readonly loadFeatures: () => Promise<readonly Feature[]>
+  readonly operations: readonly OperationGroup[]
+  readonly objectives: readonly JudgedObjective[]
   /** Receives unexpected errors. */
   readonly onTelemetry: TelemetryListener
+}
+
+/** A worker or a service that has started. */
+export interface AdministeredWorker {
+  readonly target: OperationTarget
+  inspect(): Promise<WorkerSnapshot>
 }
 
 const BUFFERS = ['spans', 'logs', 'changes', 'failures', 'counts'] as const
@@ -82,10 +88,10 @@ export class AdminApi {
   readonly recorder: Recorder
   readonly #options: AdminApiOptions
   readonly #instance: InstanceIdentity
-  readonly #hosts = new Map<string, ServiceHost>()
+  readonly #hosts = new Map<string, AdministeredWorker>()
   readonly #callsByService = new Map<string, number>()
   readonly #lastPoll = new AbortController()
-  #operations: ReadonlyMap<string, RegisteredOperation> | undefined
+  readonly #operations: ReadonlyMap<string, RegisteredOperation>
   #polledMs = -Infinity
   #isStopped = false
 
@@ -94,16 +100,14 @@ export class AdminApi {
     const startedAtMs = world.clock.wallMs()
     this.#options = options
     const id = uuid(world.random, startedAtMs)
-    this.#instance = { id, system: system.name, release, services, startedAtMs }
-    this.recorder = new Recorder(
-      world.clock,
-      system.services.flatMap(({ objectives }) => objectives),
-    )
+    this.#instance = { id, system, release, services, startedAtMs }
+    this.#operations = registerOperations(options.operations)
+    this.recorder = new Recorder(world.clock, options.objectives)
   }
 
-  /** Makes a service available, after it has started. */
-  readonly addHost = (host: ServiceHost): void => {
-    this.#hosts.set(serviceContextOf(host).service.name, host)
+  /** Makes a worker available. */
+  add(worker: AdministeredWorker): void {
+    this.#hosts.set(worker.target.work.name, worker)
   }
 
   readonly handle = async (request: IncomingRequest): Promise<WireResponse> => {
@@ -119,7 +123,6 @@ export class AdminApi {
           200,
           await Promise.all([...this.#hosts.values()].map(async (host) => host.inspect())),
         )
-      this.#operations ??= registerOperations(await this.#options.loadFeatures())
       const operation = this.#operations.get(name ?? '')
       if (operation === undefined)
         return failure(404, 'No such method. Use the same version of holdfast and holdfast-dev.')
@@ -165,7 +168,7 @@ export class AdminApi {
   ): Promise<WireResponse> {
     const service = new Parameters(json, operation.parameters).text('service')
     const host = this.#hosts.get(service)
-    if (host === undefined) return failure(503, 'The service is not running on this instance.')
+    if (host === undefined) return failure(503, `'${service}' is not running on this instance.`)
     const countCall = (change: number): number => {
       const calls = (this.#callsByService.get(service) ?? 0) + change
       this.#callsByService.set(service, calls)
@@ -174,11 +177,7 @@ export class AdminApi {
     try {
       if (countCall(1) > DATABASE_CALLS_MAX)
         return failure(503, 'Too many admin requests are in progress. Try again.')
-      const running = databasesOf(host)
-      const databases = running.all.map(({ context }) => context.database)
-      const { system, service: declared, world, database } = running.first.context
-      const target = { system, service: declared, world, database, databases, running }
-      return respond(200, await runOperation(operation, target, json, token))
+      return respond(200, await runOperation(operation, host.target, json, token))
     } finally {
       countCall(-1)
     }

@@ -6,16 +6,9 @@
  *       explicit permission.
  *   A2. An error message never includes a token.
  */
-import { isLoopback } from '../../../services/config/security-config.ts'
-
-/** A bearer token of the admin API. */
-export interface AdminToken {
-  /** Identifies the token in the audit log. */
-  readonly name: string
-  readonly secret: string
-  /** If false, the token can neither change anything nor read payloads. */
-  readonly canWrite: boolean
-}
+import { isLoopback } from '../../http/client-address.ts'
+import type { AdminToken } from '../../operate/registry.ts'
+import { readRelease } from '../../telemetry/process/settings.ts'
 
 /** The validated settings of the admin port. */
 export interface AdminConfig {
@@ -54,16 +47,11 @@ export function readAdminConfig(
     problems.push('HOLDFAST_ADMIN_ALLOW_PLAINTEXT must be true or false')
   if (tls === undefined && allow !== 'true' && !isLoopback(host)) {
     problems.push(
-      `the admin port on ${host} would receive its tokens in plain text: set HOLDFAST_ADMIN_TLS_CERT and HOLDFAST_ADMIN_TLS_KEY, or HOLDFAST_ADMIN_ALLOW_PLAINTEXT=true if a service mesh encrypts the traffic`,
+      `the admin port on ${host} would receive its tokens in plain text: set HOLDFAST_ADMIN_TLS_CERT and HOLDFAST_ADMIN_TLS_KEY, or HOLDFAST_ADMIN_ALLOW_PLAINTEXT=true if a mesh or a proxy encrypts the traffic`,
     )
   }
   const release = readRelease(environment) ?? null
   return { host, port: Number(port), tokens: readAdminTokens(environment, problems), tls, release }
-}
-
-/** Returns the name of the deployed code, if it has one. */
-export function readRelease(environment: Environment): string | undefined {
-  return environment['HOLDFAST_RELEASE']?.slice(0, 200) || undefined
 }
 
 /** Returns the read-write tokens, and then the read-only ones. There must be at least one. */

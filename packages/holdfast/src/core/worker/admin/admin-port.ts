@@ -5,49 +5,33 @@ import { readFile } from 'node:fs/promises'
 import type { Server, ServerOptions } from 'node:https'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
 import type { CleanupStack } from '../../base/async/cleanup-stack.ts'
-import { AdminApi } from './admin-api.ts'
+import { AdminApi, type AdminApiOptions } from './admin-api.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { AdminConfig } from './admin-config.ts'
-import type { Config } from '../../../services/config/config.ts'
-import type { System } from '../../../services/model/system.ts'
-import type { TelemetryListener } from '../../telemetry/events.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
 import { listen } from '../../http/node/server.ts'
 
 const RELOAD_MS = 10_000
 
-/** Creates the admin API, if an admin port is configured. */
+/** Creates the admin API of this process. */
 export function createAdminApi(
-  system: System,
-  { admin, services }: Config,
-  onTelemetry: TelemetryListener,
-): AdminApi | undefined {
-  if (admin === undefined) return undefined
+  { release, tokens }: AdminConfig,
+  options: Omit<AdminApiOptions, 'world' | 'release' | 'tokens'>,
+): AdminApi {
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-  const { release, tokens } = admin
-  return new AdminApi({
-    world,
-    system,
-    services,
-    release,
-    tokens,
-    onTelemetry,
-    loadFeatures: async () => (await import('../../../serve/extensions.ts')).FEATURES,
-  })
+  return new AdminApi({ ...options, world, release, tokens })
 }
 
 /**
- * Opens the port if it is configured, adds it to `resources`, and returns its origin.
+ * Opens the port, adds it to `resources`, and returns its origin.
  *
  * @throws HF_PORT_IN_USE, HF_CERTIFICATE_INVALID (effect none)
  */
 export async function openAdminPort(
-  api: AdminApi | undefined,
-  { admin }: Config,
+  api: AdminApi,
+  { host, port, tls }: AdminConfig,
   resources: CleanupStack,
-): Promise<string | undefined> {
-  if (api === undefined || admin === undefined) return undefined
-  const { host, port, tls } = admin
+): Promise<string> {
   const options = tls === undefined ? {} : { createTlsServer: await prepareTls(tls) }
   const listener = await listen({ host, port, isPublic: true }, api.handle, options)
   resources.defer(async () => {

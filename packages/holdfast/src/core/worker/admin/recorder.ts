@@ -8,13 +8,12 @@
  *   R3. A slice of counts ends when it is read or when its minute ends. Without a reader, the
  *       buffer therefore covers six hours.
  */
-import type { Objective } from '../../../services/model/objective.ts'
 import type { FinishedSpan, SpanListener } from '../../telemetry/span.ts'
 import type { LogListener, LogRecord } from '../../telemetry/log.ts'
 import type { TelemetryEvent, TelemetryListener } from '../../telemetry/events.ts'
 import type { Clock } from '../../base/world/world.ts'
 import { type Batch, RingBuffer } from './ring-buffer.ts'
-import { countEvent, type Tally } from './tally.ts'
+import { countEvent, type JudgedObjective, type Tally } from './tally.ts'
 
 /** A telemetry event and the wall-clock time at which it occurred. */
 export type TimedEvent = TelemetryEvent & { readonly atMs: number }
@@ -54,7 +53,7 @@ const MINUTE_MS = 60_000
 /** Records what the services of one process report. */
 export class Recorder {
   readonly #clock: Clock
-  readonly #objectives: readonly Objective[]
+  readonly #objectives: readonly JudgedObjective[]
   readonly #spans = new RingBuffer<FinishedSpan>(10_000)
   readonly #logs = new RingBuffer<LogRecord>(5_000)
   readonly #changes = new RingBuffer<TimedEvent>(2_000)
@@ -64,7 +63,7 @@ export class Recorder {
   readonly #exampleMinutes = new Map<string, number>()
   #slice: CountSlice | undefined
 
-  constructor(clock: Clock, objectives: readonly Objective[]) {
+  constructor(clock: Clock, objectives: readonly JudgedObjective[]) {
     this.#clock = clock
     this.#objectives = objectives
   }

@@ -6,9 +6,7 @@
  * `slo orders.place:availability` for an objective.
  */
 import { classifyRequest } from '../../metrics/request-outcome.ts'
-import { judgeEvent } from '../../metrics/objective-events.ts'
-import type { Objective } from '../../../services/model/objective.ts'
-import { isOverrideText } from '../../runtime/active-overrides.ts'
+import { isOverrideText } from '../../base/errors/code.ts'
 import { ANONYMOUS } from '../../http/headers.ts'
 import type { TelemetryEvent } from '../../telemetry/events.ts'
 
@@ -24,11 +22,17 @@ export const DURATION_BUCKET_RATIO = 1.15
 
 const LOG_RATIO = Math.log(DURATION_BUCKET_RATIO)
 
+/** An objective, and the function that says whether an event is good or bad for it, if it counts at all. */
+export interface JudgedObjective {
+  readonly name: string
+  readonly judge: (event: TelemetryEvent) => 'good' | 'bad' | undefined
+}
+
 /** Counts an event in the series that `tallyOf` returns. */
 export function countEvent(
   event: TelemetryEvent,
   atMs: number,
-  objectives: readonly Objective[],
+  objectives: readonly JudgedObjective[],
   tallyOf: (series: string, atMs: number) => Tally,
 ): void {
   const count = (
@@ -68,7 +72,7 @@ export function countEvent(
     tally['first:dead'] ??= atMs
   }
   for (const objective of objectives) {
-    const verdict = judgeEvent(objective, event)
+    const verdict = objective.judge(event)
     if (verdict !== undefined)
       count(`slo ${objective.name}`, undefined, verdict === 'bad' ? 'bad' : undefined)
   }

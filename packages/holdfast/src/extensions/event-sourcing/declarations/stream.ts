@@ -2,17 +2,17 @@
  * A stream declares an event-sourced entity: the events that record its changes, and the function
  * that computes its state from them (ADR 0057).
  */
+import type { Contract } from '../../../calls/model/contract.ts'
 import type {
-  Contract,
   EmitPayload,
   Event,
   NamedOperation,
   ReceivedPayload,
-} from '../../../calls/model/contract.ts'
+} from '../../../core/model/event.ts'
 import { deepFreeze } from '../../../core/model/freeze.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../../core/model/options.ts'
 import type { Schema } from '../../../core/model/schema.ts'
-import type { ShardKey } from '../../sharding/declarations/sharding-options.ts'
+import type { ShardKey } from '../../../core/model/shard-key.ts'
 import { findCallerLocation } from '../../../core/model/source-location.ts'
 
 /** An event of a contract. */

@@ -6,7 +6,6 @@
  */
 import type { Transaction } from '../../../core/db/database.ts'
 import { HoldfastError, isHoldfastError } from '../../../core/base/errors/error.ts'
-import type { Call } from '../../../core/model/handler.ts'
 import type {
   HistoryPage,
   HistoryPosition,
@@ -19,6 +18,8 @@ import { parseTimestamp } from '../../../core/base/world/timestamp.ts'
 import type { DeliveredEvent, Delivery } from '../../../core/runtime/handler-hooks.ts'
 import type { ServiceHooks } from '../../../services/context/service-context.ts'
 import { applyPage, applyToStream, type FollowerScope, positionOf } from './apply.ts'
+import type { CallFactory } from '../../../calls/client/client.ts'
+import type { Call } from '../../../calls/model/call.ts'
 
 /** Rolls back the transaction of an event that arrived before an earlier one of its stream. */
 class Gap extends Error {
@@ -34,20 +35,6 @@ class Gap extends Error {
     this.applied = applied
     this.delivered = delivered
   }
-}
-
-/** Passes the events of a follower's subscriptions to it. They are never batched. */
-export const FOLLOWER_HOOKS: ServiceHooks = {
-  aroundDelivery: (delivery, transact) =>
-    delivery.subscription.follower === undefined ? transact() : withCatchUp(delivery, transact),
-  async beforeEvents(serviceContext, tx, events) {
-    for (const { subscription, envelope } of events) {
-      const follower = serviceContext.service.followers.find(
-        ({ name }) => name === subscription.follower,
-      )
-      if (follower !== undefined) await applyDelivered({ serviceContext, follower }, tx, envelope)
-    }
-  },
 }
 
 /** Applies an event unless the follower has it. Call it in a transaction inside `withCatchUp`. */
@@ -76,13 +63,35 @@ async function applyDelivered(
   throw new Gap(scope, { ...position, streamId, version: applied }, position.version)
 }
 
+/** Passes the events of a follower's subscriptions to it. They are never batched. */
+export function followerHooks(calls: CallFactory): ServiceHooks {
+  return {
+    aroundDelivery: (delivery, transact) =>
+      delivery.subscription.follower === undefined
+        ? transact()
+        : withCatchUp(delivery, calls, transact),
+    async beforeEvents(serviceContext, tx, events) {
+      for (const { subscription, envelope } of events) {
+        const follower = serviceContext.service.followers.find(
+          ({ name }) => name === subscription.follower,
+        )
+        if (follower !== undefined) await applyDelivered({ serviceContext, follower }, tx, envelope)
+      }
+    },
+  }
+}
+
 /** Runs the transaction of a delivery. If it finds a gap, fills the gap and runs it again. */
-async function withCatchUp<T>(delivery: Delivery, transact: () => Promise<T>): Promise<T> {
+async function withCatchUp<T>(
+  delivery: Delivery,
+  calls: CallFactory,
+  transact: () => Promise<T>,
+): Promise<T> {
   try {
     return await transact()
   } catch (error) {
     if (!(error instanceof Gap)) throw error
-    const call = delivery.bindCall()
+    const call = calls.bind(delivery.signal)
     await runWithPrincipal(undefined, () => fill(error, call, delivery.deadline))
     return transact()
   }

@@ -4,13 +4,8 @@
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { Database } from '../../../core/db/database.ts'
 import type { Operator } from '../../../core/db/audit.ts'
-import {
-  type AdminOperations,
-  change,
-  list,
-  onEachDatabase,
-  type OperationCall,
-} from '../../../core/operate/operation.ts'
+import type { ServiceCall, ServiceOperations } from '../../../services/host/service-extension.ts'
+import { change, list, onEachDatabase } from '../../../core/operate/operation.ts'
 import { type ProjectionId, projectionLabel } from '../declarations/projection.ts'
 import type { ProjectionStatus } from '../declarations/projection-status.ts'
 import { combineProjectionStatuses } from './combine-statuses.ts'
@@ -28,7 +23,7 @@ export interface ProjectionResults {
 const VERSION = ['name', 'version']
 
 /** The operations by name. */
-export const PROJECTION_OPERATIONS: AdminOperations<ProjectionResults> = {
+export const PROJECTION_OPERATIONS: ServiceOperations<ProjectionResults> = {
   'projections.list': list([], listAll),
   'projections.retry': change(VERSION, async (call) =>
     (await changeVersion(call, await findVersion(call), retryProjection)).includes(true),
@@ -54,13 +49,13 @@ export function assertUndeclared(found: ProjectionStatus): void {
   })
 }
 
-async function listAll(call: OperationCall): Promise<readonly ProjectionStatus[]> {
+async function listAll(call: ServiceCall): Promise<readonly ProjectionStatus[]> {
   return combineProjectionStatuses(
     await onEachDatabase(call, (database) => listProjections(call.service, database)),
   )
 }
 
-async function findVersion(call: OperationCall): Promise<ProjectionStatus> {
+async function findVersion(call: ServiceCall): Promise<ProjectionStatus> {
   const [name, version] = [call.parameters.text('name'), call.parameters.number('version')]
   const found = (await listAll(call)).find((each) => each.name === name && each.version === version)
   if (found !== undefined) return found
@@ -70,7 +65,7 @@ async function findVersion(call: OperationCall): Promise<ProjectionStatus> {
 }
 
 async function changeVersion<T>(
-  call: OperationCall,
+  call: ServiceCall,
   found: ProjectionStatus,
   action: (database: Database, id: ProjectionId, operator: Operator) => Promise<T>,
 ): Promise<readonly (T | undefined)[]> {

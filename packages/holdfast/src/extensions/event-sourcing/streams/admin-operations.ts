@@ -14,12 +14,8 @@ import {
   type StreamSummary,
 } from './operations.ts'
 import type { ServiceContext } from '../../../services/context/service-context.ts'
-import {
-  type AdminOperations,
-  list,
-  type OperationCall,
-  read,
-} from '../../../core/operate/operation.ts'
+import type { ServiceCall, ServiceOperations } from '../../../services/host/service-extension.ts'
+import { list, read } from '../../../core/operate/operation.ts'
 import type { Parameters } from '../../../core/operate/parameters.ts'
 
 /** The result of each operation. */
@@ -30,7 +26,7 @@ export interface StreamResults {
 }
 
 /** The operations by name. */
-export const STREAM_OPERATIONS: AdminOperations<StreamResults> = {
+export const STREAM_OPERATIONS: ServiceOperations<StreamResults> = {
   'streams.list': list(['stream', 'afterTenant', 'afterId', 'limit'], async (call) => {
     const { parameters, canReadPayloads } = call
     if (!canReadPayloads) {
@@ -60,9 +56,9 @@ export const STREAM_OPERATIONS: AdminOperations<StreamResults> = {
 }
 
 /** Finding the shard of a stream needs the router of a running service. */
-function contextOf({ running }: OperationCall): ServiceContext {
-  assert(running !== undefined, 'no command reads streams')
-  return running.first.context
+function contextOf({ serviceDatabases }: ServiceCall): ServiceContext {
+  assert(serviceDatabases !== undefined, 'no command reads streams')
+  return serviceDatabases.first.runtime
 }
 
 function readAddress(parameters: Parameters): StreamAddress {

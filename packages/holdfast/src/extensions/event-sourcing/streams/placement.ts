@@ -4,22 +4,23 @@
  * Invariant B1: a stream's bucket depends only on its ID and tenant, and only a transaction of that
  * bucket can use it. Two shards therefore never have different streams with the same key.
  */
-import type { Placement, ShardRouter } from '../../../services/context/shards.ts'
+import type { ShardRouter } from '../../../services/context/shards.ts'
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { StreamKey } from './stored-event.ts'
+import type { PlacedKey } from '../../../core/runtime/placement.ts'
 
 /** The part of a service's context that decides which streams an operation may use. */
 export type StreamScope = Pick<
   ServiceContext,
-  'service' | 'database' | 'shards' | 'bucket' | 'world' | 'onTelemetry'
+  'service' | 'work' | 'database' | 'shards' | 'bucket' | 'world' | 'onTelemetry'
 >
 
 /** Returns the shard key and the bucket of a stream. @throws HF_SHARD_KEY_INVALID (effect none) */
 export function placeStream(
   shards: Pick<ShardRouter, 'place'>,
   { stream, tenant, id }: StreamKey,
-): Placement {
+): PlacedKey {
   const context = { id, tenant: tenant === '' ? undefined : tenant }
   return shards.place(stream.shardBy, context, `a stream '${stream.name}'`)
 }

@@ -6,10 +6,10 @@
  */
 import type { ConnectionOptions } from '@platformatic/kafka'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
-import type { BrokerFactory } from '../../../core/events/transport/broker.ts'
+import type { BrokerFactory } from '../../../services/context/broker-factory.ts'
 import { createQueuedBroker } from '../../brokers/queued-broker.ts'
 import { defaultBrokerPrefix } from '../../brokers/broker-prefix.ts'
-import { withPublishing } from '../../brokers/publishing.ts'
+import { withPublishing } from '../../../services/host/publishing.ts'
 import { KAFKA_REPLICAS, parseKafkaUrl } from '../declarations/settings.ts'
 import { assertCount, assertKnownOptions } from '../../../core/model/options.ts'
 import { assertTopicName } from '../../../core/model/topic-message.ts'

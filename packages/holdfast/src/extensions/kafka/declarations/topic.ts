@@ -2,16 +2,12 @@
  * Declares the Kafka topics that a system shares with other programs: those that it consumes, and
  * the checks for those on which it publishes.
  */
-import {
-  type Contract,
-  event,
-  type Event,
-  type NamedOperation,
-} from '../../../calls/model/contract.ts'
+import type { Contract } from '../../../calls/model/contract.ts'
+import { event, type Event, type NamedOperation } from '../../../core/model/event.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../../core/model/options.ts'
 import type { OutputOf, Schema } from '../../../core/model/schema.ts'
-import type { Service } from '../../../services/model/service.ts'
 import { assertTopicName, type TopicMessage } from '../../../core/model/topic-message.ts'
+import type { Work } from '../../../core/runtime/work.ts'
 
 /**
  * Declares a Kafka topic that another program writes, as an event in the contract of an `external`
@@ -73,8 +69,13 @@ export function listPublications(contract: Contract): readonly Publication[] {
   }))
 }
 
+/** The members of a service that name topics. */
+interface TopicUser extends Pick<Work, 'name' | 'subscriptions'> {
+  readonly contract: Contract
+}
+
 /** Lists the names of the topics that a service consumes or publishes on. */
-export function listSharedTopics(service: Service): readonly string[] {
+export function listSharedTopics(service: TopicUser): readonly string[] {
   return [
     ...listConsumedTopics(service),
     ...listPublications(service.contract).map((each) => each.topic),
@@ -88,7 +89,7 @@ export function hasOnlyTopics(contract: Contract): boolean {
 }
 
 /** Describes what is wrong with a service's topics. */
-export function findTopicProblems(service: Service): readonly string[] {
+export function findTopicProblems(service: TopicUser): readonly string[] {
   const { name, contract } = service
   const targets = listPublications(contract).map(({ target }) => target)
   return [
@@ -109,7 +110,7 @@ export function findTopicProblems(service: Service): readonly string[] {
   ]
 }
 
-function listConsumedTopics({ subscriptions }: Service): readonly string[] {
+function listConsumedTopics({ subscriptions }: TopicUser): readonly string[] {
   return subscriptions.flatMap((each) => each.event.topic?.name ?? [])
 }
 

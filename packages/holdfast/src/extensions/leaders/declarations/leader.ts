@@ -18,21 +18,7 @@ import { assertKnownOptions, invalidDeclaration } from '../../../core/model/opti
 import type { Reconciliation } from '../../reconciliation/declarations/reconciliation.ts'
 import type { InputOf, OutputOf, Schema } from '../../../core/model/schema.ts'
 import { findCallerLocation } from '../../../core/model/source-location.ts'
-
-/** The lease of one term of leadership. */
-export interface LeaderLease {
-  /** The name of the leader. */
-  readonly name: string
-  /**
-   * The fencing token, which is higher than that of every earlier term. It can exceed 2^53, so send
-   * it as `String(lease.token)`.
-   */
-  readonly token: bigint
-  /** A random ID of the term. */
-  readonly holder: string
-  /** How long the lease lasts without renewal, in ms. */
-  readonly ttlMs: number
-}
+import type { LeaderLease } from '../../../core/model/leader-lease.ts'
 
 /**
  * A call that carries the fencing token, for the receiver to check with `acceptToken`. The operation

@@ -3,7 +3,7 @@
  * of an instance.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
-import { isLoopback } from '../../../services/config/security-config.ts'
+import { isLoopback } from '../../../core/http/client-address.ts'
 import { readAdminTokens } from '../../../core/worker/admin/admin-config.ts'
 import type { Service } from '../../../services/model/service.ts'
 import type { System } from '../../../services/model/system.ts'

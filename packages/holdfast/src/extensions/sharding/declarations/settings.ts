@@ -2,7 +2,7 @@
  * Reads the shards of the sharded services from the environment.
  */
 import { findShardNamesProblem } from './sharding.ts'
-import type { Service } from '../../../services/model/service.ts'
+import type { Work } from '../../../core/runtime/work.ts'
 
 /** One shard of a service. The first is the service's own database, and has no `url` here. */
 export interface ShardConfig {
@@ -27,7 +27,7 @@ interface Reader {
 /** Returns the shards of a service, or `undefined` if it is not sharded. */
 export function readShardConfig(
   environment: Environment,
-  { name: service, db }: Service,
+  { name: service, db }: Pick<Work, 'name' | 'db'>,
   { envName, readUrl, problems }: Reader,
 ): readonly ShardConfig[] | undefined {
   const list = `HOLDFAST_SHARDS_${envName}`

@@ -8,7 +8,7 @@ import { invalidDeclaration } from '../../../core/model/options.ts'
 import { declaresRecords } from '../../reconciliation/declarations/record-queries.ts'
 import { isScatterGather } from './scatter-gather.ts'
 import { eventSourcesOf, type Workflow } from '../../../core/model/workflows/workflow.ts'
-import type { ShardKeyFunction } from './sharding-options.ts'
+import type { ShardKeyFunction } from '../../../core/model/shard-key.ts'
 import type { Subscription } from '../../../core/model/subscription.ts'
 
 /** The shard keys of a declared service, by the name of the operation. */

@@ -2,9 +2,6 @@
  * The options of a sharded database (`sharding.ts`).
  */
 
-/** A shard key. `undefined` rejects the request or event with HF_SHARD_KEY_INVALID. */
-export type ShardKey = string | number | bigint | undefined
-
 /**
  * The PostgreSQL type of the shard key columns: `text` or `varchar`, `uuid`, or `smallint`,
  * `integer` or `bigint`.
@@ -36,6 +33,3 @@ export interface ShardingOptions {
 
 /** `ShardingOptions` with the defaults applied. */
 export type Sharding = Required<ShardingOptions>
-
-/** A shard key function of a declared service. Its context type was checked where it was declared. */
-export type ShardKeyFunction = (context: never) => unknown

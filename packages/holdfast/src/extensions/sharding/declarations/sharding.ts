@@ -2,28 +2,20 @@
  * The declaration of a sharded service: its tables, and the shard key of each entry point
  * (docs/build/sharding.md, ADR 0060).
  */
-import type {
-  Contract,
-  HandlerInput,
-  OfKind,
-  ReceivedPayload,
-} from '../../../calls/model/contract.ts'
+import type { Contract, HandlerInput } from '../../../calls/model/contract.ts'
+import type { OfKind } from '../../../core/model/event.ts'
 import type { Callable } from '../../../calls/model/edge.ts'
 import type { DatabaseDeclaration } from '../../../core/model/executor.ts'
 import { assertKnownOptions, assertOneOf, invalidDeclaration } from '../../../core/model/options.ts'
 import type { Principal, PrincipalContext } from '../../../core/model/principal.ts'
-import type { Sharding, ShardingOptions, ShardKey, ShardKeyFunction } from './sharding-options.ts'
+import type { Sharding, ShardingOptions } from './sharding-options.ts'
+import type { EventShardKey, ShardKey } from '../../../core/model/shard-key.ts'
 
 /** A database that `sharded` has declared. */
 export interface ShardedDatabase<Tx = unknown> extends DatabaseDeclaration<Tx> {
   readonly sharding: Sharding
   /** Makes shard keys required. It is never present at run time. */
   readonly '~sharded'?: true
-}
-
-/** A database declaration from which `IsSharded` is inferred. */
-export type MaybeSharded<Tx, IsSharded extends boolean> = DatabaseDeclaration<Tx> & {
-  readonly '~sharded'?: IsSharded
 }
 
 type KeyOfOperation<C, Op> =
@@ -41,16 +33,6 @@ export type ShardKeys<C extends Contract> = {
   ]: KeyOfOperation<C, Callable<C>[K]>
 } & {
   readonly [K in keyof OfKind<C, 'event'>]?: EventShardKey<C, OfKind<C, 'event'>[K]>
-}
-
-/** Returns the shard key of an event. It must return the same key for every delivery. */
-export type EventShardKey<C, E, Key = ShardKey> = (
-  context: { readonly event: ReceivedPayload<E> } & PrincipalContext<C>,
-) => Key
-
-/** A subscription of a sharded service needs the option `shardBy`. */
-export interface SubscriptionNeedsShardBy {
-  readonly shardBy: ShardKeyFunction
 }
 
 /** What a shard key function receives. */

@@ -3,7 +3,7 @@
  */
 import { featureScope } from '../../../core/db/migrations/framework-migrations.ts'
 import type { Transaction } from '../../../core/db/database.ts'
-import { type BucketTable, MOVED_FEATURES } from '../routing/bucket-tables.ts'
+import { type BucketTable, MOVED_TABLES } from '../routing/bucket-tables.ts'
 import { IS_SERVICE_RELATION_SQL } from '../routing/service-relations.ts'
 import { hasGrantToSkipTriggers } from './statement-options.ts'
 
@@ -78,7 +78,7 @@ export interface Server {
   readonly version: number
 }
 
-const MOVED_SCOPES = [...MOVED_FEATURES, { name: 'sharding' }].map(
+const MOVED_SCOPES = [...MOVED_TABLES, { name: 'sharding' }].map(
   (each) => `'${featureScope(each)}'`,
 )
 
@@ -257,7 +257,7 @@ const SEQUENCES = `array(
       and refclassid = 'pg_class'::regclass) as used(id, number) on used.id = seqrelid
   order by used.number)`
 
-const SAFE_TRIGGERS = MOVED_FEATURES.flatMap((each) => each.moveSafeTriggers ?? [])
+const SAFE_TRIGGERS = MOVED_TABLES.flatMap((each) => each.moveSafeTriggers ?? [])
 
 const SELECT_TABLES = `
   select position::int, json_build_object(

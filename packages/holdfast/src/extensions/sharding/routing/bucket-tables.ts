@@ -2,21 +2,22 @@
  * Lists the tables whose rows belong to a bucket and move with it.
  */
 import type { Sharding } from '../declarations/sharding-options.ts'
-import type { Feature } from '../../../services/host/service-extension.ts'
-import { projectionsFeature, streamsFeature } from '../../event-sourcing/features.ts'
-import { BASE_FEATURES } from '../base-features.ts'
+import { projectionsExtension, streamsExtension } from '../../event-sourcing/extensions.ts'
+import { OTHER_TABLES } from '../moved-tables.ts'
 import { bucketSql } from './bucket.ts'
+import type { TableSet } from '../../../core/runtime/table-set.ts'
 
 /**
- * The features that have rows in buckets. Every shard has their tables, so a move covers the same
- * tables whichever release starts it, and whichever features a later one adds.
+ * The sets that have rows in buckets. Every shard has their tables, so a move covers the same
+ * tables whichever release starts it, and whichever extensions a later one adds.
  */
-export const MOVED_FEATURES: readonly Feature[] = BASE_FEATURES.filter((each) => each.bucketTables)
+export const MOVED_TABLES: readonly TableSet[] = OTHER_TABLES.filter((each) => each.bucketTables)
 
 /** The tables whose rows belong to streams, without their schema. */
-export const STREAM_BUCKET_TABLES: readonly string[] = [streamsFeature, projectionsFeature].flatMap(
-  (each) => each.bucketTables ?? [],
-)
+export const STREAM_BUCKET_TABLES: readonly string[] = [
+  streamsExtension,
+  projectionsExtension,
+].flatMap((each) => each.bucketTables ?? [])
 
 /** Holdfast's own tables that have a `bucket` column, without their schema. */
 const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
@@ -25,13 +26,13 @@ const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'cancelable_event',
   'waiting_event',
   'audit',
-  ...BASE_FEATURES.flatMap((each) => each.bucketTables ?? []),
+  ...OTHER_TABLES.flatMap((each) => each.bucketTables ?? []),
 ]
 
 /** All of Holdfast's tables, without their schema. A move refuses a shard that has any other. */
 export const FRAMEWORK_TABLES: readonly string[] = [
   ...FRAMEWORK_BUCKET_TABLES,
-  ...BASE_FEATURES.flatMap((each) => each.shardTables ?? []),
+  ...OTHER_TABLES.flatMap((each) => each.shardTables ?? []),
   // The cut-over carries these to the target.
   'accepted_token',
   'idempotency_scope',

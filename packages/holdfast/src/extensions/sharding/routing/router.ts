@@ -12,18 +12,14 @@
  *   R4. `scatter` gives each bucket to exactly one successful transaction, which has verified in its
  *       own snapshot that its shard owns the bucket.
  */
-import type {
-  KeyBinding,
-  Placement,
-  RoutingTarget,
-  ShardRouter,
-} from '../../../services/context/shards.ts'
+import type { KeyBinding, RoutingTarget, ShardRouter } from '../../../services/context/shards.ts'
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import type { Database, Transaction, TransactionOptions } from '../../../core/db/database.ts'
 import { DatabaseView } from '../../../core/db/database-view.ts'
 import { assert } from '../../../core/base/errors/assert.ts'
 import { HoldfastError, isHoldfastError } from '../../../core/base/errors/error.ts'
-import type { Sharding, ShardKeyFunction } from '../declarations/sharding-options.ts'
+import type { Sharding } from '../declarations/sharding-options.ts'
+import type { ShardKeyFunction } from '../../../core/model/shard-key.ts'
 import type { ShardKeyContext } from '../declarations/sharding.ts'
 import { LoadMeter } from '../load/load-meter.ts'
 import { Deadline } from '../../../core/base/time/deadline.ts'
@@ -34,6 +30,7 @@ import { RouteTable } from './route-table.ts'
 import { runOnBuckets, type ScatterWork } from './scatter.ts'
 import { ShardLink } from './shard-link.ts'
 import { withoutShardedTables, withoutUnshardedWrites } from './unsharded-work.ts'
+import type { PlacedKey } from '../../../core/runtime/placement.ts'
 
 /** The minimum interval between the refreshes that an unavailable shard causes. */
 const REFRESH_INTERVAL_MS = 1_000
@@ -84,7 +81,7 @@ export class ShardSet implements ShardRouter<ServiceContext> {
     })
   }
 
-  place(shardBy: ShardKeyFunction, context: ShardKeyContext, of: string): Placement {
+  place(shardBy: ShardKeyFunction, context: ShardKeyContext, of: string): PlacedKey {
     let value: unknown
     try {
       // The function was declared for this entry point's context.

@@ -7,7 +7,7 @@
 import { assert } from '../../../core/base/errors/assert.ts'
 import type { TimedSignal } from '../../../core/base/world/wait.ts'
 import type { Transaction } from '../../../core/db/database.ts'
-import { FINAL_EVENT_ID } from '../../../core/runtime/handler-hooks.ts'
+import { FINAL_EVENT_ID } from '../../context/event-stream.ts'
 import type { ServiceContext } from '../../context/service-context.ts'
 import type { EventSelection } from '../../../calls/model/streamed-output.ts'
 import { Unverified } from '../../model/authenticator.ts'

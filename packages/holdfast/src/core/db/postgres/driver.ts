@@ -1,0 +1,6 @@
+/**
+ * What the library needs from the PostgreSQL driver. `core/client/open-database.ts` loads it on demand.
+ */
+
+export { fitPoolSize } from './pool-size.ts'
+export { connectPostgres } from './pool.ts'

@@ -1,0 +1,62 @@
+/**
+ * What a worker does for its jobs: it declares them when it starts, runs them, and measures their queues.
+ */
+import type { Runtime } from '../runtime/runtime.ts'
+import { findTarget } from './slot-target.ts'
+import { declareStatement } from './declarations.ts'
+import { RELEASE_PARKED_KEYS } from './unique-keys.ts'
+import type { Job } from '../model/jobs/job.ts'
+import { JobEngine } from './engine.ts'
+import type { Calls } from '../runtime/calls.ts'
+import { createJobWorker, type CreateRunAttempt } from './worker.ts'
+import type { JobRunner } from './settle.ts'
+import { type BackgroundWorker, combineWorkers } from '../runtime/background/background-worker.ts'
+import { StatisticsRecorder } from './overview/recorder.ts'
+import { JobScheduler } from './scheduler.ts'
+import { createHeartbeat } from './live-workers.ts'
+import { measureQueues, type QueueCounts } from '../queue/measure.ts'
+import { type FailureCounts, measureFailures } from './overview/measure-failures.ts'
+
+/** Records the declared jobs, after the migrations. */
+export async function declareJobs({ work, database }: Runtime): Promise<void> {
+  if (work.jobs.length === 0) return
+  // An invalid input of a declared schedule fails the start instead of the first slot.
+  for (const job of work.jobs) if (job.schedule?.starts !== undefined) await findTarget(work, job)
+  const names = work.jobs.map(({ name }) => name)
+  await database.queryAll([
+    declareStatement(work.jobs, 'replace'),
+    { text: RELEASE_PARKED_KEYS, params: [names] },
+  ])
+}
+
+/** Creates the queue's worker, the scheduler and the heartbeat for `jobs`. `loop` starts and stops them all. */
+export function createJobRunner(
+  runtime: Runtime,
+  jobs: readonly Job[],
+  parts: {
+    readonly engine: JobEngine
+    readonly calls: Calls
+    readonly createRunAttempt: CreateRunAttempt
+  },
+): JobRunner & { readonly loop: BackgroundWorker } {
+  const { engine, calls, createRunAttempt } = parts
+  // A simulated service has no `settings`, and no console that would read its statistics.
+  const statistics = runtime.settings && new StatisticsRecorder(runtime, jobs)
+  const worker = createJobWorker(runtime, calls, engine, jobs, statistics, createRunAttempt)
+  const scheduler = new JobScheduler(runtime, engine, jobs)
+  const loops = combineWorkers([worker, scheduler, createHeartbeat(runtime, jobs)])
+  return { jobs, worker, scheduler, statistics, loop: statistics?.around(loops) ?? loops }
+}
+
+/** The state of the jobs or runs with one name. */
+export type JobCounts = QueueCounts & FailureCounts & { readonly job: string }
+
+/** Counts the jobs of each declared or stored name. @throws HF_DB_* after at most `timeoutMs`. */
+export async function measureJobs(
+  { work, database }: Runtime,
+  timeoutMs: number,
+): Promise<readonly JobCounts[]> {
+  const queues = await measureQueues(database, 'job', work.jobs, timeoutMs)
+  const failuresOf = await measureFailures(database, timeoutMs)
+  return queues.map(({ name, ...rest }) => Object.assign({ job: name }, rest, failuresOf(name)))
+}

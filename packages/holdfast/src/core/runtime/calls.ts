@@ -1,0 +1,59 @@
+/**
+ * The interface through which jobs, steps and subscriptions call other services. A service implements it with the
+ * client pipeline (`services/context/service-calls.ts`), and the calls of any other worker fail.
+ */
+import type { Call, EdgeOperation } from '../model/service-types.ts'
+import { HoldfastError } from '../base/errors/error.ts'
+import { TimedSignal } from '../base/world/wait.ts'
+
+/** Stores the receipts that a call has returned. It resolves when they are durable. */
+export type SaveReceipts = (receipts: readonly string[]) => Promise<unknown>
+
+/** Identifies work that can run again. The generated idempotency keys of its calls are derived from it. */
+export interface RepeatableWork {
+  readonly scope: string
+  readonly id: string
+  /** True if a later attempt can skip the calls of an earlier one. */
+  readonly isResumable?: boolean
+}
+
+/** The call of a step `w.call`. */
+export interface StepCall {
+  readonly operation: EdgeOperation
+  /** The stored JSON of the input. It is sent as it is, whatever the current schema makes of it. */
+  readonly json: () => unknown
+  /** Present if the command takes its key from the caller. */
+  readonly idempotencyKey: string | undefined
+}
+
+/** The outcome of a call, without the types of its operation. */
+export type CallOutcome =
+  | { readonly kind: 'ok'; readonly value: unknown; readonly undone?: boolean }
+  | {
+      readonly kind: 'refused'
+      readonly refusal: { readonly code: string; readonly data: unknown }
+    }
+  | { readonly kind: 'failed' | 'unknown'; readonly error: HoldfastError }
+
+/** Makes the calls of one worker. `abort` cancels them. */
+export interface Calls {
+  /** Returns the `call` of one attempt. */
+  bind(abort: TimedSignal, work: RepeatableWork, saveReceipts?: SaveReceipts): Call
+  /** Sends the call of a step. */
+  send(abort: TimedSignal, step: StepCall, saveReceipts: SaveReceipts): Promise<CallOutcome>
+}
+
+function notSent(): HoldfastError {
+  return new HoldfastError('HF_DECLARATION_INVALID', {
+    detail: '`call` is not available in work that `startWorker` runs',
+    fix: "Use `fetch` or the vendor's SDK. For deadlines, retries and a circuit breaker, use `wrapFetch` from 'holdfast/calls'.",
+  })
+}
+
+const failed = async () => ({ kind: 'failed', error: notSent() }) as const
+
+/** The calls of a worker that is not part of a service. */
+export const NO_CALLS: Calls = {
+  bind: () => Object.assign(() => Promise.reject(notSent()), { outcome: failed }),
+  send: failed,
+}

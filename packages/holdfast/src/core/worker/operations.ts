@@ -1,0 +1,45 @@
+/**
+ * Lists the operator actions that every worker has.
+ */
+import {
+  DEAD_LETTER_OPERATIONS,
+  type DeadLetterResults,
+} from '../events/dead-letters/dead-letter-operations.ts'
+import { OVERRIDE_OPERATIONS, type OverrideResults } from '../operate/overrides/operations.ts'
+import { JOB_OPERATIONS, type JobResults } from '../jobs/admin-operations.ts'
+import { OVERVIEW_OPERATIONS, type OverviewResults } from '../jobs/overview/operations.ts'
+import { SCHEDULE_OPERATIONS, type ScheduleResults } from '../jobs/schedule-operations.ts'
+import { WORKFLOW_OPERATIONS, type WorkflowResults } from '../workflows/admin-operations.ts'
+import { type AuditEntry, readAudit } from '../db/audit.ts'
+import { read } from '../operate/operation.ts'
+import type { TableSet } from '../runtime/table-set.ts'
+import type { OperationGroup } from '../operate/registry.ts'
+import { listWorkTables, WORKFLOW_TABLES } from '../workflows/table-set.ts'
+import { JOB_TABLES } from '../jobs/table-set.ts'
+import { withStoredNames } from '../workflows/stored-names.ts'
+
+/** The result of each of these operations, by its name. */
+export type WorkResults = DeadLetterResults &
+  OverrideResults &
+  JobResults &
+  OverviewResults &
+  ScheduleResults &
+  WorkflowResults & { 'audit.list': readonly AuditEntry[] }
+
+const LIST_AUDIT = read(['sinceMs'], async ({ databases, parameters }) =>
+  readAudit(databases, parameters.number('sinceMs', 0, 1e14) ?? 0),
+)
+
+function tablesOf(set: TableSet): NonNullable<OperationGroup['tables']> {
+  return { name: set.name, isNeededBy: ({ work }) => listWorkTables(work).includes(set) }
+}
+
+/** The operations on dead letters, overrides, the audit log, jobs, schedules and workflows. */
+export const WORK_OPERATIONS: readonly OperationGroup[] = [
+  { operations: { ...DEAD_LETTER_OPERATIONS, 'audit.list': LIST_AUDIT, ...OVERRIDE_OPERATIONS } },
+  {
+    operations: { ...JOB_OPERATIONS, ...SCHEDULE_OPERATIONS, ...OVERVIEW_OPERATIONS },
+    tables: tablesOf(JOB_TABLES),
+  },
+  { operations: withStoredNames(WORKFLOW_OPERATIONS), tables: tablesOf(WORKFLOW_TABLES) },
+]

@@ -1,0 +1,225 @@
+/**
+ * Gives the handlers of a running service access to its workflows, and connects them to the workers.
+ */
+import { GroupCommit } from '../queue/group-commit.ts'
+import type { Wakeup } from '../base/async/wakeup.ts'
+import { assert } from '../base/errors/assert.ts'
+import type { Executor } from '../db/connection.ts'
+import { frameworkExecutor } from '../db/framework-schema.ts'
+import type { Transaction } from '../db/database.ts'
+import { whenVisible } from '../db/distribution.ts'
+import type { DeliveredEvent } from '../runtime/handler-hooks.ts'
+import { lazyObject } from '../runtime/lazy.ts'
+import { type HandlerHooks, placementOf, type Runtime } from '../runtime/runtime.ts'
+import { canStart } from '../runtime/work.ts'
+import { eventSourcesOf, type Workflow } from '../model/workflows/workflow.ts'
+import type { Job } from '../model/jobs/job.ts'
+import type { Rows } from '../model/executor.ts'
+import type { WorkflowReference } from '../model/workflows/workflow-client.ts'
+import {
+  captureContext,
+  currentActor,
+  currentContext,
+  currentPrincipal,
+} from '../telemetry/context.ts'
+import { type JobEngine, openReadStore } from '../jobs/engine.ts'
+import type { WithStore } from '../jobs/store.ts'
+import { type RunAccess, storeEvent } from './client.ts'
+import { JournalCache } from './journal-cache.ts'
+import { SAVE_GROUP } from './store.ts'
+import { workflowValues } from './values.ts'
+import {
+  createWorkflowReader,
+  createWorkflowWait,
+  createWorkflowWriter,
+  type WithWorkflow,
+} from './verbs.ts'
+import { admitRelease } from './releases.ts'
+
+const { checkIdentifier, invalidValue } = workflowValues
+
+/** The workflows of one database. A run is identified by its `id` in `hf.job`. */
+export class WorkflowEngine {
+  readonly jobs: JobEngine
+  readonly groupCommit: GroupCommit
+  readonly journals: JournalCache = new JournalCache()
+  readonly #context: Runtime
+  #startId: string | undefined
+  /** The waits in progress. Each belongs to a request in flight. */
+  readonly #waits = new Map<string, Set<Wakeup>>()
+
+  constructor(context: Runtime, jobs: JobEngine) {
+    this.#context = context
+    this.jobs = jobs
+    this.groupCommit = new GroupCommit(context.database, SAVE_GROUP)
+  }
+
+  /** The ID under which the start of this process is recorded (`starts.ts`). */
+  get startId(): string | undefined {
+    return this.#startId
+  }
+
+  /** Refuses a release that cannot continue the stored runs, and otherwise records its start. */
+  async admitRelease(): Promise<void> {
+    this.#startId = await admitRelease(this.#context)
+  }
+
+  /** Call it when this process has written to a run's output stream. */
+  onOutput(id: string): void {
+    for (const each of this.#context.hooks ?? []) each.onRunOutput?.(id)
+  }
+
+  /** Adds `workflows` to handlers. Its functions act for the current operation, wherever they are called. */
+  readonly hooks: HandlerHooks = {
+    openWriteScope: (context, { tx, bind, track }) => {
+      const workflows = lazyObject(() => {
+        const withWorkflow: WithWorkflow = async (workflow, work) =>
+          work(this.open(context, tx, workflow))
+        const withStore: WithStore = async (jobs, work) => {
+          assertDeclared(context, jobs)
+          return work(this.jobs.openStore(context, tx, workflowValues))
+        }
+        const visible: WithStore = bind((jobs, work) =>
+          track(whenVisible(context.database, withStore(jobs, work))),
+        )
+        return createWorkflowWriter(
+          bind((workflow, work) => track(withWorkflow(workflow, work))),
+          bind((jobs, work) => track(withStore(jobs, work))),
+          visible,
+        )
+      })
+      return { members: { workflows } }
+    },
+    openReadScope: (context, tx, onIndirectRead) => ({
+      workflows: createWorkflowReader(
+        captureContext()(toRead(context, frameworkExecutor(tx), onIndirectRead)),
+      ),
+    }),
+    openPrepareScope: (context, { abort, bind, onIndirectRead }) => ({
+      workflows: lazyObject(() => {
+        const withStore = bind(toRead(context, context.database, onIndirectRead))
+        const wait = createWorkflowWait(withStore, () => ({
+          world: context.world,
+          abort,
+          watch: ([, , id], wakeup) => this.#watch(id, wakeup),
+        }))
+        return { ...createWorkflowReader(withStore), wait: bind(wait) }
+      }),
+    }),
+    afterEvents: async (context, tx, events) => {
+      for (const each of events)
+        if (each.subscription.isAwaitedByWorkflow === true) await this.#deliver(context, tx, each)
+    },
+  }
+
+  /** Opens a workflow for the current principal in a transaction of `context`. @throws HF_WORKFLOW_INVALID */
+  open(context: Runtime, tx: Transaction, reference: WorkflowReference): RunAccess {
+    const access = openWorkflow(context, frameworkExecutor(tx), reference)
+    const subject = { service: context.work.name, workflow: reference.name, step: undefined }
+    const traceId = currentContext()?.trace.traceId
+    const onChange: RunAccess['onChange'] = (change, ids, detail) =>
+      tx.afterCommit(() => {
+        if (change !== undefined)
+          for (const id of ids)
+            context.onTelemetry({ type: 'workflow', ...subject, id, change, detail, traceId })
+        this.jobs.announce(access.workflow.job.name)
+      })
+    const query = async <Row>(
+      text: string,
+      params: readonly unknown[] = [],
+    ): Promise<Rows<Row>> => {
+      const [rows] = await tx.frameworkQueryAll<Row>([{ text, params, isPlannedOnce: true }])
+      assert(rows !== undefined, 'each statement has a result')
+      return rows
+    }
+    return { ...access, onChange, plannedOnce: { ...access.executor, query } }
+  }
+
+  /** Wakes the requests that wait for a run that this process has ended. */
+  onEnded(id: string): void {
+    for (const wakeup of this.#waits.get(id) ?? []) wakeup.signal()
+    this.onOutput(id)
+  }
+
+  /** Stores an event for the runs that it names. A tenant from the payload counts only if the principal has none. */
+  async #deliver(context: Runtime, tx: Transaction, delivered: DeliveredEvent): Promise<void> {
+    const {
+      subscription,
+      envelope,
+      context: { principal },
+    } = delivered
+    const { contract, name } = subscription.event
+    const stored = {
+      payload: JSON.stringify(envelope.payload ?? null),
+      version: envelope.version ?? 1,
+    }
+    // The functions were declared for this event's payload.
+    const payload = delivered.event as never
+    for (const workflow of context.work.workflows)
+      for (const source of eventSourcesOf(workflow)) {
+        if (source.event.contract !== contract || source.event.name !== name) continue
+        const id = source.id(payload)
+        if (id === undefined) continue
+        const given = principal?.tenant ?? source.tenant?.(payload)
+        const tenant =
+          given === undefined
+            ? undefined
+            : checkIdentifier(given, `the tenant for ${contract}.${name}`)
+        const access = {
+          ...this.open(context, tx, workflow),
+          principal: tenant === undefined ? undefined : { tenant },
+        }
+        await storeEvent(access, checkIdentifier(id, `the ID for ${contract}.${name}`), {
+          ...stored,
+          type: source.type,
+        })
+      }
+  }
+
+  #watch(id: string, wakeup: Wakeup): () => void {
+    const waits = this.#waits.get(id) ?? new Set()
+    this.#waits.set(id, waits.add(wakeup))
+    return () => {
+      waits.delete(wakeup)
+      if (waits.size === 0) this.#waits.delete(id)
+    }
+  }
+}
+
+function toRead(context: Runtime, executor: Executor, onIndirectRead?: () => void): WithStore {
+  return async (jobs, work) => {
+    assertDeclared(context, jobs)
+    const store = openReadStore(context, executor, workflowValues)
+    return whenVisible(context.database, work(store)).finally(onIndirectRead)
+  }
+}
+
+function assertDeclared({ work }: Runtime, jobs: readonly Job[]): void {
+  const other = jobs.find((job) => !canStart(work, job))
+  if (other === undefined) return
+  throw invalidValue(
+    `'${other.workflow ?? other.name}' is not in the \`workflows\` of '${work.name}'`,
+  )
+}
+
+function openWorkflow(
+  context: Runtime,
+  executor: Executor,
+  reference: WorkflowReference,
+): RunAccess {
+  const { work } = context
+  const placement = placementOf(context)
+  // Only `workflow` creates references.
+  const workflow = reference as Workflow
+  if (workflow.job === undefined || !canStart(work, workflow.job))
+    throw invalidValue(`'${reference.name}' is not in the \`workflows\` of '${work.name}'`)
+  placement.assertHasKey(context, workflowValues, 'workflows')
+  const principal = currentPrincipal()
+  return {
+    workflow,
+    executor,
+    principal: currentActor(),
+    place: placement.checkNewJob(context, workflow.job, principal, workflowValues),
+    onChange() {},
+  }
+}
