@@ -1,6 +1,5 @@
 import { and, eq, gte, sql } from 'drizzle-orm'
-import { event, job, schedule, subscribe, type TransactionOf, workflow } from 'holdfast'
-import { contract } from 'holdfast/services'
+import { event, events, job, schedule, subscribe, type TransactionOf, workflow } from 'holdfast'
 import { z } from 'zod'
 import { accounts, db, payouts } from './db.ts'
 
@@ -34,7 +33,7 @@ async function updatePayout(tx: Tx, id: string, values: Partial<typeof payouts.$
   return row
 }
 
-const { ended } = contract('payouts', {
+const { ended } = events('payouts', {
   ended: event({ payload: z.object({ id: z.uuid(), account: z.string(), outcome: z.string() }) }),
 })
 

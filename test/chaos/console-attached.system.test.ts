@@ -155,7 +155,7 @@ test('holdfast console with two instances', async (t) => {
   await t.test(
     'shows the logged cause of a dead letter, and skips it only with a reason',
     async () => {
-      const hidden = 'HF_HANDLER_FAILED: see the service log for details'
+      const hidden = 'HF_HANDLER_FAILED: see the server log for details'
       await runSql(
         environment.DATABASE_URL_SHOP,
         `update hf.waiting_event set error = '${hidden}' where status = 'parked'`,

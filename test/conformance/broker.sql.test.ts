@@ -86,7 +86,7 @@ for (const engine of engines) {
 
       assert.equal(failure.code, 'HF_HANDLER_FAILED')
       assert.equal(failure.effect, 'none')
-      assert.match(failure.detail, /^RangeError; see the service log for details, under trace \w+$/)
+      assert.match(failure.detail, /^RangeError; see the server log for details, under trace \w+$/)
       assert.doesNotMatch(JSON.stringify([failure.message, failure.detail]), /hunter2/)
       assert.deepEqual(await seen(), [])
       assert.equal((await database.query('select 1 from hf.inbox')).rows.length, 0)

@@ -49,7 +49,7 @@ const holdfast = (...args: readonly string[]): ReturnType<typeof runCli> =>
   runCli(['dead-letters', ...args, 'examples/market'], environment)
 
 const handlerError = (trace: string): string =>
-  `HF_HANDLER_FAILED: RangeError; see the service log for details, under trace ${trace}`
+  `HF_HANDLER_FAILED: RangeError; see the server log for details, under trace ${trace}`
 
 /**
  * Inserts three dead letters with one cause, one with another cause, and a healthy event that the
@@ -144,7 +144,7 @@ describe('holdfast dead-letters', () => {
     assert.match(out, new RegExp(`^${EDGE} {2}orders.paid {2}3 dead with 2 keys, oldest `))
     assert.match(
       out,
-      /\n {4}HF_HANDLER_FAILED: RangeError; see the service log for details, under trace …\n {4}holdfast dead-letters show id-1\n/,
+      /\n {4}HF_HANDLER_FAILED: RangeError; see the server log for details, under trace …\n {4}holdfast dead-letters show id-1\n/,
     )
     assert.match(out, /\n {4}HF_EVENT_INVALID: orders\.paid: no total\n/)
     assert.match(

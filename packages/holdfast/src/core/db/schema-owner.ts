@@ -54,8 +54,11 @@ interface Session {
   readonly schema: string
 }
 
-const SHARING_FIX =
-  'Give each service its own schema or database, as docs/operate/postgres.md describes.'
+const SHARING_FIX = 'Give each its own schema or database, as docs/operate/postgres.md describes.'
+
+function describeOwner(name: string): string {
+  return name === WORKER ? 'the worker' : `service '${name}'`
+}
 
 /**
  * Verifies that Holdfast's tables belong to `service`, and records that if they have no owner yet. It also records
@@ -152,10 +155,10 @@ async function assertOnOwnSchema(
   if ((await tx.query('select where current_schema() = $1', [serviceSchema])).rowCount > 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail:
-      `service '${service}' needs the schema ${serviceSchema}, ` +
+      `${describeOwner(service)} needs the schema ${serviceSchema}, ` +
       `but the role ${role} may neither use nor create it`,
     fix:
-      "If that schema has another purpose, give the service's database another `schemaName`. " +
+      `If that schema has another purpose, choose another ${service === WORKER ? 'search_path' : '`schemaName`'}. ` +
       `Otherwise run, as the owner of the database: create schema "${serviceSchema}" authorization ${role}`,
   })
 }
@@ -165,15 +168,15 @@ function assertPrivileges(service: string, schema: string, state: SchemaState): 
   if (exists && !canUse) {
     throw new HoldfastError('HF_DB_SHARED', {
       detail:
-        `service '${service}' would use the schema ${schema}, ` +
-        `but the role ${role} has no access to it, so it may belong to another service`,
-      fix: `${SHARING_FIX} If the schema is this service's, grant the privileges that are listed there.`,
+        `${describeOwner(service)} would use the schema ${schema}, ` +
+        `but the role ${role} has no access to it, so it may belong to another application`,
+      fix: `${SHARING_FIX} If the schema is this one's, grant the privileges that are listed there.`,
     })
   }
   if (exists || canCreate) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail:
-      `service '${service}' needs the schema ${schema} for Holdfast's tables, ` +
+      `${describeOwner(service)} needs the schema ${schema} for Holdfast's tables, ` +
       `but the role ${role} may not create it`,
     fix: `As the owner of the database, run: create schema ${schema} authorization ${role}`,
   })
@@ -196,7 +199,7 @@ async function verifyOwner(
   if (owner.isOnPath) return owner
   throw new HoldfastError('HF_DB_SHARED', {
     detail:
-      `the schema ${tx.schema} belongs to a copy of service '${service}' ` +
+      `the schema ${tx.schema} belongs to a copy of ${describeOwner(service)} ` +
       `whose tables are in the schema ${owner.schema}, which is not in this connection's search_path`,
     fix:
       `${SHARING_FIX} If the tables were moved, run: ` +
@@ -300,13 +303,15 @@ async function assertNotElsewhere(
   const { role, path, schema } = session ?? {}
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail:
-      `service '${service}' has its tables in the schemas ${found.schema} and ${found.name}, ` +
+      `${describeOwner(service)} has its tables in the schemas ${found.schema} and ${found.name}, ` +
       `but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
     fix:
       `If other processes have \`?schema=${found.schema}\` in their URL, add it to this one. ` +
-      `With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. ` +
-      `With its own URL, run: alter role ${role} set search_path = ${schema}; ` +
-      "do the same for the service's other roles, and make a pooler reconnect. " +
+      (service === WORKER
+        ? 'Otherwise, '
+        : `With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. With its own URL, `) +
+      `run: alter role ${role} set search_path = ${schema}; ` +
+      'do the same for its other roles, and make a pooler reconnect. ' +
       'A dump of a database does not contain this setting. ' +
       'The role also needs usage on that schema (docs/operate/backup-and-restore.md#dump-and-restore).',
   })

@@ -59,7 +59,7 @@ export function createReply(status: number, text: string, isReplayed: boolean): 
 /** The `Retry-After` delay for a 503 response whose error specifies none, in milliseconds. */
 const RETRY_AFTER_MS_DEFAULT = 1_000
 
-const PUBLIC_DATABASE_TITLE = 'the service could not complete the request'
+const PUBLIC_DATABASE_TITLE = 'the server could not complete the request'
 
 const PUBLIC_FIX =
   'Retry later, with the same idempotency key if the request has one. If the error persists, report the trace ID to the operator of this API.'
@@ -104,7 +104,7 @@ export function problemReply(
     title: isPublic && code.startsWith('HF_DB_') ? PUBLIC_DATABASE_TITLE : title,
     status,
     detail: isHidden
-      ? `${kind === undefined ? '' : `${kind}; `}see the service log for details, under trace ${traceId}`
+      ? `${kind === undefined ? '' : `${kind}; `}see the server log for details, under trace ${traceId}`
       : error.detail,
     code,
     effect,

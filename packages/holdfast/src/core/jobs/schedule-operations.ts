@@ -227,9 +227,7 @@ async function enqueue(
   const [tenant = '', id] = [parameters.optionalText('tenant'), parameters.optionalText('id')]
   const job = work.jobs.find((each) => each.name === (id ? name : scheduleJobName(name)))
   if (job === undefined)
-    throw usageError(
-      `the service '${work.name}' declares no ${id ? 'job' : 'schedule'} with this name`,
-    )
+    throw usageError(`'${work.name}' declares no ${id ? 'job' : 'schedule'} with this name`)
   const target = await findTarget(work, job)
   const item = tenant ? `${tenant}/${id}` : id
   const requestId = parameters.optionalText('requestId')

@@ -94,7 +94,7 @@ export function subscribeBatch(
   if (typeof handler !== 'function')
     throw invalidDeclaration(
       where,
-      'the handler must be a function. To call other services first, use subscribe()',
+      'the handler must be a function. To prepare outside the transaction, use subscribe()',
     )
   return {
     event,

@@ -97,7 +97,7 @@ export function toClientSource(
   if ('wrapExecutor' in Object(db))
     throw invalidDeclaration(
       where,
-      "db must be the application's own SQL client. A service's database is the second argument, after its contract",
+      "db must be the application's own SQL client, and not a declared database such as sql()",
     )
   return () => db
 }

@@ -14,6 +14,7 @@ import { createFailureTracker, type FailureTracker, remember } from './failure-t
 import type { LogLevel, LogRecord } from './log.ts'
 import { acceptsLevel, describeContext, type LogSink, writeRecord } from './logger.ts'
 import { redactFields } from './redact.ts'
+import { WORKER } from '../model/worker-name.ts'
 
 /** The limit for each combination of service, message and level. `debug` has none. */
 const LINES_PER_SECOND_MAX = 100
@@ -154,7 +155,8 @@ const LEVELS: Partial<Record<TelemetryEvent['type'], LogLevel>> = {
 function messageOf(event: TelemetryEvent): string {
   if (event.type === 'error') return 'operation failed'
   if (event.type === 'breaker') return `circuit breaker ${event.to}`
-  if (event.type === 'lifecycle') return `service ${event.phase}`
+  if (event.type === 'lifecycle')
+    return `${event.service === WORKER ? 'worker' : 'service'} ${event.phase}`
   if (event.type === 'workflow' || event.type === 'job' || event.type === 'lease')
     return `${event.type} ${event.change}`
   if (event.type === 'event.delivery_failed' && event.retryInMs === undefined)
@@ -188,8 +190,15 @@ export function toEventRecord(
     ...(caller === undefined || isCurrent ? undefined : { caller }),
     ...(traceId === undefined ? undefined : { traceId }),
     eventType: type,
-    fields: roundDurations(redactFields({ ...fields, ...added })),
+    fields: roundDurations(redactFields({ ...inOwnTerms(service, fields), ...added })),
   }
+}
+
+/** The only edges of a worker are its subscriptions, and its users know them by that name. */
+function inOwnTerms(service: string | undefined, fields: object): object {
+  if (service !== WORKER || !('edge' in fields)) return fields
+  const { edge: subscription, ...others } = fields
+  return { subscription, ...others }
 }
 
 /** Rounds durations to microseconds, in place. */

@@ -369,7 +369,7 @@ export async function checkRelease(
     )
       throw new HoldfastError('HF_WORKFLOW_RELEASE_REFUSED', {
         detail:
-          `${unfit.length} of ${verdicts.length} checked runs of service '${work.name}' do not fit, ` +
+          `${unfit.length} of ${verdicts.length} checked runs of '${work.name}' do not fit, ` +
           `such as '${workflow.name}' with the ID '${toStoredText(first.runId)}'. ${first.problem}`,
       })
   }

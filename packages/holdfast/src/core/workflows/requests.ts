@@ -199,7 +199,7 @@ export class RequestBuilder {
     const workflow = 'job' in Object(child) ? (child as Workflow) : undefined
     const job = workflow?.job ?? (Object(child) as Job)
     if (!canStart(this.#work, job))
-      throw invalidValue("its child is not in the service's `workflows` or `jobs`")
+      throw invalidValue('its child is not listed in `workflows` or `jobs`')
     if (typeof items !== 'function' && !Array.isArray(items))
       throw invalidValue('`items` must be an array or a function')
     if (!(maxFailures >= 0)) throw invalidValue('`maxFailures` must be 0 or more')

@@ -140,6 +140,6 @@ test("P3: a dependency's address and error reach internal callers and the log, b
   assert.match(internalResponse.text, /cards\.charge.*10\.0\.3\.7/)
   assert.equal(publicResponse.status, internalResponse.status)
   assert.doesNotMatch(publicResponse.text, /cards|10\.0\.3\.7/)
-  assert.match(publicResponse.text, /see the service log for details, under trace/)
+  assert.match(publicResponse.text, /see the server log for details, under trace/)
   assert.equal(running.telemetry.filter(({ type }) => type === 'error').length, 1)
 })

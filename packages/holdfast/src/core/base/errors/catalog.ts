@@ -84,7 +84,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'unknown',
     status: 503,
     title: 'a dependency of the handler is unavailable',
-    fix: 'Restore the dependency. This service wrote nothing, and events are retried until the dependency recovers.',
+    fix: 'Restore the dependency. Nothing was written here, and events are retried until the dependency recovers.',
   },
   HF_DEADLINE_EXPIRED: {
     effect: 'none',
@@ -95,7 +95,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_INPUT_INVALID: {
     effect: 'none',
     status: 400,
-    title: 'the input does not match the contract',
+    title: 'the input does not match its schema',
     fix: 'Correct the fields that are listed in `issues`.',
   },
   HF_REQUEST_MALFORMED: {
@@ -204,18 +204,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'the handler failed and its transaction was rolled back',
-    fix: "Search the service's logs for the trace ID.",
+    fix: 'Search the logs for the trace ID.',
   },
   HF_DRAINING: {
     effect: 'none',
     status: 503,
-    title: 'the service is shutting down',
-    fix: 'Retry on another instance, or after the service restarts.',
+    title: 'the process is shutting down',
+    fix: 'Retry on another instance, or after the restart.',
   },
   HF_OVERLOADED: {
     effect: 'none',
     status: 503,
-    title: 'the service is overloaded',
+    title: 'the process is overloaded',
     fix: 'Retry later or on another instance. The request had no effect. If the overload persists, add instances.',
   },
   HF_POSITION_INVALID: {
@@ -246,7 +246,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 429,
     title: 'an override applies to this caller or tenant',
-    fix: "Retry after `Retry-After`, or ask the service's operator.",
+    fix: 'Retry after `Retry-After`, or ask the operator.',
   },
   HF_UNAUTHENTICATED: {
     effect: 'none',
@@ -383,8 +383,8 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_DB_SHARED: {
     effect: 'none',
     status: 500,
-    title: "two services would share Holdfast's tables",
-    fix: 'Give each service its own database, or its own schema and role.',
+    title: "two applications would share Holdfast's tables",
+    fix: 'Give each its own database, or its own schema and role.',
   },
   HF_MIGRATION_CHANGED: {
     effect: 'none',
@@ -413,8 +413,8 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_EVENT_INVALID: {
     effect: 'none',
     status: 400,
-    title: 'the event does not match its contract',
-    fix: 'Emit a payload that matches the contract. The transaction was rolled back.',
+    title: 'the event does not match its declaration',
+    fix: 'Emit a payload that matches its schema. The transaction was rolled back.',
   },
   HF_EVENT_NO_SUBSCRIPTION: {
     effect: 'none',
@@ -661,13 +661,13 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'invalid declaration',
-    fix: 'Correct the contract, edge, service or system that the message names.',
+    fix: 'Correct the declaration that the message names.',
   },
   HF_DEPENDENCY_FAILED: {
     effect: 'none',
     status: 500,
     title: 'a dependency could not be created',
-    fix: 'Correct the error that is given as the cause, and start the service again.',
+    fix: 'Correct the error that is given as the cause, and start again.',
   },
   HF_CONFIG_INVALID: {
     effect: 'none',
@@ -685,7 +685,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'a TLS file cannot be used',
-    fix: 'Correct or renew the file. A running service keeps its previous certificate and CAs until then.',
+    fix: 'Correct or renew the file. A running process keeps its previous certificate and CAs until then.',
   },
   HF_PEER_UNAUTHENTICATED: {
     effect: 'none',

@@ -20,7 +20,7 @@ export const NOT_PERMITTED = '42501'
 
 /** The fix for a role that may not apply a migration. */
 export const MIGRATION_ROLE_FIX =
-  'This role may not make the change. Run `holdfast migrate` as the migration role, which owns the tables, and then start the service (docs/operate/postgres.md#a-separate-role-for-migrations). Give that command the same replica URLs as the service, and HOLDFAST_KAFKA_URL if its broker is Kafka. If this is that role, grant it the missing privilege.'
+  'This role may not make the change. Run `holdfast migrate` as the migration role, which owns the tables, and then start again (docs/operate/postgres.md#a-separate-role-for-migrations). Give that command the same environment variables, except for the role. If this is that role, grant it the missing privilege.'
 
 const SCHEMA_RECIPE = 'docs/build/migrations.md#a-schema-per-service'
 

@@ -94,6 +94,6 @@ async function identify(connection: PgConnection): Promise<string | undefined> {
 }
 
 function wrongUrlError(detail: string): HoldfastError {
-  const fix = "Use the direct URL of the service's database on its primary server."
+  const fix = 'Use the direct URL of the database on its primary server.'
   return new HoldfastError('HF_CONFIG_INVALID', { detail, fix })
 }

@@ -343,7 +343,7 @@ async function applyDecision(
         withLockedRows(selection, change, [action, by, reason, forceExpired]),
         (changed) =>
           decisionAuditStatement(decision, {
-            name: filter.edge ?? 'any edge',
+            name: filter.edge ?? 'any subscription',
             item: filter.id,
             action,
             count: changed,

@@ -26,7 +26,7 @@ export function upcastPayload(
   if (version > declared.version) {
     throw new HoldfastError('HF_EVENT_VERSION_UNSUPPORTED', {
       edge,
-      detail: `${event} has version ${version}, but this service supports versions up to ${declared.version}`,
+      detail: `${event} has version ${version}, but this release supports versions up to ${declared.version}`,
     })
   }
   // The payload is copied because a failed event is stored again, and an upcaster or a transform
@@ -47,6 +47,6 @@ function createMissingUpcasterError(
 ): HoldfastError {
   return new HoldfastError('HF_EVENT_INVALID', {
     detail: `${event} has version ${version}, and there is no upcaster from that version toward version ${targetVersion}`,
-    fix: `Declare \`upcast: { ${version}: (old) => … }\` in the contract, then redrive the dead letter.`,
+    fix: `Declare \`upcast: { ${version}: (old) => … }\` on the event, then redrive the dead letter.`,
   })
 }

@@ -175,7 +175,7 @@ export function assertSchedulesFit(
     const isShared =
       owner.db.schemaName === 'public' && (starts.job.service ?? owner.name) === owner.name
     if (!isShared && !owner.jobs.some((each) => each.name === starts.job.name))
-      throw invalidDeclaration(where, `${subject}, which the service does not list`)
+      throw invalidDeclaration(where, `${subject}, which is not listed with it`)
   }
   const names = schedules.map(({ name }) => name)
   const repeated = names.find((name, index) => names.indexOf(name) !== index)

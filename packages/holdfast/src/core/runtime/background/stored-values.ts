@@ -133,7 +133,7 @@ export class StoredValues {
   ): Promise<Principal> => {
     const parsed =
       principal === undefined
-        ? { problem: 'it is not declared with a contract that has a `principal`' }
+        ? { problem: 'its declaration has no schema for a principal' }
         : await parsePrincipal(principal, Object(value))
     if ('principal' in parsed) return parsed.principal
     throw this.invalidValue(`the principal for '${name}' is invalid: ${parsed.problem}`)

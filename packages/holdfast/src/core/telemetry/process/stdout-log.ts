@@ -9,6 +9,7 @@ import { hostname } from 'node:os'
 import type { DestinationStream, Logger } from 'pino'
 import type { LogRecord } from '../log.ts'
 import { formatTimestamp } from '../../base/world/timestamp.ts'
+import { WORKER } from '../../model/worker-name.ts'
 
 /** The number of lines that are kept while pino is loading. */
 const PENDING_LINES_MAX = 1_000
@@ -82,7 +83,7 @@ export function toLineFields(record: LogRecord, release: string | undefined): ob
   const { timeMs, service, operation, caller, traceId, spanId, eventType, fields } = record
   const line: Record<string, unknown> = {
     time: formatTimestamp(timeMs),
-    service,
+    service: service === WORKER ? undefined : service,
     release,
     operation,
     caller,
