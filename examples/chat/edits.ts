@@ -5,8 +5,8 @@
  * other are all kept and shown, until someone who has read them edits the message again.
  *
  * Invariants:
- *   E1. An edit is lost only to a later edit whose author had read it.
- *   E2. Sites that have received the same edits show the same text.
+ *   only-read-edits-are-replaced: An edit is lost only to a later edit whose author had read it.
+ *   sites-converge: Sites that have received the same edits show the same text.
  */
 import type { SqlExecutor } from 'holdfast'
 import { type Versioned, versioned } from 'holdfast/clocks'

@@ -6,13 +6,13 @@
  * cannot reach Lima.
  *
  * Invariants:
- *   M1. A message is shown only after its parent is shown.
- *   M2. A message's timestamp is later than that of every message its site had, so a reply sorts
- *       after its parent regardless of clock skew.
+ *   parent-is-shown-first: A message is shown only after its parent is shown.
+ *   reply-sorts-after-parent: A message's timestamp is later than that of every message its site had, so a reply sorts
+ *     after its parent regardless of clock skew.
  *
- * M2 is from Lamport, "Time, Clocks, and the Ordering of Events" (1978). The timestamp stays close
- * to wall-clock time as in Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014). It
- * is derived from the database, so a crash cannot move it backward.
+ * `reply-sorts-after-parent` is from Lamport, "Time, Clocks, and the Ordering of Events" (1978). The timestamp stays
+ * close to wall-clock time as in Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014). It is derived from
+ * the database, so a crash cannot move it backward.
  */
 import type { SqlExecutor } from 'holdfast'
 import type { Message, ShownMessage } from './contract.ts'
@@ -21,7 +21,7 @@ import { editedBody } from './edits.ts'
 /** The maximum number of messages that one read returns. */
 const READ_MAX = 100
 
-/** Returns the timestamp for a new message (M2). */
+/** Returns the timestamp for a new message (reply-sorts-after-parent). */
 export async function nextTimestamp(tx: SqlExecutor): Promise<number> {
   const { rows } = await tx.query<{ latest: number }>(
     'select coalesce(max(hlc), 0)::float8 as latest from messages',
@@ -36,7 +36,7 @@ export async function isShown(tx: SqlExecutor, id: string): Promise<boolean> {
 }
 
 /**
- * Stores a message. Unless it must wait for its parent (M1), also shows it and the replies that
+ * Stores a message. Unless it must wait for its parent (parent-is-shown-first), also shows it and the replies that
  * were waiting for it.
  *
  * Two sites can accept the same ID, as when a client retries at another one. All keep the earlier copy.

@@ -6,8 +6,8 @@
  * acknowledged, to check that the market returns the same order ID.
  *
  * Invariants:
- *   L1. At most `ordersPerSecond` orders start per second, and at most 50 are in flight.
- *   L2. All attempts of an order use the same key. An order is abandoned after 100 attempts.
+ *   order-rate-is-bounded: At most `ordersPerSecond` orders start per second, and at most 50 are in flight.
+ *   one-key-per-order: All attempts of an order use the same key. An order is abandoned after 100 attempts.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { z } from 'zod'

@@ -100,33 +100,45 @@ test('holdfast console with two instances', async (t) => {
     assert.equal((await attached.send('POST /api/faults/set', fault)).status, 404)
   })
 
-  await t.test('M1, M2: a read-only token changes nothing and reads no payloads', async () => {
-    const letters = { service: 'shop', edge: 'shop>stock' }
-    await eventually(async () => {
-      const preview = await attached.call('GET /api/dead-letters/preview', letters)
-      assert.deepEqual(
-        preview.letters.map(({ lastError }) => lastError.startsWith('HF_EVENT_EXPIRED')),
-        [true, true, true],
-      )
-    })
+  await t.test(
+    'admin-token-is-checked-first, read-only-admins-cannot-write: a read-only token changes nothing and reads no payloads',
+    async () => {
+      const letters = { service: 'shop', edge: 'shop>stock' }
+      await eventually(async () => {
+        const preview = await attached.call('GET /api/dead-letters/preview', letters)
+        assert.deepEqual(
+          preview.letters.map(({ lastError }) => lastError.startsWith('HF_EVENT_EXPIRED')),
+          [true, true, true],
+        )
+      })
 
-    assert.equal((await admin('x'.repeat(32), 'poll', {})).status, 401)
-    assert.equal((await admin('', 'poll', {})).status, 401)
-    assert.equal((await admin(READ, 'workflows.cancel', workflow('good'))).status, 403)
-    assert.equal((await admin(READ, 'deadLetters.redrive', letters)).status, 403)
-    assert.equal(
-      (await admin(READ, 'deadLetters.skip', { ...letters, id: 'x', reason: 'x' })).status,
-      403,
-    )
-    assert.equal((await admin(WRITE, 'deadLetters.redrive', { ...letters, key: 'x' })).status, 400)
-    for (const [method, body] of [
-      ['deadLetters.preview', letters],
-      ['workflows.show', workflow('good')],
-    ] as const) {
-      assert.match(await (await admin(WRITE, method, body)).text(), /"payload":\{"id"|"input":"\{/)
-      assert.doesNotMatch(await (await admin(READ, method, body)).text(), /"payload":\{|"input":"/)
-    }
-  })
+      assert.equal((await admin('x'.repeat(32), 'poll', {})).status, 401)
+      assert.equal((await admin('', 'poll', {})).status, 401)
+      assert.equal((await admin(READ, 'workflows.cancel', workflow('good'))).status, 403)
+      assert.equal((await admin(READ, 'deadLetters.redrive', letters)).status, 403)
+      assert.equal(
+        (await admin(READ, 'deadLetters.skip', { ...letters, id: 'x', reason: 'x' })).status,
+        403,
+      )
+      assert.equal(
+        (await admin(WRITE, 'deadLetters.redrive', { ...letters, key: 'x' })).status,
+        400,
+      )
+      for (const [method, body] of [
+        ['deadLetters.preview', letters],
+        ['workflows.show', workflow('good')],
+      ] as const) {
+        assert.match(
+          await (await admin(WRITE, method, body)).text(),
+          /"payload":\{"id"|"input":"\{/,
+        )
+        assert.doesNotMatch(
+          await (await admin(READ, method, body)).text(),
+          /"payload":\{|"input":"/,
+        )
+      }
+    },
+  )
 
   await t.test('redrives only the dead letters with one cause', async () => {
     const { groups } = await attached.call('GET /api/dead-letters')

@@ -8,9 +8,9 @@
  * `checkEdgeLog` reads the file.
  *
  * Invariants:
- *   W1. The monitors see exactly what is passed to the network and what is received from it.
- *   W2. A slow machine causes no violation. Where two timestamps are possible, the more lenient one
- *       is used.
+ *   monitors-see-exact-traffic: The monitors see exactly what is passed to the network and what is received from it.
+ *   slow-machine-causes-no-violation: A slow machine causes no violation. Where two timestamps are possible, the more
+ *     lenient one is used.
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
@@ -125,7 +125,7 @@ class EdgeMonitor {
   }
 }
 
-/** Returns the receive time of a response, adjusted for timers that fire early (W2). */
+/** Returns the receive time of a response, adjusted for timers that fire early (slow-machine-causes-no-violation). */
 function receivedAtMs(): number {
   return nodeClock.monotonicMs() - EARLY_MS
 }

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { freePorts } from '../support/free-ports.ts'
 
-test('P1: a port is not allocated twice, even if nothing listens on it yet', async () => {
+test('ports-are-allocated-once: a port is not allocated twice, even if nothing listens on it yet', async () => {
   const allocated: number[] = []
 
   for (let round = 0; round < 150; round += 1) {

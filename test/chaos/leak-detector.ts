@@ -7,10 +7,10 @@
  * file, which `assertNoLeaksReported` reads.
  *
  * Invariants:
- *   L1. A process that was asked to stop exits because its event loop is empty, not because it was
- *       forced to.
- *   L2. At that point no socket is open, including unreferenced ones. No request is in flight, and
- *       no call holds or waits for a slot.
+ *   stopped-process-exits-naturally: A process that was asked to stop exits because its event loop is empty, not
+ *     because it was forced to.
+ *   stopped-process-holds-nothing: At that point no socket is open, including unreferenced ones. No request is in
+ *     flight, and no call holds or waits for a slot.
  */
 import assert from 'node:assert/strict'
 import { subscribe } from 'node:diagnostics_channel'

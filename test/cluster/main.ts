@@ -3,9 +3,9 @@
  * `docs/design/cluster-test.md`.
  *
  * Invariants:
- *   N1. No traffic leaves the machine, because the new network namespace has no route to it.
- *   N2. Nothing outlives the test. The kernel ends every process of a PID namespace with its first
- *       one, and the data is in a file system that exists only in the mount namespace.
+ *   no-traffic-leaves-the-machine: No traffic leaves the machine, because the new network namespace has no route to it.
+ *   nothing-outlives-the-test: Nothing outlives the test. The kernel ends every process of a PID namespace with its
+ *     first one, and the data is in a file system that exists only in the mount namespace.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'

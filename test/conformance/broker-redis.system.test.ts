@@ -62,7 +62,7 @@ function createTestBroker(): TestBroker {
 
 defineBrokerSuite({ name: 'Redis', createBroker: createTestBroker })
 
-test('M2, M3: a message goes to one consumer at a time and is redelivered before the next message', async () => {
+test('queues-deliver-in-order, unacknowledged-messages-are-redelivered: a message goes to one consumer at a time and is redelivered before the next message', async () => {
   const bounds = { prefix: 'hands', service: 'inventory', messagesMax: 10, bytesMax: 1_000 }
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: noNetwork }
   const [one, other] = [1, 2].map(() => new RedisQueues(world, new URL(server?.url ?? ''), bounds))
@@ -89,7 +89,7 @@ test('M2, M3: a message goes to one consumer at a time and is redelivered before
   }
 })
 
-test('S2: a server without an append-only file is rejected, unless data loss is accepted', async (context) => {
+test('lossy-redis-is-refused: a server without an append-only file is rejected, unless data loss is accepted', async (context) => {
   const volatile = await RedisServer.start(['--appendonly', 'no'])
   context.after(() => volatile.stop())
 
@@ -108,7 +108,7 @@ test('S2: a server without an append-only file is rejected, unless data loss is 
   await running.drain()
 })
 
-test('S2: a server that evicts data is rejected, even if data loss is accepted', async (context) => {
+test('lossy-redis-is-refused: a server that evicts data is rejected, even if data loss is accepted', async (context) => {
   const cache = await RedisServer.start([
     '--maxmemory',
     '50mb',
@@ -138,7 +138,7 @@ function bodyOf(taken: ReceivedMessage | undefined): string {
   return String(Buffer.from(taken?.body ?? []))
 }
 
-test('R2: the client reconnects when the server becomes a replica', async () => {
+test('suspect-redis-connections-are-closed: the client reconnects when the server becomes a replica', async () => {
   const replica = await RedisServer.start()
   const connection = new RedisConnection(new URL(replica.url))
   const write = async (): Promise<RedisReply> => connection.command('SET', 'k', 'v')
@@ -161,7 +161,7 @@ test('R2: the client reconnects when the server becomes a replica', async () => 
   }
 })
 
-test('R2: the client reconnects when the server stops responding, even while commands are still being sent', async () => {
+test('suspect-redis-connections-are-closed: the client reconnects when the server stops responding, even while commands are still being sent', async () => {
   const port = Number(new URL(server?.url ?? '').port)
   const open = new Set<Socket>()
   const silenced = new Set<Socket>()

@@ -91,7 +91,7 @@ export function defineBrokerSuite({
       })
     })
 
-    test('R1: the outbox, the broker or the work queue retains a message until its effect is committed', async () => {
+    test('delivery-resolves-after-commit: the outbox, the broker or the work queue retains a message until its effect is committed', async () => {
       await withFixture({}, async (rig) => {
         const { database } = rig.inventory
         const [locked, release] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]

@@ -1,7 +1,8 @@
 /**
  * Tests the result of a single HTTP push delivery, including the code and effect of each failure.
- * Covers R1 and R2 of `packages/holdfast/src/core/events/transport/broker.ts`. The behavior that all
- * brokers share is tested in `broker-suite.ts`.
+ * Covers `delivery-resolves-after-commit` and `failed-delivery-rejects-in-time` of
+ * `packages/holdfast/src/core/events/transport/broker.ts`. The behavior that all brokers share is tested in
+ * `broker-suite.ts`.
  *
  * The broker delivers to a real consumer with a real database.
  */
@@ -62,13 +63,13 @@ for (const engine of engines) {
   describe(`HTTP push, ${engine.name}`, () => {
     beforeEach(() => clear(database))
 
-    test('R1: a message is acknowledged once its effect is committed', async () => {
+    test('delivery-resolves-after-commit: a message is acknowledged once its effect is committed', async () => {
       await createPushBroker().deliver('inventory', noted, 1_000)
 
       assert.deepEqual(await seen(), [1])
     })
 
-    test('R1: a duplicate is acknowledged and has no second effect', async () => {
+    test('delivery-resolves-after-commit: a duplicate is acknowledged and has no second effect', async () => {
       const broker = createPushBroker()
 
       await broker.deliver('inventory', noted, 1_000)
@@ -77,7 +78,7 @@ for (const engine of engines) {
       assert.deepEqual(await seen(), [1])
     })
 
-    test('R1: a handler that throws is rolled back and its message is not acknowledged', async () => {
+    test('delivery-resolves-after-commit: a handler that throws is rolled back and its message is not acknowledged', async () => {
       const broker = createPushBroker(() => {
         throw new RangeError('password=hunter2')
       })
@@ -132,7 +133,7 @@ const createBroker = (world: ManualWorld): Broker => {
 }
 
 describe('HTTP push, without a consumer', () => {
-  test('R2: a delivery that times out fails with an unknown effect', async () => {
+  test('failed-delivery-rejects-in-time: a delivery that times out fails with an unknown effect', async () => {
     const world = manualWorld({
       send: (_, { signal }) =>
         new Promise((_resolve, reject) => {

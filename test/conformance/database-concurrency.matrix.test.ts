@@ -64,17 +64,20 @@ onPostgres('a lock that is not granted in time fails with HF_DB_LOCK_TIMEOUT', a
   await holder
 })
 
-onPostgres('B1: the server cancels a statement at the deadline', async (database) => {
-  const slow = database.transaction({ timeoutMs: 60 }, (tx) => tx.query('select pg_sleep(60)'))
+onPostgres(
+  'database-waits-end-by-deadline: the server cancels a statement at the deadline',
+  async (database) => {
+    const slow = database.transaction({ timeoutMs: 60 }, (tx) => tx.query('select pg_sleep(60)'))
 
-  await assert.rejects(slow, failsWith('HF_DB_TIMEOUT'))
-  const running =
-    "select count(*)::int as n from pg_stat_activity where query like '%pg_sleep(60)' and state = 'active'"
-  for (;;) {
-    const { rows } = await database.query<{ n: number }>(running)
-    if (rows[0]?.n === 0) break
-  }
-})
+    await assert.rejects(slow, failsWith('HF_DB_TIMEOUT'))
+    const running =
+      "select count(*)::int as n from pg_stat_activity where query like '%pg_sleep(60)' and state = 'active'"
+    for (;;) {
+      const { rows } = await database.query<{ n: number }>(running)
+      if (rows[0]?.n === 0) break
+    }
+  },
+)
 
 onPostgres(
   'a serialization failure is retried until the transaction succeeds',
@@ -140,19 +143,22 @@ onPostgres('two transactions that deadlock both commit', async (database) => {
   assert.deepEqual((await database.query('select n from t')).rows, [{ n: 2 }, { n: 2 }])
 })
 
-onPostgres('B5: a persistent conflict fails after five attempts', async (database) => {
-  const raise = "do $$ begin raise exception 'x' using errcode = '40001'; end $$"
-  let runs = 0
+onPostgres(
+  'work-commits-at-most-once: a persistent conflict fails after five attempts',
+  async (database) => {
+    const raise = "do $$ begin raise exception 'x' using errcode = '40001'; end $$"
+    let runs = 0
 
-  const endless = database.transaction(bounds, async (tx) => {
-    runs += 1
-    await tx.query(raise).catch(() => undefined)
-    throw new RangeError('the callback hides the conflict')
-  })
+    const endless = database.transaction(bounds, async (tx) => {
+      runs += 1
+      await tx.query(raise).catch(() => undefined)
+      throw new RangeError('the callback hides the conflict')
+    })
 
-  await assert.rejects(endless, RangeError)
-  assert.equal(runs, 5)
-})
+    await assert.rejects(endless, RangeError)
+    assert.equal(runs, 5)
+  },
+)
 
 onPostgres('a connection that dies while it is idle is replaced', async (database) => {
   const { rows } = await database.query<{ pid: number }>('select pg_backend_pid() as pid')
@@ -181,7 +187,7 @@ onPostgres(
 )
 
 onPostgres(
-  'A3: a connection that dies during the commit leaves the effect unknown',
+  'failed-commit-may-be-unknown: a connection that dies during the commit leaves the effect unknown',
   async (database) => {
     // A deferred trigger runs during COMMIT and terminates the connection that is committing.
     await database.transaction(bounds, async (tx) => {
@@ -277,7 +283,7 @@ test('postgres: a wrong password, a missing database and a closed port produce d
 })
 
 onPostgres(
-  'I1: one of fifty concurrent duplicates executes, and the others get its response',
+  'transaction-begins-with-its-key: one of fifty concurrent duplicates executes, and the others get its response',
   async (database) => {
     await migrate(database, [])
     const inboxKey = { scope: 'call:payments.authorize:orders', id: 'order-1' }
@@ -296,22 +302,27 @@ onPostgres(
   },
 )
 
-onPostgres('I1: when the first duplicate fails, the next one executes', async (database) => {
-  await migrate(database, [])
-  const inboxKey = { scope: 's', id: 'i' }
-  let failures = 0
-  const attempt = async (): Promise<string> =>
-    database.transaction(bounds, async (tx) => {
-      if (!(await claim(tx, inboxKey))) return 'replayed'
-      failures += 1
-      if (failures <= 3) throw new RangeError('crashed')
-      return 'executed'
-    })
+onPostgres(
+  'transaction-begins-with-its-key: when the first duplicate fails, the next one executes',
+  async (database) => {
+    await migrate(database, [])
+    const inboxKey = { scope: 's', id: 'i' }
+    let failures = 0
+    const attempt = async (): Promise<string> =>
+      database.transaction(bounds, async (tx) => {
+        if (!(await claim(tx, inboxKey))) return 'replayed'
+        failures += 1
+        if (failures <= 3) throw new RangeError('crashed')
+        return 'executed'
+      })
 
-  const results = await Promise.allSettled(Array.from({ length: 20 }, attempt))
+    const results = await Promise.allSettled(Array.from({ length: 20 }, attempt))
 
-  const values = results.map((result) => (result.status === 'fulfilled' ? result.value : 'failed'))
-  assert.equal(values.filter((value) => value === 'failed').length, 3)
-  assert.equal(values.filter((value) => value === 'executed').length, 1)
-  assert.equal(values.filter((value) => value === 'replayed').length, 16)
-})
+    const values = results.map((result) =>
+      result.status === 'fulfilled' ? result.value : 'failed',
+    )
+    assert.equal(values.filter((value) => value === 'failed').length, 3)
+    assert.equal(values.filter((value) => value === 'executed').length, 1)
+    assert.equal(values.filter((value) => value === 'replayed').length, 16)
+  },
+)

@@ -1,5 +1,5 @@
 /**
- * Tests N1: a value makes the round trip through the database identically on every engine.
+ * Tests `values-convert-as-in-pg`: a value makes the round trip through the database identically on every engine.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -55,7 +55,7 @@ const values: readonly (readonly [sql: string, value: unknown])[] = [
 ]
 
 for (const engine of engines) {
-  test(`${engine.name}: N1: every type is decoded to the same JavaScript value`, async () => {
+  test(`${engine.name}: values-convert-as-in-pg: every type is decoded to the same JavaScript value`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
 
@@ -65,7 +65,7 @@ for (const engine of engines) {
     }
   })
 
-  test(`${engine.name}: N1: every parameter is encoded as pg would encode it`, async () => {
+  test(`${engine.name}: values-convert-as-in-pg: every parameter is encoded as pg would encode it`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     const bytes = new Uint8Array([0, 255, 16])

@@ -93,7 +93,7 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'B2: an error that the callback ignores does not cause a silent rollback',
+  'every-transaction-has-an-outcome: an error that the callback ignores does not cause a silent rollback',
   async (database) => {
     const ignoringError = database.transaction(bounds, async (tx) => {
       await tx.query('insert into t values (1)')
@@ -136,7 +136,7 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'B2: a statement that is rejected before it is sent prevents the commit',
+  'every-transaction-has-an-outcome: a statement that is rejected before it is sent prevents the commit',
   async (database) => {
     const failures = [
       // This exceeds the limit on queued statements.
@@ -213,7 +213,7 @@ testOnEachEngine('a read-only transaction allows reads and rejects writes', asyn
 })
 
 testOnEachEngine(
-  'B3: the executor rejects statements after its transaction has ended',
+  'ended-transaction-rejects-statements: the executor rejects statements after its transaction has ended',
   async (database) => {
     const late = await database.transaction(bounds, async (tx) => ({ tx }))
 
@@ -222,7 +222,7 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'B6: using the database directly inside its own transaction fails with HF_DB_OUTSIDE_TRANSACTION',
+  'transactions-forbid-direct-database-use: using the database directly inside its own transaction fails with HF_DB_OUTSIDE_TRANSACTION',
   async (database) => {
     const nested = database.transaction(bounds, async () => database.query('select 1'))
     const twice = database.transaction(bounds, async () =>

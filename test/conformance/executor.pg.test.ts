@@ -1,7 +1,7 @@
 /**
  * Conformance suite for the SQL libraries whose caller-managed transactions Holdfast accepts.
- * Covers X1 to X3 of `packages/holdfast/src/core/db/sql-clients/executor.ts` and T1 to
- * T5 of `packages/holdfast/src/core/transaction/external-transaction.ts`.
+ * Covers the invariants of `packages/holdfast/src/core/db/sql-clients/executor.ts` and
+ * `packages/holdfast/src/core/transaction/external-transaction.ts`.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
@@ -74,7 +74,7 @@ for (const library of await openSqlLibraries(url)) {
       await library.transaction((tx) => tx.query('truncate hf.outbox, hf.inbox'))
     })
 
-    test('T1: an emitted event is in the outbox after the caller commits', async () => {
+    test('events-commit-with-the-caller: an emitted event is in the outbox after the caller commits', async () => {
       const step = { key: 'it\'s "k" é 🙂 $1', n: 1.5 }
 
       await library.transaction((tx) => outbox(tx, 'placed', step))
@@ -85,7 +85,7 @@ for (const library of await openSqlLibraries(url)) {
       ])
     })
 
-    test('T1: an emitted event is discarded if the caller rolls back, fully or to a savepoint', async () => {
+    test('events-commit-with-the-caller: an emitted event is discarded if the caller rolls back, fully or to a savepoint', async () => {
       const rolledBack = library.transaction(async (tx) => {
         await outbox(tx, 'placed', { key: 'a', n: 1 })
         throw new RangeError('no')
@@ -103,7 +103,7 @@ for (const library of await openSqlLibraries(url)) {
       ])
     })
 
-    test('T4: emitting fails when the backlog is full', async () => {
+    test('backlog-limits-cover-external-transactions: emitting fails when the backlog is full', async () => {
       const { world, outbox: full } = createBoundedOutbox({ maxEvents: 2 })
       const emit = (): Promise<unknown> =>
         library.transaction((tx) => full(tx, 'placed', { key: 'a', n: 1 }))
@@ -120,7 +120,7 @@ for (const library of await openSqlLibraries(url)) {
       assert.equal((await emitted()).length, 1)
     })
 
-    test('T4: with overflow set to drop, the transaction commits and reports the edges that dropped the event', async () => {
+    test('backlog-limits-cover-external-transactions: with overflow set to drop, the transaction commits and reports the edges that dropped the event', async () => {
       const { outbox: full } = createBoundedOutbox({ maxEvents: 1, overflow: 'drop' })
       const emit = (): Promise<unknown> =>
         library.transaction((tx) => full(tx, 'placed', { key: 'a', n: 1 }))
@@ -132,7 +132,7 @@ for (const library of await openSqlLibraries(url)) {
       assert.equal((await emitted()).length, 1)
     })
 
-    test('T2: work runs once per key, and later calls get the stored result', async () => {
+    test('work-applies-once-per-key: work runs once per key, and later calls get the stored result', async () => {
       let runs = 0
       const work = async (): Promise<{ n: number }> => ({ n: (runs += 1) })
 
@@ -143,7 +143,7 @@ for (const library of await openSqlLibraries(url)) {
       assert.deepEqual(second, { value: { n: 1 }, isReplayed: true })
     })
 
-    test('T2: work runs again if its transaction was rolled back', async () => {
+    test('work-applies-once-per-key: work runs again if its transaction was rolled back', async () => {
       const rolledBack = library.transaction(async (tx) => {
         await runOnce(tx, 'charge o1', async () => 'first')
         throw new RangeError('no')
@@ -157,7 +157,7 @@ for (const library of await openSqlLibraries(url)) {
       assert.deepEqual(again, { value: 'second', isReplayed: false })
     })
 
-    test('T5: canceling a key prevents its work from running, but does not undo completed work', async () => {
+    test('canceled-key-never-runs: canceling a key prevents its work from running, but does not undo completed work', async () => {
       await library.transaction((tx) => runOnce(tx, 'charge o1', done))
 
       const late = await library.transaction((tx) => cancelKey(tx, 'charge o1'))
@@ -171,7 +171,7 @@ for (const library of await openSqlLibraries(url)) {
       )
     })
 
-    test('X2: rowCount counts the affected rows, even when none are returned', async () => {
+    test('row-count-means-affected-rows: rowCount counts the affected rows, even when none are returned', async () => {
       const counts = await library.transaction(async (tx) => {
         const claim = `insert into hf.inbox (id, kind) select hf.inbox_id('s', n::text), n
           from generate_series(1, 3) as n on conflict do nothing`
@@ -184,7 +184,7 @@ for (const library of await openSqlLibraries(url)) {
       assert.deepEqual(counts, [3, 0, 3])
     })
 
-    test('X3: using it inside a Holdfast transaction fails with HF_DB_OUTSIDE_TRANSACTION and sends nothing', async () => {
+    test('nothing-sent-from-other-transactions: using it inside a Holdfast transaction fails with HF_DB_OUTSIDE_TRANSACTION and sends nothing', async () => {
       await library.transaction(async (externalTx) => {
         const inside = holdfast.transaction({ timeoutMs: 120_000 }, async (tx) => {
           await tx.query('select 1')
@@ -204,7 +204,7 @@ for (const library of await openSqlLibraries(url)) {
   })
 }
 
-test('X1: postgres.js sends arrays even when fetch_types is disabled', async () => {
+test('statements-stay-in-given-transaction: postgres.js sends arrays even when fetch_types is disabled', async () => {
   const client = postgres(url, { max: 1, fetch_types: false })
   const words = ['a', 'b"c', String.raw`d\e`, '{f,g}', null]
 
@@ -217,7 +217,7 @@ test('X1: postgres.js sends arrays even when fetch_types is disabled', async () 
   assert.deepEqual(row, { words })
 })
 
-test('X1: postgres.js does not encode the text for a JSON column again', async () => {
+test('statements-stay-in-given-transaction: postgres.js does not encode the text for a JSON column again', async () => {
   const client = postgres(url, { max: 1 })
 
   const { rows } = await client.begin((tx) =>

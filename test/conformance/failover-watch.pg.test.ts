@@ -84,20 +84,24 @@ const write = (database: Database): Promise<string> =>
 const writeOnAll = (database: Database): Promise<string[]> =>
   Promise.all(Array.from({ length: POOL_SIZE }, () => write(database)))
 
-test('F1: a slow statement on the current primary is not interrupted', TEST, async () => {
-  await using pool = await openBehindAddress(primary.url)
-  await using holder = await openBehindAddress(primary.url)
-  const lock = 'select pg_advisory_xact_lock(1)'
+test(
+  'only-replaced-servers-are-interrupted: a slow statement on the current primary is not interrupted',
+  TEST,
+  async () => {
+    await using pool = await openBehindAddress(primary.url)
+    await using holder = await openBehindAddress(primary.url)
+    const lock = 'select pg_advisory_xact_lock(1)'
 
-  const { waiting } = await holder.database.transaction(LONG, async (tx) => {
-    await tx.query(lock)
-    const slow = outside(() => pool.database.query(lock, [], LONG))
-    await eventually(() => pool.state.accepted >= 3, 'two probes have connected')
-    return { waiting: slow }
-  })
+    const { waiting } = await holder.database.transaction(LONG, async (tx) => {
+      await tx.query(lock)
+      const slow = outside(() => pool.database.query(lock, [], LONG))
+      await eventually(() => pool.state.accepted >= 3, 'two probes have connected')
+      return { waiting: slow }
+    })
 
-  assert.equal((await waiting).rowCount, 1)
-})
+    assert.equal((await waiting).rowCount, 1)
+  },
+)
 
 test('one rejected write replaces all connections to a former primary', TEST, async () => {
   await using pool = await openBehindAddress(standby.url)
@@ -119,15 +123,19 @@ test('a connection attempt that hangs is repeated when the server is back', TEST
   assert.equal(await outcome, 'ok')
 })
 
-test('F3: connections that hang are replaced once a new primary accepts writes', TEST, async () => {
-  await using pool = await openBehindAddress(primary.url)
-  await pool.fill()
-  pool.hang()
-  const hanging = write(pool.database)
+test(
+  'replaced-servers-are-not-reused: connections that hang are replaced once a new primary accepts writes',
+  TEST,
+  async () => {
+    await using pool = await openBehindAddress(primary.url)
+    await pool.fill()
+    pool.hang()
+    const hanging = write(pool.database)
 
-  await standby.promote()
-  pool.state.target = standby.url
+    await standby.promote()
+    pool.state.target = standby.url
 
-  assert.equal(await hanging, 'HF_DB_UNREACHABLE')
-  assert.deepEqual(await writeOnAll(pool.database), ['ok', 'ok', 'ok', 'ok'])
-})
+    assert.equal(await hanging, 'HF_DB_UNREACHABLE')
+    assert.deepEqual(await writeOnAll(pool.database), ['ok', 'ok', 'ok', 'ok'])
+  },
+)

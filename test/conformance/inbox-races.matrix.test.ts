@@ -180,7 +180,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
     assert.equal(rig.runs, 1)
   })
 
-  test(`${isolation}: I5: a compensation waits for the original, and sees its commit`, async () => {
+  test(`${isolation}: command-rows-need-key-lock: a compensation waits for the original, and sees its commit`, async () => {
     const rig = await openRig(isolation)
     const original = await rig.hold(succeed)
     const found = rig.cancel()
@@ -192,7 +192,7 @@ for (const isolation of ['read committed', 'serializable'] as const) {
     assert.equal(await found, 'committed')
   })
 
-  test(`${isolation}: I5: a command waits for a tombstone that is being written, and does not run`, async () => {
+  test(`${isolation}: command-rows-need-key-lock: a command waits for a tombstone that is being written, and does not run`, async () => {
     const rig = await openRig(isolation)
     const [isLocked, mayEnd] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
     const cancellation = executeTransaction(rig.newInstance(), TIMEOUT_MS, async (tx) => {
@@ -241,7 +241,7 @@ test('a duplicate that polls just after a rollback lets the original store its b
   assert.deepEqual([(await duplicate).body, rig.runs], ['refused', 1])
 })
 
-test('K2: a duplicate on the same instance stops waiting, and does not block later ones', async () => {
+test('key-wait-is-bounded: a duplicate on the same instance stops waiting, and does not block later ones', async () => {
   const rig = await openRig('read committed')
   const instance = rig.newInstance()
   const original = await rig.hold(succeed, instance)
@@ -255,7 +255,7 @@ test('K2: a duplicate on the same instance stops waiting, and does not block lat
   assert.deepEqual([(await later).isReplayed, rig.runs], [true, 1])
 })
 
-test('O2: if another instance takes the key before a business error is stored, both get its response', async () => {
+test('business-error-is-stored: if another instance takes the key before a business error is stored, both get its response', async () => {
   const rig = await openRig('read committed')
   const original = await rig.hold(refuseAfterError)
   rig.resume()
@@ -289,7 +289,7 @@ test('the primary key rolls a command back if its row was written without the lo
   assert.deepEqual([(await rig.send(succeed)).body, await rig.countWrites()], ['other', 0])
 })
 
-test('O2: a business error of a command without a key rolls back its writes', async () => {
+test('business-error-is-stored: a business error of a command without a key rolls back its writes', async () => {
   const rig = await openRig('read committed')
 
   const options = { claim: undefined, timeoutMs: TIMEOUT_MS }
@@ -298,7 +298,7 @@ test('O2: a business error of a command without a key rolls back its writes', as
   assert.deepEqual([status, await rig.countWrites()], [422, 0])
 })
 
-test('O2: a handler that has refused can add no write to the transaction that stores its response', async () => {
+test('business-error-is-stored: a handler that has refused can add no write to the transaction that stores its response', async () => {
   const rig = await openRig('read committed')
   let leftRunning: Promise<unknown> = Promise.resolve()
 

@@ -49,7 +49,7 @@ for (const engine of engines) {
     assert.match(inboxId(scope, timed), /^0190c2f17a3b[0-9a-f]{20}$/)
   })
 
-  test(`${engine.name}: I3: a stored response is returned byte for byte`, async () => {
+  test(`${engine.name}: replays-are-byte-identical: a stored response is returned byte for byte`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [])
@@ -73,7 +73,7 @@ for (const engine of engines) {
     assert.equal(await findRecord(database, { ...inboxKey, scope: 'other' }), undefined)
   })
 
-  test(`${engine.name}: I1: a claim is rolled back with its transaction`, async () => {
+  test(`${engine.name}: transaction-begins-with-its-key: a claim is rolled back with its transaction`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [])
@@ -116,7 +116,7 @@ for (const engine of engines) {
     assert.equal(runs, 0)
   })
 
-  test(`${engine.name}: I3: the response is stored with the effect, even if the process crashes right after the commit`, async () => {
+  test(`${engine.name}: replays-are-byte-identical: the response is stored with the effect, even if the process crashes right after the commit`, async () => {
     await using fresh = await engine.fresh()
     const database = await eventDatabase(fresh)
     const { system, orders: service } = eventSystem()

@@ -1,5 +1,5 @@
 /**
- * Tests E2: every result that the simulator's single database session gives to interleaved
+ * Tests `interleavings-are-realistic`: every result that the simulator's single database session gives to interleaved
  * transactions is one that PostgreSQL also gives.
  *
  * Transactions of random statements are interleaved in a random order. Each statement that the
@@ -196,7 +196,7 @@ describe('the interleaver compared with a real server', () => {
     assert.deepEqual(reply, simulated === '40P01' ? '55P03' : simulated, description)
   }
 
-  test('E2: PostgreSQL returns the same result as the interleaver at every step', async () => {
+  test('interleavings-are-realistic: PostgreSQL returns the same result as the interleaver at every step', async () => {
     for (let schedule = 1; schedule <= SCHEDULES; schedule += 1) {
       const stream = new RandomStream(schedule, 'schedule')
       const pick: RandomInt = (below) => Math.floor(stream.float() * below)

@@ -86,7 +86,7 @@ describe('leases on etcd', () => {
     await assert.rejects(write(database, old, 'select 1'), { code: 'HF_LEASE_LOST' })
   })
 
-  test('E1, E2: tokens increase from PostgreSQL to etcd, to an emptied etcd and back', async () => {
+  test('tokens-increase-across-stores, stores-respect-each-other: tokens increase from PostgreSQL to etcd, to an emptied etcd and back', async () => {
     const database = await freshPostgresUrl()
     await using first = await startCandidate({ database, ttl: '10m' })
     const tokens = [(await first.term(1)).token]

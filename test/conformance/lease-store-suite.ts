@@ -75,7 +75,7 @@ function testOwnership(subject: LeaseStoreSubject, create: (holder: string) => L
 }
 
 function testTokens(subject: LeaseStoreSubject, create: (holder: string) => LeaseStore): void {
-  test('L3: any holder can acquire an expired lease, and gets a higher token', async () => {
+  test('lease-tokens-never-decrease: any holder can acquire an expired lease, and gets a higher token', async () => {
     const [first, second] = [create('a'), create('b')]
     const [before] = await first.acquire(['x'])
     await subject.expire()
@@ -90,7 +90,7 @@ function testTokens(subject: LeaseStoreSubject, create: (holder: string) => Leas
     assert.deepEqual(await first.acquire(['x']), [])
   })
 
-  test('L4: a released lease is available immediately, and its token keeps increasing', async () => {
+  test('lease-rows-are-never-deleted: a released lease is available immediately, and its token keeps increasing', async () => {
     const [first, second] = [create('a'), create('b')]
     const leases = await first.acquire(['x'])
 
@@ -117,14 +117,14 @@ function testClocks(subject: LeaseStoreSubject, create: (holder: string) => Leas
       () => {},
     )
 
-  test('L1: process clocks do not affect expiry', async () => {
+  test('database-clock-expires-leases: process clocks do not affect expiry', async () => {
     await skewed('behind', -3_600_000).acquire(['x'])
 
     assert.deepEqual(await create('b').acquire(['x']), [])
     assert.deepEqual(await skewed('ahead', 3_600_000).acquire(['x']), [])
   })
 
-  test('L2: a holder measures its deadline from before the request and stops before the lease expires', async () => {
+  test('holder-stops-before-expiry: a holder measures its deadline from before the request and stops before the lease expires', async () => {
     const world = manualWorld()
     const slow = subject.createStore('a', world.clock, () => world.advance(2_000))
 

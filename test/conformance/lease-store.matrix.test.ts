@@ -46,7 +46,7 @@ for (const engine of engines) {
       expire,
     })
 
-    test('L3: a renewal keeps the token and extends the lease', async () => {
+    test('lease-tokens-never-decrease: a renewal keeps the token and extends the lease', async () => {
       const store = createStore('a')
       const [before] = await store.acquire(['x'])
       await database.query(`update hf.lease set expires_at = clock_timestamp() + interval '1 s'`)
@@ -60,7 +60,7 @@ for (const engine of engines) {
       assert.deepEqual(rows, [{ longer: true }])
     })
 
-    test('L5: the high bits of a token contain the WAL timeline', async () => {
+    test('failover-never-reissues-tokens: the high bits of a token contain the WAL timeline', async () => {
       const [lease] = await createStore('a').acquire(['x'])
 
       assert.equal(lease?.token, (1n << 32n) + 1n)
@@ -120,7 +120,7 @@ for (const engine of engines) {
       )
     })
 
-    test('L6: a takeover waits for a fenced transaction, but a renewal does not', async () => {
+    test('renewals-never-wait-for-fences: a takeover waits for a fenced transaction, but a renewal does not', async () => {
       const [first, second] = [createStore('a'), createStore('b')]
       await first.acquire(['x'])
       const events: string[] = []

@@ -107,7 +107,7 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'M2: an applied file that has changed is rejected, and the error names it',
+  'applied-files-are-immutable: an applied file that has changed is rejected, and the error names it',
   async (database) => {
     await migrate(database, [first])
     const changed = { ...first, sql: 'create table orders (id uuid);\n' }
@@ -124,7 +124,7 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'M5: an older release starts on a newer schema and reports the newer migrations',
+  'newer-migrations-are-tolerated: an older release starts on a newer schema and reports the newer migrations',
   async (database) => {
     await migrate(database, [first, second])
     await database.query(
@@ -148,7 +148,7 @@ testOnEachEngine(
 )
 
 if (engines.includes(postgres)) {
-  test('M5: a host that is older than its schema reports this in its ready event', async () => {
+  test('newer-migrations-are-tolerated: a host that is older than its schema reports this in its ready event', async () => {
     await using fresh = await postgres.fresh()
     await migrate(openDatabase(fresh, world), [first, second])
     const service = paymentsService()
@@ -178,7 +178,7 @@ if (engines.includes(postgres)) {
 }
 
 testOnEachEngine(
-  'M2: a missing applied file and an out-of-order file are both rejected',
+  'applied-files-are-immutable: a missing applied file and an out-of-order file are both rejected',
   async (database) => {
     const third: Migration = { number: 3, name: 'third', sql: 'select 1' }
     await migrate(
@@ -202,7 +202,7 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'M3: a failing file is rolled back, and the error gives the line number',
+  'failed-file-leaves-no-changes: a failing file is rolled back, and the error gives the line number',
   async (database) => {
     const broken: Migration = {
       number: 2,
@@ -223,7 +223,7 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'M1: a file that would end its transaction is not run, so that restarts cannot repeat it',
+  'migrations-apply-at-most-once: a file that would end its transaction is not run, so that restarts cannot repeat it',
   async (database) => {
     const table = { ...first, sql: 'create table price as select 1 as cents' }
     const update = 'update price set cents = cents * 100'
@@ -244,7 +244,7 @@ testOnEachEngine(
 )
 
 testOnEachEngine(
-  'M4: settings that a file changes do not affect the next file or handlers',
+  'migration-settings-are-reset: settings that a file changes do not affect the next file or handlers',
   async (database) => {
     const settings = async (): Promise<unknown[]> => {
       const { rows } = await database.query(
@@ -270,7 +270,7 @@ testOnEachEngine(
 )
 
 if (engines.includes(postgres)) {
-  test('postgres: M1: eight concurrent processes apply each file once', async () => {
+  test('postgres: migrations-apply-at-most-once: eight concurrent processes apply each file once', async () => {
     await using fresh = await postgres.fresh()
     const database = openDatabase(fresh, world)
 

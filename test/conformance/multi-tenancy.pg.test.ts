@@ -72,7 +72,7 @@ async function start(t: TestContext, system = notesSystem()): Promise<Running> {
 const lengthOf = ([, rows]: [number, unknown]): number => (Array.isArray(rows) ? rows.length : -1)
 
 test(
-  'T1: concurrent tenants see only their rows in commands, queries, calls and subscriptions',
+  'handlers-run-as-their-tenant: concurrent tenants see only their rows in commands, queries, calls and subscriptions',
   { timeout: 120_000 },
   async (t) => {
     const { send, database } = await start(t)
@@ -110,7 +110,7 @@ test('a dead letter keeps its principal when it is redriven', { timeout: 120_000
   assert.deepEqual(await send('a', '/history'), [200, [{ id: 'n1', author: 'ada', tenant: 'a' }]])
 })
 
-test('T1, T2: savepoints, role changes and a missing tenant do not widen access', async (t) => {
+test('handlers-run-as-their-tenant, tenant-settings-are-transaction-local: savepoints, role changes and a missing tenant do not widen access', async (t) => {
   const { send, database } = await start(t)
   await Promise.all(['a', 'b'].map(async (tenant) => send(tenant, '/notes', { id: 'n1' })))
   const service = { tenancy: { role: 'notes_tenant' } }
@@ -143,7 +143,7 @@ test('T1, T2: savepoints, role changes and a missing tenant do not widen access'
   assert.deepEqual(rows, [{ role: 'none', tenant: '' }])
 })
 
-test('T3: a role that row-level security does not restrict stops the service from starting', async (t) => {
+test('unsafe-tenant-role-prevents-start: a role that row-level security does not restrict stops the service from starting', async (t) => {
   const { database } = await start(t)
   const [notes] = notesSystem().services
   assert.ok(notes !== undefined)
@@ -159,7 +159,7 @@ test('T3: a role that row-level security does not restrict stops the service fro
   await assert.rejects(verify('notes_tenant'), /does not enable row-level security/)
 })
 
-test('T3: a service does not start if a cached plan could contain the tenant', async (t) => {
+test('unsafe-tenant-role-prevents-start: a service does not start if a cached plan could contain the tenant', async (t) => {
   const { database } = await start(t)
   const [notes] = notesSystem().services
   assert.ok(notes !== undefined)
@@ -177,7 +177,7 @@ test('T3: a service does not start if a cached plan could contain the tenant', a
   await assert.rejects(verifyTenancy(notes, database), /wrapped\(\) is IMMUTABLE/)
 })
 
-test('T5: startup and doctor report a view that shows the rows of all tenants', async (t) => {
+test('tenant-leaks-are-only-reported: startup and doctor report a view that shows the rows of all tenants', async (t) => {
   const { database, environment } = await start(t)
   await database.query('create view all_notes as select * from note')
   await database.query('grant select on all_notes to notes_tenant')

@@ -122,7 +122,7 @@ describe('certificate rotation', { concurrency: true }, () => {
       const payments = await rig.start('payments', pairs.payments, [oldCa, newCa])
       const { outcomes } = await startSlowRequests(orders, payments)
 
-      // A broken key must not delay the change of trust (C3).
+      // A broken key must not delay the change of trust (authorities-reload-independently).
       const name = side === 'server' ? 'payments' : 'orders'
       rig.volumes.write(name, { ...pairs[name], key: '' }, [newCa])
 

@@ -1,6 +1,6 @@
 /**
- * Tests query builders as a service's database, on each engine and in the simulator. Covers D1 to
- * D3 of `drizzle.ts`, and K1 and K2 of `kysely.ts`, both in
+ * Tests query builders as a service's database, on each engine and in the simulator. Covers the
+ * invariants of `drizzle.ts` and `kysely.ts`, both in
  * `packages/holdfast/src/services/sql-clients`.
  */
 import assert from 'node:assert/strict'
@@ -108,7 +108,7 @@ async function withTransaction<T>(
 
 for (const engine of engines) {
   describe(`query builders on ${engine.name}`, () => {
-    test('D3: Drizzle reads back what it wrote, even when joined tables share column names', async () => {
+    test('drizzle-behaves-like-node-postgres: Drizzle reads back what it wrote, even when joined tables share column names', async () => {
       await using fresh = await engine.fresh()
 
       const joined = await withTransaction(fresh, async (executor) => {
@@ -141,7 +141,7 @@ for (const engine of engines) {
       assert.deepEqual(counted, { command: 'SELECT', rowCount: 1, rows: [{ n: 2 }] })
     })
 
-    test('K2: a handler cannot begin a second transaction', async () => {
+    test('kysely-transaction-throws: a handler cannot begin a second transaction', async () => {
       await using fresh = await engine.fresh()
 
       const attempts = withTransaction(fresh, async (executor) => {
@@ -159,7 +159,7 @@ for (const engine of engines) {
   })
 }
 
-test('D3: the simulated database supports array-mode rows and returns dates in PostgreSQL text format', async () => {
+test('drizzle-behaves-like-node-postgres: the simulated database supports array-mode rows and returns dates in PostgreSQL text format', async () => {
   const memory = await openPgliteMemory({ isExact: false })
 
   const { rows } = memory.query(

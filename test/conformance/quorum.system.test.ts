@@ -119,7 +119,7 @@ async function assertBoundedWithoutQuorum(url: string, prefix: string): Promise<
   await untilAcknowledged(() => insert(database, `${prefix} again`))
 }
 
-test('G2, G3: without a quorum, writes fail, reads continue and waiting backends are bounded', () =>
+test('closing-abandons-writes, overdue-commits-keep-gate-closed: without a quorum, writes fail, reads continue and waiting backends are bounded', () =>
   assertBoundedWithoutQuorum(appUrl, 'direct'))
 
 test('the same holds behind PgBouncer in transaction mode', async () => {
@@ -151,7 +151,7 @@ test('startup fails while the standby is down, and restarts add no waiting backe
   assert.equal(await countWaiting(primary.url), 1)
 })
 
-test('W1: a canceled wait is not acknowledged, whatever the role and the handler set', async () => {
+test('commits-are-checked-for-quorum: a canceled wait is not acknowledged, whatever the role and the handler set', async () => {
   await using database = open()
   await using _ = await loseStandby()
   const outcome = outcomeOf(
@@ -167,7 +167,7 @@ test('W1: a canceled wait is not acknowledged, whatever the role and the handler
   assert.equal(await outcome, 'HF_DB_COMMIT_UNKNOWN unknown')
 })
 
-test('W1: a commit that is released by emptying synchronous_standby_names is not acknowledged', async () => {
+test('commits-are-checked-for-quorum: a commit that is released by emptying synchronous_standby_names is not acknowledged', async () => {
   await using database = open()
   await using _ = await loseStandby()
   const released = outcomeOf(insert(database, 'released'))
@@ -210,7 +210,7 @@ async function acknowledgedPaths(durability: 'quorum' | 'server'): Promise<reado
   return (await Promise.all(results)).flat()
 }
 
-test('U1: nothing acts on commits that only a restarted primary has', async () => {
+test('writes-need-the-quorum: nothing acts on commits that only a restarted primary has', async () => {
   {
     await using _ = await loseStandby()
     await queryOnce(

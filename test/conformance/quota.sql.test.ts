@@ -17,7 +17,7 @@ import { engines, postgres } from '../support/databases.ts'
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
 for (const engine of engines) {
-  test(`${engine.name}: R1: a caller is limited to its burst, and a rejection includes the time to wait`, async () => {
+  test(`${engine.name}: rate-holds-across-instances: a caller is limited to its burst, and a rejection includes the time to wait`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [])
@@ -41,7 +41,7 @@ for (const engine of engines) {
 }
 
 if (engines.includes(postgres)) {
-  test('R1: a hundred concurrent requests share one burst across all instances', async () => {
+  test('rate-holds-across-instances: a hundred concurrent requests share one burst across all instances', async () => {
     await using fresh = await postgres.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [])

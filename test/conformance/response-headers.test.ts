@@ -55,7 +55,7 @@ test('responses report the remaining quota, including when the request is reject
     assert.equal(headers['ratelimit-policy'], '"caller";q=2;w=200')
 })
 
-test('T1: no rate limit header is sent unless the service has a quota', async () => {
+test('no-quota-means-no-headers: no rate limit header is sent unless the service has a quota', async () => {
   const [response] = await sendCharges({}, 1)
 
   const reported = Object.keys(response?.headers ?? {}).filter((name) =>

@@ -114,7 +114,7 @@ async function start(tenancy: BillingTenancy, settings = {}) {
   }
 }
 
-test('U7: a webhook must derive its tenant or state that it has none', () => {
+test('anonymous-entry-points-are-listed: a webhook must derive its tenant or state that it has none', () => {
   assert.throws(() => declareBilling({}), /the webhook 'paid' has no tenant.*tenancy\.webhooks/)
   assert.throws(
     () => declareBilling({ withoutTenant: ['payed'] }),
@@ -127,7 +127,7 @@ test('U7: a webhook must derive its tenant or state that it has none', () => {
   assert.doesNotThrow(() => declareBilling({ withoutTenant: ['paid'] }))
 })
 
-test('U7: anonymous routes, schedules and leaders must state that they have no tenant', () => {
+test('anonymous-entry-points-are-listed: anonymous routes, schedules and leaders must state that they have no tenant', () => {
   const signUp = command({ input: z.object({}), http: { route: 'POST /users' } })
   const names = ['signUp', 'schedule:sweep', 'leader:watch']
   const declare = (withoutTenant: readonly string[]) =>
@@ -169,7 +169,7 @@ test('a webhook whose tenant is not found fails, and takes effect when it is red
   await eventually(async () => (await shop.payments()) === '0,11')
 })
 
-test('T4: an event without a tenant fails its subscription and is kept', async () => {
+test('tenantless-entry-points-are-declared: an event without a tenant fails its subscription and is kept', async () => {
   await using shop = await start({ webhooks, withoutTenant: ['paid'] })
 
   assert.equal(await shop.deliver('e1', 'nobody'), 200)
@@ -179,7 +179,7 @@ test('T4: an event without a tenant fails its subscription and is kept', async (
   assert.ok(shop.hasLogged("'billing.settled' ran a statement without a tenant"))
 })
 
-test("T4: an event from the application's own transaction fails too, and changes no rows", async () => {
+test("tenantless-entry-points-are-declared: an event from the application's own transaction fails too, and changes no rows", async () => {
   await using shop = await start({ webhooks })
   const events = connectSystem(system('shop', { services: [declareBilling({ webhooks })] }))
 

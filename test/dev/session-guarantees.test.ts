@@ -21,7 +21,7 @@ function violatedRules(
   return checkSessions(history, options).findings.map(({ rule }) => rule)
 }
 
-test('N1: a session must see its own write, but other sessions need not', () => {
+test('sessions-read-their-own-writes: a session must see its own write, but other sessions need not', () => {
   const write = entry('s1', 'write', 1, [0, 1])
 
   assert.deepEqual(checkSessions([write, entry('s1', 'read', 0, [2, 3])]).findings, [
@@ -34,14 +34,14 @@ test('N1: a session must see its own write, but other sessions need not', () => 
   assert.deepEqual(violatedRules([write, entry('s2', 'read', 0, [2, 3])]), [])
 })
 
-test('N1: a session need not see its own unacknowledged write', () => {
+test('sessions-read-their-own-writes: a session need not see its own unacknowledged write', () => {
   assert.deepEqual(
     violatedRules([entry('s1', 'write', 1, [0]), entry('s1', 'read', 0, [2, 3])]),
     [],
   )
 })
 
-test('N2: a session that reads an older version than before is reported', () => {
+test('session-reads-are-monotonic: a session that reads an older version than before is reported', () => {
   const history = [
     entry('w', 'write', 1, [0, 1]),
     entry('w', 'write', 2, [1, 2]),
@@ -53,7 +53,7 @@ test('N2: a session that reads an older version than before is reported', () => 
   assert.deepEqual(violatedRules([...history, entry('s1', 'read', 1, [5, 6])]), ['monotonic'])
 })
 
-test('N3: staleness is measured from the first acknowledged write that the read missed', () => {
+test('read-staleness-is-bounded: staleness is measured from the first acknowledged write that the read missed', () => {
   const history = [
     entry('w', 'write', 1, [0, 10]),
     entry('w', 'write', 2, [10, 20]),
@@ -72,7 +72,7 @@ test('N3: staleness is measured from the first acknowledged write that the read 
   ])
 })
 
-test('N3: a higher version that was acknowledged earlier also counts toward staleness', () => {
+test('read-staleness-is-bounded: a higher version that was acknowledged earlier also counts toward staleness', () => {
   const history = [
     entry('w1', 'write', 1, [0, 500]),
     entry('w2', 'write', 2, [1, 5]),
@@ -83,7 +83,7 @@ test('N3: a higher version that was acknowledged earlier also counts toward stal
   assert.deepEqual(violatedRules(history, 101), [])
 })
 
-test('N4: a read of a version that was never written is reported', () => {
+test('versions-are-never-invented: a read of a version that was never written is reported', () => {
   assert.deepEqual(violatedRules([entry('s1', 'read', 4, [0, 1])]), ['invented'])
 })
 
@@ -115,7 +115,7 @@ test('staleness never exceeds the replica lag, and a replica without lag violate
   )
 })
 
-test('N1: a lagging replica is reported if and only if a session reads too soon after its own write', () => {
+test('sessions-read-their-own-writes: a lagging replica is reported if and only if a session reads too soon after its own write', () => {
   fc.assert(
     fc.property(plans, fc.integer({ min: 1, max: 8 }), (plan, lagMs) => {
       const history = simulateReplica(plan, lagMs)

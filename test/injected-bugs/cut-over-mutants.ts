@@ -36,7 +36,7 @@ export const cutOverMutants: readonly Mutant[] = [
     patches: [patch('pending-events.ts', 'from held order by seq', 'from held')],
     killedBy: {
       file: PENDING,
-      test: 'E1: events keep their order even if an earlier one was updated last',
+      test: 'moved-events-keep-their-order: events keep their order even if an earlier one was updated last',
     },
   },
   {
@@ -92,7 +92,7 @@ export const cutOverMutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: STREAMS,
-      test: 'V2: the target waits for the rows that a projection writes after the seal',
+      test: 'hand-over-waits-for-projections: the target waits for the rows that a projection writes after the seal',
     },
   },
   {

@@ -2,9 +2,9 @@
  * Patches the source of modules while Node or the simulator loads them.
  *
  * Invariants:
- *   P1. A patch whose original text does not occur exactly once is an error, so that a bug is never
- *       silently left out.
- *   P2. A search that finds nothing is an error if a patched file was never loaded.
+ *   patches-match-exactly-once: A patch whose original text does not occur exactly once is an error, so that a bug is
+ *     never silently left out.
+ *   patched-files-must-be-loaded: A search that finds nothing is an error if a patched file was never loaded.
  */
 import fs from 'node:fs'
 import { registerHooks, syncBuiltinESMExports } from 'node:module'
@@ -18,7 +18,7 @@ const { readFileSync } = fs
 
 /**
  * Applies the bug's patches to modules that this process loads from now on. Returns a function that
- * throws if one of the patched files has not been loaded (P2).
+ * throws if one of the patched files has not been loaded (patched-files-must-be-loaded).
  */
 export function injectBug({ patches }: Pick<Bug, 'patches'>): () => void {
   if (process.execArgv.includes(LOAD_BUNDLE_FLAG))
@@ -50,7 +50,7 @@ export function injectBug({ patches }: Pick<Bug, 'patches'>): () => void {
   }
 }
 
-/** Returns the patched text. @throws if the original text does not occur exactly once (P1). */
+/** Returns the patched text. @throws if the original text does not occur exactly once (patches-match-exactly-once). */
 export function applyPatch(text: string, { file, original, replacement }: Patch): string {
   const [before, after, ...more] = text.split(original)
   if (before !== undefined && after !== undefined && more.length === 0)

@@ -9,7 +9,7 @@ import { judgeExplanation } from './places.ts'
 import { mutants } from './mutants.ts'
 import { applyPatch, readSource } from './inject.ts'
 
-test('P1: the original text of every patch occurs exactly once in its file', () => {
+test('patches-match-exactly-once: the original text of every patch occurs exactly once in its file', () => {
   for (const { patches } of [...bugs, ...mutants]) {
     for (const change of patches) {
       const source = readSource(change)

@@ -9,7 +9,7 @@ const SUITE = 'test/conformance/lease-store.matrix.test.ts'
 
 const TAKEOVER_WAITS = {
   file: 'test/extensions/leaders/fence.pg.test.ts',
-  test: 'F1: a takeover waits for an open fenced transaction',
+  test: 'fenced-tokens-never-decrease: a takeover waits for an open fenced transaction',
 }
 
 const patch = (file: string, original: string, replacement: string): Patch => ({
@@ -48,7 +48,10 @@ export const leaseMutants = [
         "database.query<LeaseRow>(text.replaceAll('clock_timestamp()', 'to_timestamp(' + clock.wallMs() / 1000 + ')'),",
       ),
     ],
-    killedBy: { file: SUITE, test: 'L1: process clocks do not affect expiry' },
+    killedBy: {
+      file: SUITE,
+      test: 'database-clock-expires-leases: process clocks do not affect expiry',
+    },
   },
   {
     number: 'M15',
@@ -80,7 +83,7 @@ export const leaseMutants = [
     ],
     killedBy: {
       file: SUITE,
-      test: 'L2: a holder measures its deadline from before the request and stops before the lease expires',
+      test: 'holder-stops-before-expiry: a holder measures its deadline from before the request and stops before the lease expires',
     },
   },
   {
@@ -95,7 +98,7 @@ export const leaseMutants = [
     ],
     killedBy: {
       file: SUITE,
-      test: 'L4: a released lease is available immediately, and its token keeps increasing',
+      test: 'lease-rows-are-never-deleted: a released lease is available immediately, and its token keeps increasing',
     },
   },
   {

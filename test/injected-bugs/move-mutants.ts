@@ -18,7 +18,10 @@ const FENCE = {
 }
 
 const file = 'test/extensions/sharding/moves/held.pg.test.ts'
-const ORDER = { file, test: 'O1, O3: the target opens after the seal, and the directory follows' }
+const ORDER = {
+  file,
+  test: 'opening-follows-hand-over, directory-is-updated-last: the target opens after the seal, and the directory follows',
+}
 
 /** The mutants of moves, in the order of `docs/design/mutants.md`. */
 export const moveMutants: readonly Mutant[] = [

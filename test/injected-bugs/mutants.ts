@@ -75,7 +75,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/core/events/order.sql.test.ts',
-      test: 'X2: a transaction that begins first but emits for a key second is delivered second',
+      test: 'sequence-order-is-commit-order: a transaction that begins first but emits for a key second is delivered second',
     },
   },
   {
@@ -99,7 +99,7 @@ function totalBytes(`,
     patches: [removeKeyLock()],
     killedBy: {
       file: 'test/core/events/outbox.sql.test.ts',
-      test: 'X2: the second transaction to emit for a key commits second',
+      test: 'sequence-order-is-commit-order: the second transaction to emit for a key commits second',
     },
   },
   {
@@ -114,7 +114,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/core/events/outbox.sql.test.ts',
-      test: 'X2: the second transaction to emit for a key commits second when there is one subscriber',
+      test: 'sequence-order-is-commit-order: the second transaction to emit for a key commits second when there is one subscriber',
     },
   },
   {
@@ -129,7 +129,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/core/events/order.sql.test.ts',
-      test: 'X2: a transaction that begins first but emits for a key second is delivered second',
+      test: 'sequence-order-is-commit-order: a transaction that begins first but emits for a key second is delivered second',
     },
   },
   {
@@ -145,7 +145,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/core/events/relay.sql.test.ts',
-      test: 'Y1: a message stays in the outbox until its consumer acknowledges it',
+      test: 'message-stays-until-acknowledged: a message stays in the outbox until its consumer acknowledges it',
     },
   },
   {
@@ -161,7 +161,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/conformance/broker.sql.test.ts',
-      test: 'R1: a handler that throws is rolled back and its message is not acknowledged',
+      test: 'delivery-resolves-after-commit: a handler that throws is rolled back and its message is not acknowledged',
     },
   },
   {
@@ -191,7 +191,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/core/events/order.sql.test.ts',
-      test: 'Q2: later events of a key do not overtake one that waits for a retry',
+      test: 'fetch-also-reports-waiting-events: later events of a key do not overtake one that waits for a retry',
     },
   },
   {
@@ -313,7 +313,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/conformance/inbox.matrix.test.ts',
-      test: 'I3: the response is stored with the effect, even if the process crashes right after the commit',
+      test: 'replays-are-byte-identical: the response is stored with the effect, even if the process crashes right after the commit',
     },
   },
   {
@@ -358,7 +358,7 @@ function totalBytes(`,
     ],
     killedBy: {
       file: 'test/core/events/version.sql.test.ts',
-      test: 'G1: an event older than the inbox retention is rejected without running the handler',
+      test: 'expired-messages-never-run: an event older than the inbox retention is rejected without running the handler',
     },
   },
   {

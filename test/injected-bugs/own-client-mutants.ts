@@ -25,7 +25,7 @@ export const ownClientMutants: readonly Mutant[] = [
     patches: [patch('open-transaction.ts', '!open.gate.hasEnded', 'false')],
     killedBy: {
       file: 'test/conformance/own-clients/function.pg.test.ts',
-      test: 'O5: nothing commits if the function joins an enclosing transaction',
+      test: 'function-calls-the-callback-once: nothing commits if the function joins an enclosing transaction',
     },
   },
   {
@@ -34,7 +34,7 @@ export const ownClientMutants: readonly Mutant[] = [
     patches: [patch('libraries/prisma.ts', ': NO_TIMEOUT_MS,', ': options.timeout,')],
     killedBy: {
       file: 'test/conformance/own-clients/prisma.pg.test.ts',
-      test: "P2: Prisma's timeout does not end a transaction of a function, not even its first",
+      test: "prisma-timeout-interrupts-no-request: Prisma's timeout does not end a transaction of a function, not even its first",
     },
   },
   {

@@ -19,7 +19,7 @@ export const reconciliationMutants: readonly Mutant[] = [
     patches: [patch('repair.ts', 'foundAt, retries])', 'foundAt])')],
     killedBy: {
       file: RECONCILE,
-      test: 'R2: the same damage is repaired again, but a refused or ineffective repair only on request',
+      test: 'distinct-repairs-have-distinct-keys: the same damage is repaired again, but a refused or ineffective repair only on request',
     },
   },
   {
@@ -79,13 +79,19 @@ export const reconciliationMutants: readonly Mutant[] = [
     patches: [
       patch('judge.ts', '[old.expected, old.actual], [expected, actual]', 'old.expected, expected'),
     ],
-    killedBy: { file: RUN, test: 'J1: a change on either side restarts the grace period' },
+    killedBy: {
+      file: RUN,
+      test: 'drift-outlasts-the-grace-period: a change on either side restarts the grace period',
+    },
   },
   {
     number: 'M78',
     description: 'a page ends between two rows with the same key',
     patches: [patch('select-records.ts', 'rows with ties`', 'rows only`')],
-    killedBy: { file: RUN, test: 'S2: no page ends between two rows with the same key' },
+    killedBy: {
+      file: RUN,
+      test: 'pages-leave-no-gaps: no page ends between two rows with the same key',
+    },
   },
   {
     number: 'M79',
@@ -93,7 +99,7 @@ export const reconciliationMutants: readonly Mutant[] = [
     patches: [patch('calls.ts', 'if (!outcome.degraded) return', 'return')],
     killedBy: {
       file: 'test/dev/sim/reconciliation.slow.test.ts',
-      test: 'K2: the fallback of a listing is not taken for its records',
+      test: 'degraded-response-fails-comparison: the fallback of a listing is not taken for its records',
     },
   },
 ]

@@ -36,7 +36,7 @@ export const replicaMutants = [
     ],
     killedBy: {
       file: `${FOLDER}/positions.test.ts`,
-      test: 'K2: a position does not include one of another timeline or cluster, whatever their LSNs',
+      test: 'lsns-compare-within-one-timeline: a position does not include one of another timeline or cluster, whatever their LSNs',
     },
   },
 ]

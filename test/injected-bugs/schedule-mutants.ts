@@ -68,7 +68,7 @@ export const scheduleMutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: SCHEDULER,
-      test: 'D1: the old expression and zone stay in effect until no instance confirms them',
+      test: 'one-schedule-expression-applies: the old expression and zone stay in effect until no instance confirms them',
     },
   },
   {
@@ -79,7 +79,7 @@ export const scheduleMutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: SCHEDULER,
-      test: 'D1: the old expression and zone stay in effect until no instance confirms them',
+      test: 'one-schedule-expression-applies: the old expression and zone stay in effect until no instance confirms them',
     },
   },
   {
@@ -88,7 +88,7 @@ export const scheduleMutants: readonly Mutant[] = [
     patches: [patch('declared-schedules.ts', 'challenged_at is not null\n      or ', '')],
     killedBy: {
       file: SCHEDULER,
-      test: 'D1: the old expression and zone stay in effect until no instance confirms them',
+      test: 'one-schedule-expression-applies: the old expression and zone stay in effect until no instance confirms them',
     },
   },
   {

@@ -105,14 +105,17 @@ export const tenancyMutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: TENANTS,
-      test: "C3, N2: a user cannot read, await, cancel, inform or occupy another tenant's run",
+      test: "runs-are-scoped-to-tenant, tenantless-work-names-no-tenant: a user cannot read, await, cancel, inform or occupy another tenant's run",
     },
   },
   {
     number: 'M48',
     description: "a slash in a tenant's name is not escaped in a stored ID",
     patches: [patch('core/runtime/tenant-id.ts', '/[%/]/g', '/%/g')],
-    killedBy: { file: TENANTS, test: 'N1: no two pairs of a tenant and an ID are stored alike' },
+    killedBy: {
+      file: TENANTS,
+      test: 'tenant-ids-never-collide: no two pairs of a tenant and an ID are stored alike',
+    },
   },
   {
     number: 'M49',

@@ -26,7 +26,7 @@ export const workflowMutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: RACES,
-      test: 'S1: a stale worker cannot commit a transaction after the run was compensated',
+      test: 'saves-are-fenced: a stale worker cannot commit a transaction after the run was compensated',
     },
   },
   {
@@ -35,7 +35,7 @@ export const workflowMutants: readonly Mutant[] = [
     patches: [patch('store.ts', "`job.wakes <> ${given('seen_wakes')}`", "'false'")],
     killedBy: {
       file: RACES,
-      test: 'S3: an event that arrives while the run is being suspended wakes it',
+      test: 'saves-notice-wakeups: an event that arrives while the run is being suspended wakes it',
     },
   },
   {
@@ -44,7 +44,10 @@ export const workflowMutants: readonly Mutant[] = [
     patches: [
       patch('planner.ts', 'other.position - one.position', 'one.position - other.position'),
     ],
-    killedBy: { file: PLANNER, test: 'P3: steps are compensated in reverse order' },
+    killedBy: {
+      file: PLANNER,
+      test: 'effects-are-compensated-in-reverse: steps are compensated in reverse order',
+    },
   },
   {
     number: 'M26',
@@ -59,14 +62,17 @@ export const workflowMutants: readonly Mutant[] = [
     ],
     killedBy: {
       file: PLANNER,
-      test: 'P3: a crash during compensation repeats only the interrupted compensation',
+      test: 'effects-are-compensated-in-reverse: a crash during compensation repeats only the interrupted compensation',
     },
   },
   {
     number: 'M26',
     description: 'a call with an unknown outcome is not compensated',
     patches: [patch('outcomes.ts', 'else if (mayHaveEffect &&', 'else if (false &&')],
-    killedBy: { file: PLANNER, test: 'P3: a call with an unknown outcome is compensated' },
+    killedBy: {
+      file: PLANNER,
+      test: 'effects-are-compensated-in-reverse: a call with an unknown outcome is compensated',
+    },
   },
   {
     number: 'M27',

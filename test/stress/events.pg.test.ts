@@ -9,7 +9,7 @@ import { every } from './every.ts'
 import { scenario } from './world/events.sim.ts'
 import { stressSystem } from './world/system.ts'
 
-test('S1 to S4: under stress, no event is lost, duplicated, delivered after a rollback or reordered', async () => {
+test('under stress, no event is lost, duplicated, delivered after a rollback or reordered', async () => {
   const { lost, duplicates, phantoms, inversions, rolledBack, restarts } = await stressEvents({
     url: await freshPostgresUrl(),
     name: 'short_stress',
@@ -32,7 +32,7 @@ test('S1 to S4: under stress, no event is lost, duplicated, delivered after a ro
   assert.ok(restarts > 0, 'the relay was restarted')
 })
 
-test('S1 to S4: the invariants hold under injected faults with two relays and two consumers', async () => {
+test('the invariants hold under injected faults with two relays and two consumers', async () => {
   const result = await simulate(stressSystem, { ...scenario, seeds: byLevel({ push: 1, full: 4 }) })
 
   assertProtected(result, ['crash'])

@@ -5,10 +5,10 @@
  * must be delivered, and PostgreSQL's `track_commit_timestamp` gives their commit order.
  *
  * Invariants:
- *   S1. Every committed event is applied.
- *   S2. No event is applied twice, even when responses are lost and the relay restarts.
- *   S3. No event from a rolled-back transaction is applied.
- *   S4. Events with the same key are applied in commit order.
+ *   committed-events-are-applied: Every committed event is applied.
+ *   no-event-is-applied-twice: No event is applied twice, even when responses are lost and the relay restarts.
+ *   uncommitted-events-are-never-applied: No event from a rolled-back transaction is applied.
+ *   events-apply-in-commit-order: Events with the same key are applied in commit order.
  */
 import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
 import { nodeClock, nodeTimers } from '../../packages/holdfast/src/core/base/world/node.ts'

@@ -6,10 +6,10 @@
  * in which the process then handles them determines which requests are late.
  *
  * Invariants:
- *   V1. A process runs one task at a time, in Node's order: I/O, immediates, timers.
- *   V2. A process polls for I/O once more before it runs a timer, as the timer wheel in `#world`
- *       does.
- *   V3. The same seeds produce the same run.
+ *   tasks-run-in-node-order: A process runs one task at a time, in Node's order: I/O, immediates, timers.
+ *   io-is-polled-before-timers: A process polls for I/O once more before it runs a timer, as the timer wheel in
+ *     `#world` does.
+ *   event-loop-is-deterministic: The same seeds produce the same run.
  */
 import { setImmediate as followed } from 'node:timers/promises'
 import type { Clock, Timers } from '../../packages/holdfast/src/core/base/world/world.ts'

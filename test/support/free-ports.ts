@@ -6,7 +6,8 @@
  * process reserves a block by listening on its last port until it exits, so the kernel coordinates
  * all processes.
  *
- * Invariant P1: no port is allocated twice while the process that received it is alive.
+ * Invariant:
+ *   ports-are-allocated-once: No port is allocated twice while the process that received it is alive.
  */
 import assert from 'node:assert/strict'
 import { createServer, type Server } from 'node:net'

@@ -3,9 +3,10 @@
  * network.
  *
  * Invariants:
- *   M1. Time passes only in `advance` and `run`, which move the clock from one timer to the next.
- *   M2. The same seed and the same calls produce the same random numbers.
- *   M3. Data that crosses the network is copied.
+ *   time-passes-only-on-request: Time passes only in `advance` and `run`, which move the clock from one timer to the
+ *     next.
+ *   manual-randomness-is-seeded: The same seed and the same calls produce the same random numbers.
+ *   network-data-is-copied: Data that crosses the network is copied.
  */
 import { setImmediate } from 'node:timers/promises'
 import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'

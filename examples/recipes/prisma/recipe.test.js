@@ -48,7 +48,7 @@ const readTables = async () => {
   return [outboxRows.rows, orders.rows]
 }
 
-test('T1, T2: the row, the event and the idempotency key commit together, once', async () => {
+test('events-commit-with-the-caller, work-applies-once-per-key: the row, the event and the idempotency key commit together, once', async () => {
   await truncateTables()
   const first = await place(prisma, ORDER)
   const second = await place(prisma, ORDER)
@@ -66,7 +66,7 @@ test('T1, T2: the row, the event and the idempotency key commit together, once',
   ])
 })
 
-test('T1, T2: rolling back a transaction or a savepoint discards its writes', async () => {
+test('events-commit-with-the-caller, work-applies-once-per-key: rolling back a transaction or a savepoint discards its writes', async () => {
   await truncateTables()
   await holdfast.query('insert into orders (id) values ($1)', [ORDER.orderId])
   await assert.rejects(place(prisma, ORDER))
@@ -82,7 +82,7 @@ test('T1, T2: rolling back a transaction or a savepoint discards its writes', as
   assert.deepEqual((await readTables())[0], [])
 })
 
-test('X3: a Prisma transaction inside a Holdfast transaction throws HF_DB_OUTSIDE_TRANSACTION', async () => {
+test('nothing-sent-from-other-transactions: a Prisma transaction inside a Holdfast transaction throws HF_DB_OUTSIDE_TRANSACTION', async () => {
   await truncateTables()
   const inside = prisma.$transaction((tx) =>
     holdfast.transaction({ timeoutMs: 4_000 }, () => connect().in(tx).cancelKey('key')),

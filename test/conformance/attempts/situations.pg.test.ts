@@ -101,7 +101,8 @@ for (const kind of KINDS)
       await using rig = await startRig(kind, { run: untilAborted, retry: { maxAttempts: 2 } })
       await rig.time.advance(2_000, 20)
 
-      // The sender of an event blames its first timeout on the consumer (V3 in `edge-sender.ts`).
+      // The sender of an event blames its first timeout on the consumer (timeouts-count-after-health-probe in
+      // `edge-sender.ts`).
       const starts = kind === 'prepare phase' || kind === 'event handler' ? 3 : 2
       await rig.assertState({ status: 'failed', starts, failures: 2 })
       assert.equal(rig.errors.length, starts)

@@ -18,7 +18,7 @@ await queryOnce(url, ORDERS)
 for (const client of CLIENTS) await testExecutor(client, url)
 
 for (const version of ['current', 'older'])
-  test(`X4: a client of the ${version} pg is accepted only between BEGIN and COMMIT`, async (t) => {
+  test(`ended-transaction-never-autocommits: a client of the ${version} pg is accepted only between BEGIN and COMMIT`, async (t) => {
     const client = new Client(url)
     if (version === 'older') Object.assign(client, { getTransactionStatus: undefined })
     await client.connect()
@@ -32,7 +32,7 @@ for (const version of ['current', 'older'])
     await assert.rejects(read(), OUTSIDE)
   })
 
-test("X4: TypeORM's QueryRunner and its manager are accepted only in a transaction", async (t) => {
+test("ended-transaction-never-autocommits: TypeORM's QueryRunner and its manager are accepted only in a transaction", async (t) => {
   const own = await CLIENTS.find(({ name }) => name === 'TypeORM')?.open(url)
   t.after(() => own?.close())
   const dataSource = own?.db as DataSource

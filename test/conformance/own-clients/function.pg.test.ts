@@ -81,13 +81,13 @@ const MISTAKES: Readonly<Record<string, readonly [TransactionFunction<unknown>, 
 }
 
 for (const [name, [db, message]] of Object.entries(MISTAKES))
-  test(`O5: a worker does not start with a function that ${name}`, async () => {
+  test(`function-calls-the-callback-once: a worker does not start with a function that ${name}`, async () => {
     const jobs = [job({ name: 'wrong', db, run() {} })]
 
     await assert.rejects(startWorker({ jobs, environment }), { message })
   })
 
-test('O5: nothing commits if the function joins an enclosing transaction', async () => {
+test('function-calls-the-callback-once: nothing commits if the function joins an enclosing transaction', async () => {
   await knex.transaction(async (outer) => {
     const db: TransactionFunction<unknown> = (work) => work(outer, knex)
     const joined = transact(db, (tx) => own.insert(tx, 'joined'))
@@ -105,7 +105,7 @@ const twice: TransactionFunction<unknown> = async (work, context) => {
   await ignoring(work, context)
 }
 
-test('O5: nothing commits if the function ignores the error of the callback, or calls it again', async () => {
+test('function-calls-the-callback-once: nothing commits if the function ignores the error of the callback, or calls it again', async () => {
   let calls = 0
 
   const failing = transact(twice, async (tx) => {

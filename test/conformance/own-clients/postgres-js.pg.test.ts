@@ -1,4 +1,7 @@
-/** W1 for the ways in which only postgres.js can end a transaction. Its major versions send queries differently. */
+/**
+ * Tests `statements-need-their-open-transaction` for the ways in which only postgres.js can end a transaction. Its
+ * major versions send queries differently.
+ */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import postgres3 from 'postgres'
@@ -45,7 +48,7 @@ for (const version of [3, 4]) {
     assert.deepEqual(await takeOrders(), [{ id: 'outermost' }])
   })
 
-  test(`postgres.js ${version}: O2: no method of the client uses another connection`, async (t) => {
+  test(`postgres.js ${version}: client-refuses-other-connections: no method of the client uses another connection`, async (t) => {
     const sql = open(t, version)
     const uses = [() => sql.begin(() => {}), () => sql.reserve(), () => sql.file('missing.sql')]
 
@@ -113,7 +116,7 @@ test('postgres.js 4: a transaction is refused after `rollback()`, or a batch tha
   assert.deepEqual(await takeOrders(), [])
 })
 
-test("postgres.js 4: O3: `rollback()` fails Holdfast's transaction, also from a nested one", async (t) => {
+test("postgres.js 4: callback-cannot-commit: `rollback()` fails Holdfast's transaction, also from a nested one", async (t) => {
   const sql = open(t, 4)
 
   for (const end of [rollBack, (tx: postgres4.TransactionSql) => tx.begin(rollBack)])

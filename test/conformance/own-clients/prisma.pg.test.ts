@@ -32,7 +32,7 @@ test('a list passed to `tx.$transaction` is atomic, and belongs to the outer tra
   assert.deepEqual(await takeOrders(), [{ id: 'kept' }])
 })
 
-test("P2: Prisma's timeout does not end a transaction of a function, not even its first", async (t) => {
+test("prisma-timeout-interrupts-no-request: Prisma's timeout does not end a transaction of a function, not even its first", async (t) => {
   const unused = await clientNamed('Prisma').open(url)
   t.after(() => unused.close())
   const db: TransactionFunction<unknown> = (work) =>
@@ -46,7 +46,7 @@ test("P2: Prisma's timeout does not end a transaction of a function, not even it
   assert.deepEqual(await takeOrders(), [{ id: 'slow' }])
 })
 
-test('P2: the Rust engine gets a timeout soon after the deadline, because it keeps each transaction that long', async (t) => {
+test('prisma-timeout-interrupts-no-request: the Rust engine gets a timeout soon after the deadline, because it keeps each transaction that long', async (t) => {
   const native = await clientNamed("Prisma's native engine").open(url)
   t.after(() => native.close())
   const { mock } = t.mock.method(Reflect.get(native.db, '_engine'), 'transaction')

@@ -100,14 +100,14 @@ async function run(declared: typeof aborted): Promise<void> {
   assert.equal(failures, 0, error)
 }
 
-test('C3: a COMMIT that the server turns into a ROLLBACK is reported as a failure', async () => {
+test('server-decides-the-commit: a COMMIT that the server turns into a ROLLBACK is reported as a failure', async () => {
   await run(aborted)
 
   assert.match(String(outcomes), /25P02/)
   assert.equal(await count('aborted'), 0)
 })
 
-test('C3: an error of a hook after the commit does not repeat the write', async () => {
+test('server-decides-the-commit: an error of a hook after the commit does not repeat the write', async () => {
   await run(hooked)
 
   assert.equal(await count('hooked'), 1)

@@ -80,7 +80,7 @@ test("a web process enqueues, and a worker runs each module's work with the prov
   assert.deepEqual(own.sent.toSorted(), ['ada', 'bob'])
 })
 
-test('N2, N5, N6: the worker runs between the hooks of all providers, and the client works in each hook', async () => {
+test('drain-precedes-provider-destruction, worker-starts-after-bootstrap, client-works-in-lifecycle-hooks: the worker runs between the hooks of all providers, and the client works in each hook', async () => {
   const note = job({ name: 'note', input: z.string() })
   const seen: string[] = []
   const recorder = (provide: string): Provider => ({

@@ -110,7 +110,7 @@ async function migrateAs(url: string, release: Service): Promise<void> {
 }
 
 for (const engine of engines) {
-  test(`${engine.name}: F1: each feature adds only its own tables, and a later release keeps them`, async () => {
+  test(`${engine.name}: feature-tables-are-never-dropped: each feature adds only its own tables, and a later release keeps them`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     const addedBy = async (release: Service): Promise<readonly string[]> => {
@@ -165,7 +165,7 @@ for (const engine of engines) {
     assert.deepEqual(rows, [])
   })
 
-  test(`${engine.name}: F1, F3: an unused feature is still upgraded, and an unknown one is newer`, async () => {
+  test(`${engine.name}: feature-tables-are-never-dropped, unknown-features-are-newer: an unused feature is still upgraded, and an unknown one is newer`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     const first = { number: 1, name: 'jobs', sql: 'create table hf.job (id text primary key)' }
@@ -234,7 +234,7 @@ test('adding a feature waits for no transaction of the previous release', async 
   }
 })
 
-test('F2: the previous release can restart while the release that adds workflows is running them', async () => {
+test('new-database-gets-tables-together: the previous release can restart while the release that adds workflows is running them', async () => {
   const roles = await openRoles()
   await migrateAs(roles.migrator, plain)
   await migrateAs(roles.migrator, withWorkflow)
@@ -246,7 +246,7 @@ test('F2: the previous release can restart while the release that adds workflows
   assert.equal((await restarted.inspect()).phase, 'ready')
 })
 
-test('F1, F2: a release that removes the last workflow leaves its runs, and still measures them', async () => {
+test('feature-tables-are-never-dropped, new-database-gets-tables-together: a release that removes the last workflow leaves its runs, and still measures them', async () => {
   const roles = await openRoles()
   await migrateAs(roles.migrator, withWorkflow)
   await using old = await start(withWorkflow, roles.service)

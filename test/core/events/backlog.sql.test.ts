@@ -86,7 +86,7 @@ for (const engine of engines) {
       await setUp({}).gauge.measure(database)
     })
 
-    test('L1: a full edge rejects an emit, and the error names the edge, the count and the limit', async () => {
+    test('only-full-backlogs-reject: a full edge rejects an emit, and the error names the edge, the count and the limit', async () => {
       const { gauge, emit, world } = setUp({ maxEvents: 2 })
       await emit()
       await gauge.measure(database)
@@ -105,7 +105,7 @@ for (const engine of engines) {
       assert.equal(await outboxSize(database), 2)
     })
 
-    test("L4: one tenant's backlog rejects only that tenant, up to twice the limit", async () => {
+    test("largest-backlog-spares-other-accounts: one tenant's backlog rejects only that tenant, up to twice the limit", async () => {
       const { gauge, emit, world } = setUp({ maxEvents: 4 })
       await emit(4, 'evil')
       world.advance(60_000)
@@ -116,7 +116,7 @@ for (const engine of engines) {
       await assert.rejects(emit(1, 'other'), isFull)
     })
 
-    test("L4: the age of one tenant's backlog rejects only that tenant", async () => {
+    test("largest-backlog-spares-other-accounts: the age of one tenant's backlog rejects only that tenant", async () => {
       const { gauge, emit, world } = setUp({ maxAge: '1h' })
       await emit(2, 'evil')
       await database.query(`update hf.outbox set created_at = now() - interval '2 hours'`)
@@ -127,7 +127,7 @@ for (const engine of engines) {
       await emit(1, 'acme')
     })
 
-    test('L5: old events reject only their own tenants, until three tenants have some', async () => {
+    test('backlog-age-needs-three-accounts: old events reject only their own tenants, until three tenants have some', async () => {
       const { gauge, emit, world } = setUp({ maxAge: '1h' })
       const emitOld = async (tenant: string): Promise<void> => {
         await emit(1, tenant)
@@ -147,7 +147,7 @@ for (const engine of engines) {
       await assert.rejects(emit(1, 'acme'), isFull)
     })
 
-    test('L1: an edge whose oldest event exceeds maxAge rejects an emit even if the backlog is small', async () => {
+    test('only-full-backlogs-reject: an edge whose oldest event exceeds maxAge rejects an emit even if the backlog is small', async () => {
       const { gauge, emit, world } = setUp({ maxAge: '1h' })
       await emit()
       await gauge.measure(database)
@@ -159,7 +159,7 @@ for (const engine of engines) {
       await assert.rejects(emit(), isFull)
     })
 
-    test('L1: events on the work queue count toward maxEvents, also for their tenant', async () => {
+    test('only-full-backlogs-reject: events on the work queue count toward maxEvents, also for their tenant', async () => {
       const { gauge, emit } = setUp({ maxEvents: 3 })
       await emit(2, 'evil')
       await queueOutbox(database, DEAD, MAIL)
@@ -269,7 +269,7 @@ for (const engine of engines) {
       await emit()
     })
 
-    test('L1: events that this process commits between two measurements are counted', async () => {
+    test('only-full-backlogs-reject: events that this process commits between two measurements are counted', async () => {
       const { gauge, emit } = setUp({ maxEvents: 3 })
       await gauge.measure(database)
 
@@ -279,7 +279,7 @@ for (const engine of engines) {
       assert.equal(await outboxSize(database), 3)
     })
 
-    test('L1: events of the current transaction are counted, and a rejected transaction stores none', async () => {
+    test('only-full-backlogs-reject: events of the current transaction are counted, and a rejected transaction stores none', async () => {
       const { gauge, emit } = setUp({ maxEvents: 3 })
       await gauge.measure(database)
       await emit()
@@ -319,7 +319,7 @@ for (const engine of engines) {
       await assert.rejects(emit(), isFull)
     })
 
-    test('L2: the backlog is not measured again immediately', async () => {
+    test('backlog-measuring-is-cheap: the backlog is not measured again immediately', async () => {
       const { gauge, emit, world } = setUp({ maxEvents: 1 })
       await gauge.measure(database)
       await database.query(

@@ -103,7 +103,7 @@ for (const engine of engines) {
         7,
       ],
     ] as const) {
-      test(`V2: only a poison event uses attempts if the consumer sends ${consumer}`, async () => {
+      test(`only-attributable-errors-count: only a poison event uses attempts if the consumer sends ${consumer}`, async () => {
         const { serviceContext, world, sent } = start(({ n }) => {
           if (n === 2) throw new Error('poison')
         }, change)
@@ -124,7 +124,7 @@ for (const engine of engines) {
       })
     }
 
-    test('C2: a batch whose response was lost is consumed once', async () => {
+    test('event-takes-effect-once: a batch whose response was lost is consumed once', async () => {
       const { serviceContext, world } = start(
         () => {},
         (response, request) => {

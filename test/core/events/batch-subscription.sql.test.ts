@@ -137,7 +137,7 @@ for (const engine of engines) {
       assert.deepEqual(await seen(), [1, 2, 3, 4])
     })
 
-    test('C4: the events of a failed batch run again one by one, and a failure stops only its key', async () => {
+    test('handler-failure-affects-one-key: the events of a failed batch run again one by one, and a failure stops only its key', async () => {
       const { batches, deliver } = createConsumer(100, (steps) =>
         assert.ok(steps.every(({ n }) => n !== 2)),
       )

@@ -90,7 +90,7 @@ for (const engine of engines) {
       assert.deepEqual(await listWaiting(`headers ->> 'principal', account`), [`${principal} acme`])
     })
 
-    test('I3: at `backlog.maxEvents`, an event that has to wait stays in the broker until there is room', async () => {
+    test('full-backlog-stays-in-broker: at `backlog.maxEvents`, an event that has to wait stays in the broker until there is room', async () => {
       for (const n of [-1, 2, 3]) await deliver(n, 'k')
 
       await assert.rejects(deliver(4, 'k'), { code: 'HF_OUTBOX_FULL' })

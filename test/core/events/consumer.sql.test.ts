@@ -83,7 +83,7 @@ for (const engine of engines) {
       assert.deepEqual([consumed.duplicate, consumed.traceId], [false, TRACE])
     })
 
-    test('C2: a duplicate is acknowledged as a duplicate and emits nothing', async () => {
+    test('event-takes-effect-once: a duplicate is acknowledged as a duplicate and emits nothing', async () => {
       const serviceContext = inventory()
       await post(serviceContext, placed)
 
@@ -129,7 +129,7 @@ for (const engine of engines) {
       assert.ok((seen[1]?.hlc ?? '') > hlc, 'a later arrival has a greater HLC timestamp')
     })
 
-    test('C5: the response reports the database error, even if a library wrapped it', async () => {
+    test('handler-errors-roll-back: the response reports the database error, even if a library wrapped it', async () => {
       const full = "do $$ begin raise exception 'x' using errcode = '53100'; end $$"
       const wrapping = service(
         contract('inventory', {}),
@@ -200,7 +200,7 @@ for (const engine of engines) {
       assert.equal(response.headers['holdfast-duplicate'], undefined)
     })
 
-    test('C3: the prepare step runs before the transaction, and not for a duplicate', async () => {
+    test('consumed-events-skip-prepare: the prepare step runs before the transaction, and not for a duplicate', async () => {
       let prepareCalls = 0
       const serviceContext = createPreparingConsumer(database, () => {
         prepareCalls += 1
@@ -218,7 +218,7 @@ for (const engine of engines) {
 
     // An embedded database has one connection, so no other transaction can hold a lock.
     if (!database.exclusive)
-      test('C5: a locked inbox is reported as a lock timeout, even before the prepare step', async () => {
+      test('handler-errors-roll-back: a locked inbox is reported as a lock timeout, even before the prepare step', async () => {
         const serviceContext = createPreparingConsumer(database, () => 'unused')
         // The lock wait ends at 80% of the deadline. The rest must be enough for a loaded machine.
         const headers = { 'content-type': EVENT_MEDIA_TYPE, 'holdfast-deadline-ms': '5000' }
@@ -237,7 +237,7 @@ for (const engine of engines) {
       ['HF_CIRCUIT_OPEN', 503, 'HF_DEPENDENCY_UNAVAILABLE', 'later'],
       ['HF_CALL_NOT_SENT', 500, 'HF_HANDLER_FAILED', 'failed'],
     ] as const) {
-      test(`C5: ${thrown} in a prepare step is reported as ${code}, not as the consumer's own`, async () => {
+      test(`handler-errors-roll-back: ${thrown} in a prepare step is reported as ${code}, not as the consumer's own`, async () => {
         const serviceContext = createPreparingConsumer(database, () => {
           throw new HoldfastError(thrown, { detail: 'the dependency is unreachable' })
         })
@@ -251,7 +251,7 @@ for (const engine of engines) {
       })
     }
 
-    test('C6: the consumer responds by the deadline if a dependency, the request body or the inbox lookup hangs', async () => {
+    test('consumer-responds-by-the-deadline: the consumer responds by the deadline if a dependency, the request body or the inbox lookup hangs', async () => {
       const never = new Promise<never>(() => {})
       const serviceContext = createPreparingConsumer(database, () => never)
       const headers = { 'content-type': EVENT_MEDIA_TYPE, 'holdfast-deadline-ms': '900' }
@@ -333,7 +333,7 @@ for (const engine of engines) {
       assert.equal(parseProblem(response)['code'], 'HF_DB_UNREACHABLE')
     })
 
-    test('C4: each event has its own result, and a failure stops only its key', async () => {
+    test('handler-failure-affects-one-key: each event has its own result, and a failure stops only its key', async () => {
       const serviceContext = createConsumer(database, async (tx, step) => {
         await record(tx, step)
         if (step.n === 2) throw new TypeError('no such product')
@@ -346,7 +346,7 @@ for (const engine of engines) {
       assert.deepEqual(await recorded(), [1, 4])
     })
 
-    test("R3: only a producer of the system receives an exception's message", async () => {
+    test("outsiders-learn-only-error-class: only a producer of the system receives an exception's message", async () => {
       const own = createConsumer(database, () => Promise.reject(new TypeError('no such product')))
       const shop = system('shop', { services: [own.service], external: [external(orders)] })
       const request = batchOf(['a'])
@@ -361,7 +361,7 @@ for (const engine of engines) {
       assert.doesNotMatch(thirdParty, /no such product/)
     })
 
-    test('C6: after an early response, a running handler commits, no other starts, and a drain waits', async () => {
+    test('consumer-responds-by-the-deadline: after an early response, a running handler commits, no other starts, and a drain waits', async () => {
       const started = Promise.withResolvers<void>()
       const mayEnd = Promise.withResolvers<void>()
       const serviceContext = createConsumer(database, async (tx, step) => {
@@ -391,7 +391,7 @@ for (const engine of engines) {
 
     if (!engine.isConcurrent) return
 
-    test('C2: exactly one of twenty concurrent deliveries takes effect', async () => {
+    test('event-takes-effect-once: exactly one of twenty concurrent deliveries takes effect', async () => {
       const serviceContext = inventory()
 
       const responses = await Promise.all(
@@ -404,7 +404,7 @@ for (const engine of engines) {
       assert.equal(await outboxSize(database), 1)
     })
 
-    test('C2: a duplicate that reaches another instance while the first delivery runs waits for it and has no effect', async () => {
+    test('event-takes-effect-once: a duplicate that reaches another instance while the first delivery runs waits for it and has no effect', async () => {
       const started = Promise.withResolvers<void>()
       const mayEnd = Promise.withResolvers<void>()
       let runs = 0
@@ -431,7 +431,7 @@ for (const engine of engines) {
       assert.equal(runs, 1)
     })
 
-    test('C3: the handler of a racing duplicate in a batch starts, but none of its SQL runs', async () => {
+    test('consumed-events-skip-prepare: the handler of a racing duplicate in a batch starts, but none of its SQL runs', async () => {
       const written = Promise.withResolvers<void>()
       const mayEnd = Promise.withResolvers<void>()
       let starts = 0

@@ -77,7 +77,7 @@ for (const engine of engines) {
       assert.deepEqual(await getDeadLetterDetails(database, id, 'orders>mail'), [])
     })
 
-    test('K3: skip deletes the dead letter, unblocks its key, and records the operator and reason', async () => {
+    test('decisions-are-recorded-atomically: skip deletes the dead letter, unblocks its key, and records the operator and reason', async () => {
       const id = await createDeadLetter()
       const world = manualWorld()
       const broker = recordingBroker()
@@ -99,7 +99,7 @@ for (const engine of engines) {
       ])
     })
 
-    test('K1, K3: a redriven event is delivered before the events that it blocked, and each redrive is recorded', async () => {
+    test('redrive-keeps-key-order, decisions-are-recorded-atomically: a redriven event is delivered before the events that it blocked, and each redrive is recorded', async () => {
       const id = await createDeadLetter()
       const world = manualWorld()
       const broker = recordingBroker()
@@ -122,7 +122,7 @@ for (const engine of engines) {
       )
     })
 
-    test('K2: a key that was blocked for ten days resumes after a redrive or a skip', async () => {
+    test('expired-redrive-needs-no-effect: a key that was blocked for ten days resumes after a redrive or a skip', async () => {
       for (const [decide, error, expected] of [
         [redrive, 'HF_HANDLER_FAILED: TypeError', 3],
         [skip, 'HF_HANDLER_FAILED: TypeError', 2],
@@ -144,7 +144,7 @@ for (const engine of engines) {
       }
     })
 
-    test('K2: forceExpired resets the age of any redriven event', async () => {
+    test('expired-redrive-needs-no-effect: forceExpired resets the age of any redriven event', async () => {
       const id = await createDeadLetter({ ...DEAD, error: 'HF_EVENT_EXPIRED: 10 days old' })
 
       await redrive(database, { id }, operator, { forceExpired: true })

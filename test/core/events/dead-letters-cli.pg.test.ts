@@ -255,7 +255,7 @@ describe('holdfast dead-letters', () => {
     assert.deepEqual([before, await subscribed(), (await remainingRows()).length], [1, 0, 4])
   })
 
-  test('D1: without --yes, redrive and skip only print what they would do', async () => {
+  test('changes-need-confirmation: without --yes, redrive and skip only print what they would do', async () => {
     const before = await remainingRows()
 
     const redriven = await holdfast('redrive', '--code', 'HF_HANDLER_FAILED')
@@ -283,7 +283,7 @@ describe('holdfast dead-letters', () => {
     ])
   })
 
-  test('D2: each decision is recorded with its operator and reason', async () => {
+  test('dead-letter-changes-are-recorded: each decision is recorded with its operator and reason', async () => {
     await holdfast('skip', 'id-4', '--reason', 'refunded by hand', '--by', 'ada', '--yes')
     await holdfast('redrive', '--id', 'id-1', '--reason', 'fixed', '--yes')
 

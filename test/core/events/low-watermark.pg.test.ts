@@ -78,7 +78,7 @@ test('the watermark passes delivered rows and stops at the first pending row', a
   assert.ok(afterwards > pendingSeq, `${afterwards} is above ${pendingSeq}`)
 })
 
-test('W1: a row that takes its sequence number early and commits late is still fetched', async () => {
+test('no-row-below-the-watermark: a row that takes its sequence number early and commits late is still fetched', async () => {
   const { world, watermarks } = await setUp()
   const [inserted, mayCommit] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   await database.query(INSERT, [['early'], ''])
@@ -100,7 +100,7 @@ test('W1: a row that takes its sequence number early and commits late is still f
   assert.equal(await advanceFully(watermarks, world), await seqOf('late'))
 })
 
-test('W2: the watermark waits for a writer that takes a sequence number between two of its queries', async () => {
+test('watermark-reads-are-separate: the watermark waits for a writer that takes a sequence number between two of its queries', async () => {
   const [inserted, mayCommit] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
   let late: Promise<void> | undefined
   let polls = 0
@@ -130,7 +130,7 @@ test('W2: the watermark waits for a writer that takes a sequence number between 
   assert.deepEqual(await fetchIds(watermarks), ['late'])
 })
 
-test('W1: concurrent writers that commit in any order leave no row below the watermark', async () => {
+test('no-row-below-the-watermark: concurrent writers that commit in any order leave no row below the watermark', async () => {
   const { world, watermarks } = await setUp()
   const end = new AbortController()
   const write = async (n: number): Promise<void> => {
@@ -166,7 +166,7 @@ test('W1: concurrent writers that commit in any order leave no row below the wat
   assert.ok((await advanceFully(watermarks, world)) > 0n)
 })
 
-test('W3: the periodic full scan finds a row that was manually made pending below the watermark', async () => {
+test('wrong-watermark-only-delays: the periodic full scan finds a row that was manually made pending below the watermark', async () => {
   const { world, watermarks } = await setUp()
   await database.query(INSERT, [['by hand', 'other'], ''])
   await database.query(`update hf.outbox set due_at = now() + interval '1 hour'`)
@@ -181,7 +181,7 @@ test('W3: the periodic full scan finds a row that was manually made pending belo
   assert.deepEqual(await fetchIds(watermarks), ['by hand'])
 })
 
-test('W3: the watermarks are reset when the sequence moves backward', async () => {
+test('wrong-watermark-only-delays: the watermarks are reset when the sequence moves backward', async () => {
   const { world, watermarks } = await setUp()
   await database.query(`select setval('hf.seq', 5000)`)
   assert.ok((await advanceFully(watermarks, world)) >= 5_000n)

@@ -111,7 +111,7 @@ async function purgeRanges(deletedPerRange: number): Promise<number> {
   return ranges
 }
 
-test('P4: a round continues past its limit while the ranges have many expired rows', async () => {
+test('cleanup-keeps-up-with-writes: a round continues past its limit while the ranges have many expired rows', async () => {
   assert.deepEqual([await purgeRanges(10), await purgeRanges(5_000)], [1_000, 3_000])
 })
 

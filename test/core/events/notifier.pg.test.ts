@@ -73,7 +73,7 @@ describe('notifications between processes', () => {
     await eventually(async () => (await outboxSize(database)) === 0)
   })
 
-  test('H1: a process that holds every partition sends no notification', async () => {
+  test('notifications-are-debounced: a process that holds every partition sends no notification', async () => {
     const world = manualWorld()
     const statements: string[] = []
     const recording: Database = {

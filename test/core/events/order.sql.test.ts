@@ -46,7 +46,7 @@ for (const engine of engines) {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
-    test('Q2: later events of a key do not overtake one that waits for a retry', async () => {
+    test('fetch-also-reports-waiting-events: later events of a key do not overtake one that waits for a retry', async () => {
       const world = manualWorld()
       const broker = recordingBroker()
       const { system, orders: service } = eventSystem()
@@ -162,7 +162,7 @@ for (const engine of engines) {
       assert.deepEqual(sentSteps(broker, EDGE).at(-1), { key: 'a', n: 1 })
     })
 
-    test('X2: a transaction that begins first but emits for a key second is delivered second', async () => {
+    test('sequence-order-is-commit-order: a transaction that begins first but emits for a key second is delivered second', async () => {
       const world = manualWorld()
       const broker = recordingBroker()
       const { orders: service, system } = eventSystem()

@@ -113,7 +113,7 @@ for (const engine of engines) {
       assert.deepEqual(rows, [{ body: null }, { body: payload }])
     })
 
-    test('X1: a transaction that rolls back leaves no row, reports no telemetry and wakes no relay', async () => {
+    test('outbox-rows-share-the-transaction: a transaction that rolls back leaves no row, reports no telemetry and wakes no relay', async () => {
       const orders = serviceContext()
       let wakes = 0
       const watched = { ...orders, wake: () => (wakes += 1) }
@@ -135,7 +135,7 @@ for (const engine of engines) {
       assert.equal(wakes, 0)
     })
 
-    test('X1: one transaction writes both the inbox row and the outbox row', async () => {
+    test('outbox-rows-share-the-transaction: one transaction writes both the inbox row and the outbox row', async () => {
       await executeCommand(
         serviceContext(),
         { claim: { scope: 's', id: '1' }, timeoutMs: 120_000 },
@@ -153,7 +153,7 @@ for (const engine of engines) {
       assert.deepEqual(rows, [{ one: true }])
     })
 
-    test('X4: the relay is woken after the commit, when it can see the rows', async () => {
+    test('relay-wakes-after-commit: the relay is woken after the commit, when it can see the rows', async () => {
       const seen: Promise<number>[] = []
       const orders = { ...serviceContext(), wake: () => void seen.push(outboxSize(database)) }
 
@@ -164,19 +164,19 @@ for (const engine of engines) {
 
     if (!engine.isConcurrent) return
 
-    test('X2: the second transaction to emit for a key commits second', async () => {
+    test('sequence-order-is-commit-order: the second transaction to emit for a key commits second', async () => {
       const found = await raceEmitters('placed')
 
       assert.deepEqual(found, { ended: ['first', 'second'], rows: [1, 2, 3] })
     })
 
-    test('X2: the second transaction to emit for a key commits second when there is one subscriber', async () => {
+    test('sequence-order-is-commit-order: the second transaction to emit for a key commits second when there is one subscriber', async () => {
       const found = await raceEmitters('noted')
 
       assert.deepEqual(found, { ended: ['first', 'second'], rows: [1, 2, 3] })
     })
 
-    test('X3: transactions that emit for the same keys in opposite orders do not deadlock', async () => {
+    test('key-locks-cannot-deadlock: transactions that emit for the same keys in opposite orders do not deadlock', async () => {
       const orders = serviceContext()
       const keys = Array.from({ length: 30 }, (_, n) => `k${n}`)
       let runs = 0

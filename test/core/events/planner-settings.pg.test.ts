@@ -45,7 +45,7 @@ const FILL = `
   insert into hf.outbox (edge, partition, id, payload, due_at)
   select $1, n % 4, n::text, '1', $2 from generate_series(1, ${ROWS}) as n`
 
-test('I1: no relay query scans a backlog that the planner does not expect', async () => {
+test('relay-reads-ignore-backlog-size: no relay query scans a backlog that the planner does not expect', async () => {
   // Use one connection, because a backend keeps its read statistics private until it flushes them.
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
   const database = await eventDatabase(connections)
@@ -137,7 +137,7 @@ for (const [plans, whenEmpty, whenFull] of [
   ['were cached on tables that are known to be empty', 'vacuum analyze', 'select'],
   ['have current statistics', 'select', 'analyze'],
 ] as const) {
-  test(`I1: no statement scans the waiting events if the plans ${plans}`, async () => {
+  test(`relay-reads-ignore-backlog-size: no statement scans the waiting events if the plans ${plans}`, async () => {
     const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
     const database = await eventDatabase(connections)
     const slow = { timeoutMs: 60_000 }
@@ -164,7 +164,7 @@ for (const [plans, whenEmpty, whenFull] of [
   })
 }
 
-test('I1: delayed events are not read before they are due', async () => {
+test('relay-reads-ignore-backlog-size: delayed events are not read before they are due', async () => {
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
   const database = await eventDatabase(connections)
   await database.query(FILL, [EDGE, '2099-01-01'])
@@ -190,7 +190,7 @@ test('I1: delayed events are not read before they are due', async () => {
   assert.ok(after - before < 100, `${after - before} rows were read`)
 })
 
-test('I1: when many events are due at once, a fetch reads little more than it returns', async () => {
+test('relay-reads-ignore-backlog-size: when many events are due at once, a fetch reads little more than it returns', async () => {
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
   const database = await eventDatabase(connections)
   await database.query(FILL, [EDGE, '2020-01-01'])
@@ -209,7 +209,7 @@ test('I1: when many events are due at once, a fetch reads little more than it re
   assert.ok(after - before < 200, `${after - before} rows were read`)
 })
 
-test('I1: a fetch does not read large payloads that it does not return', async () => {
+test('relay-reads-ignore-backlog-size: a fetch does not read large payloads that it does not return', async () => {
   const connections = connectPostgres({ url: await freshPostgresUrl(), poolSize: 1 })
   const database = await eventDatabase(connections)
   // The payloads are incompressible, so each is stored in the TOAST table, in blocks of 8 kB.

@@ -160,7 +160,7 @@ test("`transport: 'http'` bypasses that broker, and loses nothing", async () => 
   })
 })
 
-test('E1: the broker deduplicates a message that is sent again', async () => {
+test('broker-message-ids-are-stable: the broker deduplicates a message that is sent again', async () => {
   const world = manualWorld()
   const { system, orders: service } = eventSystem()
   const broker = new MemoryBroker(world)
@@ -203,7 +203,7 @@ test('later events of a failing key wait behind it, and other keys continue', as
   })
 })
 
-test('I1: while the consumer cannot write, the broker keeps the message and no attempt is counted', async () => {
+test('delivered-means-committed-or-waiting: while the consumer cannot write, the broker keeps the message and no attempt is counted', async () => {
   await withBroker({}, async (all) => {
     await consumer.query('set default_transaction_read_only = on')
     await all.emit([{ key: 'a', n: 1 }])
@@ -234,7 +234,7 @@ test('if a dependency fails for one key, the rest of its queue continues', async
   })
 })
 
-test('I2: a redelivered message goes to the work queue before its handler starts', async () => {
+test('crash-suspects-are-queued: a redelivered message goes to the work queue before its handler starts', async () => {
   const storedCounts: number[] = []
   let broker: MemoryBroker | undefined
   const consume = (): void => void storedCounts.push(broker?.storedCount ?? -1)

@@ -102,7 +102,7 @@ for (const engine of engines) {
       assert.equal(await outboxSize(database), rest.length)
     })
 
-    test('Q5: after a failover, a new row that reuses a sequence number is not mistaken for the fetched one', async () => {
+    test('outcome-reaches-only-its-row: after a failover, a new row that reuses a sequence number is not mistaken for the fetched one', async () => {
       await write(['a', 'b'])
       const lost = await read([])
       const [first] = lost
@@ -117,7 +117,7 @@ for (const engine of engines) {
       assert.equal(await outboxSize(database), 2)
     })
 
-    test('Q2: a row is blocked, even if it was delayed, while an event holds its key', async () => {
+    test('fetch-also-reports-waiting-events: a row is blocked, even if it was delayed, while an event holds its key', async () => {
       await write(['held', 'skipped'])
       await queueOutbox(database, DEAD)
       await database.query(
@@ -158,7 +158,7 @@ for (const engine of engines) {
       assert.deepEqual(requests, [['m0', 'm1', 'm2', 'm3']])
     })
 
-    test('V2: after a request fails as a whole, only the event that also fails alone is charged', async () => {
+    test('only-attributable-errors-count: after a request fails as a whole, only the event that also fails alone is charged', async () => {
       const { broker, requests } = createBatchBroker((ids) => ids.includes('m2'))
       await write([...keys, ...keys])
       const world = manualWorld()

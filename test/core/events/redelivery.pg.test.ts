@@ -146,7 +146,7 @@ for (const engine of engines) {
       assert.deepEqual(await listDeadLetters(database), [])
     })
 
-    test('E3: the retries of a consumer that fails every event are bounded by the slots of the edge', async () => {
+    test('fruitless-requests-are-rate-limited: the retries of a consumer that fails every event are bounded by the slots of the edge', async () => {
       const world = manualWorld()
       const broker = recordingBroker(({ edge }) => {
         if (edge === EDGE) throw new HoldfastError('HF_HANDLER_FAILED', { detail: 'TypeError' })
@@ -168,7 +168,7 @@ for (const engine of engines) {
       assert.ok(length > 16 && length <= 5 * 16, `16 slots made ${length} requests in 450 ms`)
     })
 
-    test('K1: a redriven event is delivered before later events of its key', async () => {
+    test('redrive-keeps-key-order: a redriven event is delivered before later events of its key', async () => {
       const world = manualWorld({ float: 0.002 })
       let isFixed = false
       const broker = recordingBroker(({ edge, payload }) => {
@@ -241,7 +241,7 @@ for (const engine of engines) {
       assert.deepEqual(rows, [{ due_at: null }], 'the event has not left the outbox')
     })
 
-    test('U3: a process that cannot reach a consumer hands the edge over to one that can', async () => {
+    test('failing-relay-releases-the-edge: a process that cannot reach a consumer hands the edge over to one that can', async () => {
       const world = manualWorld({ float: 0.9 })
       const unreachable = recordingBroker(() => {
         throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'no address' })
@@ -264,7 +264,7 @@ for (const engine of engines) {
       )
     })
 
-    test('U3: leases do not change hands constantly when no process can reach the consumer', async () => {
+    test('failing-relay-releases-the-edge: leases do not change hands constantly when no process can reach the consumer', async () => {
       const world = manualWorld({ float: 0.9 })
       const unreachable = recordingBroker(() => {
         throw new HoldfastError('HF_CALL_NOT_SENT', { detail: 'no address' })

@@ -84,7 +84,7 @@ for (const engine of engines) {
       assert.ok(waitedMs <= 1_100, `${waitedMs} ms`)
     })
 
-    test('Y1: a message stays in the outbox until its consumer acknowledges it', async () => {
+    test('message-stays-until-acknowledged: a message stays in the outbox until its consumer acknowledges it', async () => {
       const world = manualWorld()
       const inOutbox: number[] = []
       const broker = recordingBroker(async () => {
@@ -138,7 +138,7 @@ for (const engine of engines) {
       assert.deepEqual(sentSteps(broker, EDGE).at(-1), { key: '', n: 1 })
     })
 
-    test('Y5: a consumer that never responds does not block another consumer', async () => {
+    test('edges-never-block-each-other: a consumer that never responds does not block another consumer', async () => {
       const world = manualWorld()
       const release = Promise.withResolvers<void>()
       const broker = recordingBroker(({ edge }) => (edge === EDGE ? release.promise : undefined))
@@ -151,7 +151,7 @@ for (const engine of engines) {
       release.resolve()
     })
 
-    test('Y6: the relay survives database failures', async () => {
+    test('no-error-stops-the-relay: the relay survives database failures', async () => {
       const world = manualWorld({ float: 0.5 })
       let failures = 0
       const failing: Database = {
@@ -234,7 +234,7 @@ for (const engine of engines) {
       assert.deepEqual(sentSteps(second, EDGE), TWO_BATCHES.slice(-1))
     })
 
-    test('U2: a relay that loses and regains a partition discards its old fetch', async () => {
+    test('dispatch-ends-with-its-lease: a relay that loses and regains a partition discards its old fetch', async () => {
       const world = manualWorld()
       const release = Promise.withResolvers<void>()
       const broker = recordingBroker(() => release.promise)
@@ -258,7 +258,7 @@ for (const engine of engines) {
       assert.deepEqual(sentSteps(broker, EDGE), TWO_BATCHES.slice(0, -1))
     })
 
-    test('Y3: a relay whose lease expired during a pause does not send the rest of its fetch', async () => {
+    test('one-relay-per-partition: a relay whose lease expired during a pause does not send the rest of its fetch', async () => {
       const world = manualWorld()
       const pause = Promise.withResolvers<void>()
       const slow = recordingBroker(() => pause.promise)

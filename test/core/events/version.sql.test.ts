@@ -100,7 +100,7 @@ for (const engine of engines) {
   describe(`versions and age on ${engine.name}`, () => {
     beforeEach(() => clear(database))
 
-    test('W1: an older version is upcast one version at a time', async () => {
+    test('handlers-get-their-own-version: an older version is upcast one version at a time', async () => {
       const response = await post(consumer(), { version: 1, payload: { amount: 42 } })
 
       assert.deepEqual([response.status, await seen()], [204, [42]])
@@ -112,7 +112,7 @@ for (const engine of engines) {
       assert.deepEqual(await seen(), [7])
     })
 
-    test('W2: a newer version is rejected with a retryable error', async () => {
+    test('newer-versions-never-dead-letter: a newer version is rejected with a retryable error', async () => {
       const reported: string[] = []
       const onTelemetry = ({ type }: { type: string }): void => void reported.push(type)
       const response = await post({ ...consumer(), onTelemetry }, { version: 4 })
@@ -138,7 +138,7 @@ for (const engine of engines) {
       assert.deepEqual(codeOf(response), [400, 'HF_EVENT_INVALID'])
     })
 
-    test('G1: an event older than the inbox retention is rejected without running the handler', async () => {
+    test('expired-messages-never-run: an event older than the inbox retention is rejected without running the handler', async () => {
       const response = await post(consumer(), {
         version: 3,
         time: formatTimestamp(nowMs - 8 * DAY_MS),
@@ -148,7 +148,7 @@ for (const engine of engines) {
       assert.deepEqual(await seen(), [])
     })
 
-    test('G1: the age of an event that is known to have had no effect counts from ageFrom', async () => {
+    test('expired-messages-never-run: the age of an event that is known to have had no effect counts from ageFrom', async () => {
       const response = await post(consumer(), {
         version: 3,
         time: formatTimestamp(nowMs - 30 * DAY_MS),
@@ -175,7 +175,7 @@ for (const engine of engines) {
       assert.doesNotMatch(new TextDecoder().decode(response.body), /secret/)
     })
 
-    test('G1: events expire earlier than inbox rows are purged, by more than the allowed clock skew', async () => {
+    test('expired-messages-never-run: events expire earlier than inbox rows are purged, by more than the allowed clock skew', async () => {
       const young = await post(consumer(), {
         version: 3,
         time: formatTimestamp(nowMs - 6.9 * DAY_MS),
@@ -189,7 +189,7 @@ for (const engine of engines) {
       assert.deepEqual([young.status, old.status], [204, 410])
     })
 
-    test('G2: the inbox purges events after seven days, and idempotency keys after their retention', async () => {
+    test('retention-follows-the-kind: the inbox purges events after seven days, and idempotency keys after their retention', async () => {
       await post(consumer(), { version: 3 })
       await database.query(
         `insert into hf.inbox (id, kind, response, created_at)

@@ -109,7 +109,7 @@ const ADDERS: Record<string, () => Promise<Writer>> = {
 describe('waiting events', () => {
   beforeEach(() => clear(database))
 
-  test('A1: only the first event of a key is unblocked, and a skipped dead letter does not count', async () => {
+  test('only-first-event-is-unblocked: only the first event of a key is unblocked, and a skipped dead letter does not count', async () => {
     await enqueue(database, 'a1 a2 b1 a3', SKIPPED)
     await enqueue(database, 'c1 b2 c2', DEAD)
     await enqueueReceived(database, EDGE, [storedEvent('x', ''), storedEvent('y', '')], [])
@@ -120,7 +120,7 @@ describe('waiting events', () => {
     )
   })
 
-  test('A1: redriven dead letters that gave up their place go behind the waiting events, in order', async () => {
+  test('only-first-event-is-unblocked: redriven dead letters that gave up their place go behind the waiting events, in order', async () => {
     await enqueue(database, 'a1', SKIPPED)
     await enqueue(database, 'b1', SKIPPED)
     await enqueue(database, 'b2', SKIPPED)
@@ -131,7 +131,7 @@ describe('waiting events', () => {
     assert.equal(await readQueue(), 'a2 ready, a3 blocked, a1 blocked, b1 ready, b2 blocked')
   })
 
-  test('A1: a worker that has lost its lease neither releases the event nor unblocks a second one', async () => {
+  test('only-first-event-is-unblocked: a worker that has lost its lease neither releases the event nor unblocks a second one', async () => {
     await enqueue(database, 'a1 a2 a3')
     const stale = await claimEvent(database, 'a1')
     const current = await claimEvent(database, 'a1', 'another')
@@ -148,7 +148,7 @@ describe('waiting events', () => {
 
   for (const [adder, prepareAdd] of Object.entries(ADDERS)) {
     for (const [ender, prepareEnd] of Object.entries(ENDERS)) {
-      test(`A2: ${adder} is not blocked behind an event that ${ender} removes meanwhile`, async () => {
+      test(`adding-events-locks-the-edge: ${adder} is not blocked behind an event that ${ender} removes meanwhile`, async () => {
         for (const addsFirst of [true, false]) {
           await clear(database)
           const [add, end] = [await prepareAdd(), await prepareEnd('a0')]
@@ -160,7 +160,7 @@ describe('waiting events', () => {
       })
     }
 
-    test(`A2: ${adder} is blocked behind an event that enters meanwhile`, async () => {
+    test(`adding-events-locks-the-edge: ${adder} is blocked behind an event that enters meanwhile`, async () => {
       await race((target) => enqueue(target, 'a0'), await prepareAdd())
 
       assert.equal(await readQueue(), 'a0 ready, a1 blocked')
@@ -169,7 +169,7 @@ describe('waiting events', () => {
 
   for (const [ender, prepareEnd] of Object.entries(ENDERS)) {
     for (const id of ['a1', 'a2']) {
-      test(`A1: ${ender} removes a1 and unblocks a2 although ${id} is updated meanwhile`, async () => {
+      test(`only-first-event-is-unblocked: ${ender} removes a1 and unblocks a2 although ${id} is updated meanwhile`, async () => {
         const end = await prepareEnd('a1')
         await enqueue(database, 'a2 a3')
 
@@ -180,7 +180,7 @@ describe('waiting events', () => {
     }
   }
 
-  test('A1: an operator changes no event that a worker claims meanwhile', async () => {
+  test('only-first-event-is-unblocked: an operator changes no event that a worker claims meanwhile', async () => {
     for (const decide of [skip, redrive]) {
       await clear(database)
       await enqueue(database, 'a1 a2', { status: 'ready', error: 'no' })
@@ -194,7 +194,7 @@ describe('waiting events', () => {
     }
   })
 
-  test('A3: an outbox row that is updated during a move is not left behind', async () => {
+  test('events-enter-in-key-order: an outbox row that is updated during a move is not left behind', async () => {
     await writeOutbox('a1 a2')
 
     await race(touch('outbox', `id = 'a1'`), (target) => queueOutbox(target))
@@ -202,7 +202,7 @@ describe('waiting events', () => {
     assert.deepEqual([await readQueue(), await outboxSize(database)], ['a1 ready, a2 blocked', 2])
   })
 
-  test('A4: a redelivered event does not enter twice, nor change the one that waits', async () => {
+  test('events-enter-the-queue-once: a redelivered event does not enter twice, nor change the one that waits', async () => {
     await race(
       (target) => enqueue(target, 'a1 a1 a2'),
       (target) => enqueue(target, 'a1 a2 a3', SKIPPED),
@@ -211,7 +211,7 @@ describe('waiting events', () => {
     assert.equal(await readQueue(), 'a1 ready, a2 blocked, a3 blocked')
   })
 
-  test('A4: an event does not enter again while or after an operator skips it', async () => {
+  test('events-enter-the-queue-once: an event does not enter again while or after an operator skips it', async () => {
     await enqueue(database, 'a1', DEAD)
 
     await race(
@@ -255,7 +255,7 @@ describe('waiting events', () => {
     })
   }
 
-  test('A1: an event that was taken along and fails becomes the first of its key', async () => {
+  test('only-first-event-is-unblocked: an event that was taken along and fails becomes the first of its key', async () => {
     for (const [release, expected] of [
       [DEAD, 'a3 parked, a4 blocked, a5 blocked'],
       [SKIPPED, 'a3 failed, a4 ready, a5 blocked'],

@@ -41,7 +41,7 @@ const { name } = remind
 
 for (const engine of engines) {
   suite(`schedules of jobs on ${engine.name}`, () => {
-    test('S1: each tenant gets the latest missed slot once, whatever another row contains', async () => {
+    test('slot-is-enqueued-once: each tenant gets the latest missed slot once, whatever another row contains', async () => {
       await using rig = await JobRig.open(engine, { jobs: [remind] }, 3)
       for (const tenant of ['bad', 'gone', 'one', 'two'])
         await rig.outside(tenant).schedule(remind, 'id', yearly)
@@ -118,7 +118,7 @@ for (const engine of engines) {
       assert.equal(await rig.outside().unschedule(remind, 'id'), false)
     })
 
-    test('S2: no slot is enqueued while the previous job is unfinished', async () => {
+    test('one-unfinished-job-per-schedule: no slot is enqueued while the previous job is unfinished', async () => {
       await using rig = await JobRig.open(engine, { jobs: [remind] })
       await rig.outside().schedule(remind, 'id', { ...yearly, input: 'slow' })
       await miss(rig)

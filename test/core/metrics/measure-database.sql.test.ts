@@ -88,7 +88,7 @@ for (const engine of engines) {
 }
 
 if (engines.includes(postgres)) {
-  test('M1: the rows read are bounded, and delayed events do not hide a stall', async () => {
+  test('measured-rows-are-bounded: the rows read are bounded, and delayed events do not hide a stall', async () => {
     await using fresh = await postgres.fresh()
     const database = openDatabase(fresh, world)
     await migrate(database, [], ALL_FEATURES)

@@ -55,7 +55,7 @@ test('a lag objective requires a producer that is not external', () => {
   assert.throws(() => system('s', { services: [consumer], external: [external(back)] }), /external/)
 })
 
-test("O1, O2: business errors are good, shed requests are bad, and the caller's faults are neither", () => {
+test("shed-requests-are-bad, caller-faults-are-neutral: business errors are good, shed requests are bad, and the caller's faults are neither", () => {
   const { objectives } = backWith({ availability: 0.99, latency: { within: '100ms', target: 0.9 } })
   const request = {
     type: 'request.completed',
@@ -85,7 +85,7 @@ test("O1, O2: business errors are good, shed requests are bad, and the caller's 
   assert.equal(judge(429, 'HF_QUOTA_EXCEEDED'), '-,-')
 })
 
-test('R2: the budget follows the counts, and an objective without data is not ok', () => {
+test('missing-data-is-never-ok: the budget follows the counts, and an objective without data is not ok', () => {
   const [objective] = backWith({ availability: 0.999 }).objectives
   assert.ok(objective)
   const stateAfter = (good: number, bad: number, nowMs = 1): string =>

@@ -81,7 +81,7 @@ describe('events', () => {
     assert.deepEqual((await rig.until(trip, 't1')).result, [{ note: 'b' }, { note: 'c' }])
   })
 
-  test('C4: a run holds 1,000 events, and a further one fails unless the run has ended', async () => {
+  test('needed-events-are-never-dropped: a run holds 1,000 events, and a further one fails unless the run has ended', async () => {
     await using rig = await WorkflowRig.open(postgres, trip)
     await rig.deliver('approved', 't1')
     await fill(rig)
@@ -140,7 +140,7 @@ describe('events', () => {
     assert.equal(await pay('b', 20), 'not-started')
   })
 
-  test('K1, K2: a run keeps its latest 10,000 keys, and none of an event that it has refused', async () => {
+  test('event-and-key-store-together, runs-keep-their-latest-keys: a run keeps its latest 10,000 keys, and none of an event that it has refused', async () => {
     await using rig = await WorkflowRig.open(postgres, trip)
     const pay = (idempotencyKey: string) =>
       holdfast.in(rig.trips).workflows.send(trip, 't1', 'paid', { note: '' }, { idempotencyKey })
@@ -162,7 +162,7 @@ describe('events', () => {
     )
   })
 
-  test('E3: an event is reported as left over, however its run ends and however late it arrives', async () => {
+  test('leftover-events-stay-stored: an event is reported as left over, however its run ends and however late it arrives', async () => {
     let gate = new Gate()
     let attempts = 0
     const work = async (): Promise<void> => {
@@ -200,7 +200,7 @@ describe('events', () => {
     assert.equal(attempts, ids.length)
   })
 
-  test('C4: a run holds 4 MiB of events', async () => {
+  test('needed-events-are-never-dropped: a run holds 4 MiB of events', async () => {
     await using rig = await WorkflowRig.open(postgres, trip)
     for (let sent = 0; sent < 5; sent += 1) await send(rig, 'x'.repeat(900_000))
 

@@ -38,7 +38,7 @@ const storedIds = async (rig: WorkflowRig) =>
 const restrict = (tx: SqlExecutor) => tx.query('set local role pg_read_all_settings')
 
 describe('workflows in handlers', () => {
-  test('C1: a handler that throws or returns a business error starts no run', async () => {
+  test('run-exists-with-its-commit: a handler that throws or returns a business error starts no run', async () => {
     await using rig = await open()
     const thrown = await rig.handle({
       run: async ({ workflows }) => {

@@ -11,7 +11,7 @@ import { holdfast } from '../../support/holdfast.ts'
 
 const RETENTION_MS = 1_000
 
-test('P10: a pivot is not repeated after a save that has outlasted its key', async (t) => {
+test('no-resend-after-key-expiry: a pivot is not repeated after a save that has outlasted its key', async (t) => {
   const send = t.mock.fn(() => Promise.reject(new Error('The response was lost.')))
   const flow = workflow(media, database, {
     ...defaults,

@@ -31,7 +31,7 @@ async function beginAtPivot(options?: object): Promise<PlannedRun> {
   return run
 }
 
-test('P2: a call is recorded with its input and its compensation before it is sent', async () => {
+test('calls-are-recorded-before-sending: a call is recorded with its input and its compensation before it is sent', async () => {
   const { journal } = await begin(twoAndPivot)
   const { step, compensation } = journal.get('a') ?? {}
 
@@ -41,7 +41,7 @@ test('P2: a call is recorded with its input and its compensation before it is se
   )
 })
 
-test('P2: every attempt repeats the stored input, unless none can have had an effect', async () => {
+test('calls-are-recorded-before-sending: every attempt repeats the stored input, unless none can have had an effect', async () => {
   for (const [outcome, expected] of [
     ['unknown', 'a'],
     ['pending', 'a'],
@@ -56,7 +56,7 @@ test('P2: every attempt repeats the stored input, unless none can have had an ef
   }
 })
 
-test('P3: steps are compensated in reverse order', async () => {
+test('effects-are-compensated-in-reverse: steps are compensated in reverse order', async () => {
   const run = await beginAtPivot()
   await run.completeWith('refused')
 
@@ -64,7 +64,7 @@ test('P3: steps are compensated in reverse order', async () => {
   assert.ok(run.isFinished)
 })
 
-test('P3: the order of compensation follows the effects, not when each step was reached', async () => {
+test('effects-are-compensated-in-reverse: the order of compensation follows the effects, not when each step was reached', async () => {
   const run = await begin((w) => Promise.all([reserve(w, 'late'), reserve(w, 'early')]))
   await run.completeWith('failed', 'ok')
   run.cancelReason = 'canceled'
@@ -73,7 +73,7 @@ test('P3: the order of compensation follows the effects, not when each step was 
   assert.deepEqual(await run.succeed(), ['undo late', 'undo early'])
 })
 
-test('P3: a crash during compensation repeats only the interrupted compensation', async () => {
+test('effects-are-compensated-in-reverse: a crash during compensation repeats only the interrupted compensation', async () => {
   const run = await beginAtPivot()
   await run.completeWith('refused')
 
@@ -82,7 +82,7 @@ test('P3: a crash during compensation repeats only the interrupted compensation'
   assert.deepEqual(await run.claim(), ['undo a'])
 })
 
-test('P3: a call with an unknown outcome is compensated', async () => {
+test('effects-are-compensated-in-reverse: a call with an unknown outcome is compensated', async () => {
   const run = await begin(twoAndPivot, { retry: { maxAttempts: 2 } })
   for (const outcome of ['ok', 'unknown', 'failed'] as const) await run.completeWith(outcome)
 
@@ -90,7 +90,7 @@ test('P3: a call with an unknown outcome is compensated', async () => {
   assert.deepEqual([run.failure?.reason, run.failure?.step], ['failed', 'b'])
 })
 
-test('P3: one refusal compensates the parallel calls, once none is in flight', async () => {
+test('effects-are-compensated-in-reverse: one refusal compensates the parallel calls, once none is in flight', async () => {
   const run = await begin((w) => Promise.all(['a', 'b', 'c'].map((name) => reserve(w, name))))
   assert.deepEqual(await run.completeWith('ok', 'refused', 'pending'), ['c'])
   await run.completeWith('unknown')
@@ -98,7 +98,7 @@ test('P3: one refusal compensates the parallel calls, once none is in flight', a
   assert.deepEqual(await run.succeed(), ['undo c', 'undo b', 'undo a'])
 })
 
-test('P3: a step is compensated if it has started, and a transaction only if it has committed', async () => {
+test('effects-are-compensated-in-reverse: a step is compensated if it has started, and a transaction only if it has committed', async () => {
   for (const [kind, expected] of [
     ['step', ['undo a']],
     ['transaction', []],
@@ -110,7 +110,7 @@ test('P3: a step is compensated if it has started, and a transaction only if it 
   }
 })
 
-test('P6: a refused call is compensated, but not one that had no effect', async () => {
+test('business-errors-are-compensated-too: a refused call is compensated, but not one that had no effect', async () => {
   for (const [first, second, expected] of [
     ['failed', 'refused', ['undo b', 'undo a']],
     ['unknown', 'refused', ['undo b', 'undo a']],
@@ -123,7 +123,7 @@ test('P6: a refused call is compensated, but not one that had no effect', async 
   }
 })
 
-test('P6: the compensation of a caught refusal is retried before the next step, and not repeated', async () => {
+test('business-errors-are-compensated-too: the compensation of a caught refusal is retried before the next step, and not repeated', async () => {
   const run = await begin((w) => reserve(w, 'a').catch(() => pivot(w)))
 
   assert.deepEqual(await run.completeWith('refused'), ['undo a'])
@@ -134,7 +134,7 @@ test('P6: the compensation of a caught refusal is retried before the next step, 
   assert.ok(run.isFinished)
 })
 
-test('P6: a caught refusal is compensated even if the run then returns or is canceled', async () => {
+test('business-errors-are-compensated-too: a caught refusal is compensated even if the run then returns or is canceled', async () => {
   for (const cancelReason of [null, 'canceled']) {
     const run = await begin((w) => reserve(w, 'a').catch(nothing))
     run.cancelReason = cancelReason
@@ -158,7 +158,7 @@ test('a separate compensation waits until the outcome of its call is known', asy
   }
 })
 
-test('P5: a function that throws parks the run, and corrected code continues without repeating a step', async () => {
+test('mistakes-park-the-run: a function that throws parks the run, and corrected code continues without repeating a step', async () => {
   const run = await begin((w) => charge(w).then(() => assert.fail('a bug')))
   await run.completeWith('ok')
 
@@ -168,7 +168,7 @@ test('P5: a function that throws parks the run, and corrected code continues wit
   assert.equal(run.result, 'c1')
 })
 
-test('P5: a cancellation compensates a run whose function throws', async () => {
+test('mistakes-park-the-run: a cancellation compensates a run whose function throws', async () => {
   const run = await begin((w) => charge(w).then(() => assert.fail('a bug')))
   await run.completeWith('ok')
   run.cancelReason = 'canceled'
@@ -177,7 +177,7 @@ test('P5: a cancellation compensates a run whose function throws', async () => {
   assert.equal(run.pending[0]?.entry.undo?.input, '{"item":"c1"}')
 })
 
-test('P4: an unknown pivot is repeated after a timeout and a cancellation', async () => {
+test('possible-pivot-prevents-compensation: an unknown pivot is repeated after a timeout and a cancellation', async () => {
   for (const [outcome, expected] of [
     ['ok', ['after']],
     ['refused', ['undo b', 'undo a']],
@@ -193,14 +193,14 @@ test('P4: an unknown pivot is repeated after a timeout and a cancellation', asyn
   }
 })
 
-test('P4: a pivot that had no effect can still be canceled', async () => {
+test('possible-pivot-prevents-compensation: a pivot that had no effect can still be canceled', async () => {
   const run = await beginAtPivot()
   run.cancelReason = 'canceled'
 
   assert.deepEqual(await run.completeWith('failed'), ['undo b'])
 })
 
-test('P4: a step that is the pivot is repeated after a cancellation, and then needs an operator', async () => {
+test('possible-pivot-prevents-compensation: a step that is the pivot is repeated after a cancellation, and then needs an operator', async () => {
   const run = await begin(
     (w) => reserve(w, 'a').then(() => w.step('pivot', nothing, { pivot: true })),
     { retry: { maxAttempts: 2 } },
@@ -213,7 +213,7 @@ test('P4: a step that is the pivot is repeated after a cancellation, and then ne
   assert.match(run.parkedReason, /'pivot' needs an operator/)
 })
 
-test('P4: a transaction that is the pivot commits the run only if it succeeds', async () => {
+test('possible-pivot-prevents-compensation: a transaction that is the pivot commits the run only if it succeeds', async () => {
   for (const [outcome, expected] of [
     ['ok', ['after']],
     ['failed', ['undo a']],
@@ -231,7 +231,7 @@ test('P4: a transaction that is the pivot commits the run only if it succeeds', 
   }
 })
 
-test('P4: the pivot waits for parallel steps, and holds up a step that follows a timer', async () => {
+test('possible-pivot-prevents-compensation: the pivot waits for parallel steps, and holds up a step that follows a timer', async () => {
   const run = await begin((w) =>
     Promise.all([pivot(w), reserve(w, 'a'), w.sleep('rest', '1h').then(() => after(w))]),
   )
@@ -242,7 +242,7 @@ test('P4: the pivot waits for parallel steps, and holds up a step that follows a
   assert.deepEqual(await run.completeWith('ok'), ['after'])
 })
 
-test('P4: a business error after the pivot needs an operator', async () => {
+test('possible-pivot-prevents-compensation: a business error after the pivot needs an operator', async () => {
   const run = await beginAtPivot()
   await run.completeWith('ok')
   await run.completeWith('refused')
@@ -252,7 +252,7 @@ test('P4: a business error after the pivot needs an operator', async () => {
   assert.equal(run.failure, undefined)
 })
 
-test('P4: a call after the pivot is retried beyond maxAttempts, unless the function catches its failure', async () => {
+test('possible-pivot-prevents-compensation: a call after the pivot is retried beyond maxAttempts, unless the function catches its failure', async () => {
   const retry = { maxAttempts: 1 }
   const uncaught = await begin((w) => pivot(w).then(() => after(w)), { retry })
   const caught = await begin((w) => pivot(w).then(() => after(w).catch(() => 'caught')), { retry })
@@ -262,7 +262,7 @@ test('P4: a call after the pivot is retried beyond maxAttempts, unless the funct
   assert.deepEqual([await caught.completeWith('failed'), caught.result], [[], 'caught'])
 })
 
-test('P4: an abort after the pivot parks the run', async () => {
+test('possible-pivot-prevents-compensation: an abort after the pivot parks the run', async () => {
   const run = await begin((w) =>
     reserve(w, 'a')
       .then(() => pivot(w))
@@ -273,7 +273,7 @@ test('P4: an abort after the pivot parks the run', async () => {
   assert.match(run.parkedReason, /after the pivot, so nothing can be undone/)
 })
 
-test('P4: a step that a release adds beside an unknown pivot waits for its outcome', async () => {
+test('possible-pivot-prevents-compensation: a step that a release adds beside an unknown pivot waits for its outcome', async () => {
   const run = await begin((w) => pivot(w))
 
   assert.deepEqual(await run.deploy((w) => Promise.all([reserve(w, 'new'), pivot(w)])), ['pivot'])
@@ -506,8 +506,14 @@ async function runWithFaults(run: PlannedRun, random: (below: number) => number)
     const outcomes = run.pending.map(
       ({ entry: { name, kind, isPivot }, isCompensation }): Outcome => {
         const isCommitted = effects.has('pivot:0') || effects.has('pivot:1')
-        assert.ok(!(isCompensation && isCommitted), 'P4: the pivot may have taken effect')
-        assert.ok(isPivot !== true || run.pending.length === 1, 'P4: the pivot runs alone')
+        assert.ok(
+          !(isCompensation && isCommitted),
+          'possible-pivot-prevents-compensation: the pivot may have taken effect',
+        )
+        assert.ok(
+          isPivot !== true || run.pending.length === 1,
+          'possible-pivot-prevents-compensation: the pivot runs alone',
+        )
         assert.ok(!closed.has(`${name} ${isCompensation}`), `'${name}' is repeated`)
         let outcome: Outcome =
           (['refused', 'failed', 'unknown', 'unknown', 'pending'] as const)[random(14)] ?? 'ok'

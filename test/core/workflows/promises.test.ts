@@ -37,7 +37,7 @@ for (const [how, wrap] of Object.entries(WRAPPERS)) {
     ['any', 'ok', (all: unknown[]) => Promise.any(all)],
     ['all', 'refused', (all: unknown[]) => Promise.all(all).catch(nothing)],
   ] as const)
-    test(`P9: a step that loses Promise.${name} ${how} is compensated, and one beside it is finished`, async () => {
+    test(`open-steps-are-finished: a step that loses Promise.${name} ${how} is compensated, and one beside it is finished`, async () => {
       const run = await begin(async (w) => {
         void wrap(reserve(w, 'beside'))
         await combine([send(w, 'first'), wrap(reserve(w, 'loser'))])
@@ -49,7 +49,7 @@ for (const [how, wrap] of Object.entries(WRAPPERS)) {
     })
 
   for (const isReused of [false, true])
-    test(`P9: a loop that races ${isReused ? 'one wait' : 'new waits'} ${how} misses no event`, async () => {
+    test(`open-steps-are-finished: a loop that races ${isReused ? 'one wait' : 'new waits'} ${how} misses no event`, async () => {
       const run = await begin(async (w) => {
         const only = isReused ? wrap(review(w, 'review')) : undefined
         for (let n = 0; ; n += 1) {
@@ -68,7 +68,7 @@ for (const [how, wrap] of Object.entries(WRAPPERS)) {
       assert.deepEqual([run.result, run.events], [1, []])
     })
 
-  test(`P9: a pivot that has lost ${how} never starts`, async () => {
+  test(`open-steps-are-finished: a pivot that has lost ${how} never starts`, async () => {
     const run = await begin(async (w) => {
       await Promise.any([wrap(pay(w, 'one')), wrap(pay(w, 'two'))])
       await send(w, 'receipt')
@@ -94,7 +94,7 @@ test('a wait in the background takes its event, although another step has lost a
   assert.equal(run.result, true)
 })
 
-test('L1: the loser of a race is compensated even if it succeeds before the function ends', async () => {
+test('losers-take-no-new-effects: the loser of a race is compensated even if it succeeds before the function ends', async () => {
   const run = await begin((w) =>
     Promise.any([reserve(w, 'a'), reserve(w, 'b')]).then(() => send(w, 'capture')),
   )
@@ -102,7 +102,7 @@ test('L1: the loser of a race is compensated even if it succeeds before the func
   assert.deepEqual(await run.succeed(), ['a', 'b', 'capture', 'undo b'])
 })
 
-test("P7: a loser's compensation is retried after the timeout of a run whose function has returned", async () => {
+test("timeout-spares-finished-runs: a loser's compensation is retried after the timeout of a run whose function has returned", async () => {
   const run = await begin((w) => Promise.race([send(w, 'a'), reserve(w, 'b')]))
   await run.end('ok', 'ok')
   run.nowMs = 24 * HOUR_MS
@@ -114,7 +114,7 @@ test("P7: a loser's compensation is retried after the timeout of a run whose fun
   )
 })
 
-test('L3: a failed Promise.all lets a helper that has debited go on to pay', async () => {
+test('helpers-finish-after-their-pivot: a failed Promise.all lets a helper that has debited go on to pay', async () => {
   const run = await begin(async (w) => {
     const payOut = async (id: string): Promise<void> => {
       await Promise.all([reserve(w, `debit:${id}`), send(w, `check:${id}`)])
@@ -128,7 +128,7 @@ test('L3: a failed Promise.all lets a helper that has debited go on to pay', asy
   assert.deepEqual([await run.succeed(), run.isFinished], [['pay:a', 'record:a'], true])
 })
 
-test('L4: no fallback pays after a helper that has paid has lost a race', async () => {
+test('paid-loser-blocks-new-pivots: no fallback pays after a helper that has paid has lost a race', async () => {
   const run = await begin(async (w) => {
     await Promise.race([pay(w, 'one').then(() => send(w, 'receipt')), w.sleep('limit', '1h')])
     await send(w, 'notify')
@@ -288,7 +288,7 @@ test('a helper that sleeps when the function ends parks the run, unless an error
   assert.deepEqual(await skipped.claim(HOUR_MS), ['late'])
 })
 
-test('P4: the unknown outcome of a second pivot reaches neither a `catch` nor a race', async () => {
+test('possible-pivot-prevents-compensation: the unknown outcome of a second pivot reaches neither a `catch` nor a race', async () => {
   const run = await begin(
     async (w) => {
       await pay(w, 'one')
@@ -305,7 +305,7 @@ test('P4: the unknown outcome of a second pivot reaches neither a `catch` nor a 
   assert.match(run.parkedReason, /'two' needs an operator/)
 })
 
-test('P10: a pivot is repeated only within its `keyRetention`', async () => {
+test('no-resend-after-key-expiry: a pivot is repeated only within its `keyRetention`', async () => {
   const run = await begin((w) => pay(w, 'pay'))
   const longer = await begin((w) => w.step('pay', nothing, { pivot: true, keyRetention: '7d' }))
 
@@ -315,7 +315,7 @@ test('P10: a pivot is repeated only within its `keyRetention`', async () => {
   assert.deepEqual(await longer.claim(24 * HOUR_MS), ['pay'])
 })
 
-test('P9: a pivot that has lost never starts, even if its helper would abort the run when it fails', async () => {
+test('open-steps-are-finished: a pivot that has lost never starts, even if its helper would abort the run when it fails', async () => {
   const run = await begin(async (w) => {
     await Promise.race([send(w, 'first'), pay(w, 'pay').catch(() => w.abort('declined'))])
     await w.sleep('rest', '1h')
@@ -325,7 +325,7 @@ test('P9: a pivot that has lost never starts, even if its helper would abort the
   assert.deepEqual([await run.claim(HOUR_MS), run.isFinished], [[], true])
 })
 
-test('P9: a pivot that has lost never starts, even if its helper would then combine a step with a value', async () => {
+test('open-steps-are-finished: a pivot that has lost never starts, even if its helper would then combine a step with a value', async () => {
   const run = await begin(async (w) => {
     const fallback = pay(w, 'two')
       .catch(nothing)

@@ -122,7 +122,7 @@ describe('a stale worker', () => {
     assert.deepEqual(await rig.lines('hotel'), ['reserve t1', 'release t1'])
   })
 
-  test('S1: a stale worker cannot commit a transaction after the run was compensated', async () => {
+  test('saves-are-fenced: a stale worker cannot commit a transaction after the run was compensated', async () => {
     const gate = new Gate()
     const declared = workflow(trips, database, {
       ...defaults,
@@ -170,7 +170,7 @@ describe('a stale worker', () => {
 })
 
 describe('an event', () => {
-  test('S3: an event that arrives while the run is being suspended wakes it', async () => {
+  test('saves-notice-wakeups: an event that arrives while the run is being suspended wakes it', async () => {
     const gate = new Gate()
     const declared = waiting('1h')
     const opened = await openStoppingAtSave(gate, declared)
@@ -184,7 +184,7 @@ describe('an event', () => {
     assert.equal((await rig.until(declared, 't1')).result, 'approved')
   })
 
-  test('S3: an event that commits before the timeout is saved wins', async () => {
+  test('saves-notice-wakeups: an event that commits before the timeout is saved wins', async () => {
     const gate = new Gate()
     const declared = waiting('1ms')
     await using rig = await WorkflowRig.open(postgres)
@@ -221,7 +221,7 @@ describe('an event', () => {
     assert.deepEqual([await rig.lines('trips'), rig.count('event-unmatched')], [['timed out'], 1])
   })
 
-  test('C2: an event that arrives during the transaction that starts the run reaches it', async () => {
+  test('early-events-create-the-row: an event that arrives during the transaction that starts the run reaches it', async () => {
     const declared = waiting('1h')
     await using rig = await WorkflowRig.open(postgres, declared)
     const blocked = `select from pg_stat_activity where wait_event_type = 'Lock' and datname = current_database()`
@@ -291,7 +291,7 @@ describe('the pivot', () => {
   })
 })
 
-describe('U3: a transaction', () => {
+describe('events-cannot-block-a-commit: a transaction', () => {
   for (const [kind, isLast, rival, expected] of [
     ['transaction', true, 'timeout', ['open', 'ship']],
     ['transaction', false, 'timeout', ['open', 'close']],
@@ -327,7 +327,7 @@ describe('U3: a transaction', () => {
 
 describe('a failing database or clock', () => {
   for (const isApplied of [true, false]) {
-    test(`U2: a transaction commits once if a commit with an unknown outcome ${isApplied ? 'succeeded' : 'failed'}`, async () => {
+    test(`step-transaction-commits-once: a transaction commits once if a commit with an unknown outcome ${isApplied ? 'succeeded' : 'failed'}`, async () => {
       const gate = new Gate()
       gate.open()
       const declared = gated(gate)
@@ -347,7 +347,7 @@ describe('a failing database or clock', () => {
     })
   }
 
-  test('U4: a step is not repeated if the response to the save of its result is lost', async () => {
+  test('returned-step-repeats-only-save: a step is not repeated if the response to the save of its result is lost', async () => {
     const ran: string[] = []
     const declared = workflow(trips, database, {
       ...defaults,

@@ -77,7 +77,7 @@ describe('releases', () => {
     assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
   })
 
-  test('V4: the check and a new release name the steps whose saved results have no schema', async () => {
+  test('unchecked-steps-are-named: the check and a new release name the steps whose saved results have no schema', async () => {
     const leg = release(async () => 1, { name: 'leg' })
     const quoting = release(async (w) => {
       await w.child('child', leg, { id: 'leg1' })
@@ -118,7 +118,7 @@ describe('releases', () => {
     assert.equal((await rig.until(first, 't1')).status, 'completed')
   })
 
-  test('V2: a new release that a run does not fit is refused with the reason, until the run has ended', async () => {
+  test('new-code-must-fit-runs: a new release that a run does not fit is refused with the reason, until the run has ended', async () => {
     await using rig = await openWaiting()
     const withoutA = release(wait)
     const same = (w: Steps) => step(w, 'a', 'v2').then(() => wait(w))
@@ -169,7 +169,7 @@ describe('releases', () => {
       )
   })
 
-  test('V1, V3: a rollback that lacks a step starts, and parks a run until a release fits', async () => {
+  test('unfit-code-parks-the-run, known-code-can-start-again: a rollback that lacks a step starts, and parks a run until a release fits', async () => {
     await using rig = await WorkflowRig.open(postgres, first)
     const second = await replaceFirstRelease(rig, guarded)
     await rig.start(guarded, { id: 't2' }, second)

@@ -184,7 +184,7 @@ describe('a save', () => {
     ['in the row', ''],
     ['archived', 'x'.repeat(9_000)],
   ]) {
-    test(`S1: can be repeated, but cannot overwrite a commit that the worker has missed (${where})`, async () => {
+    test(`saves-are-fenced: can be repeated, but cannot overwrite a commit that the worker has missed (${where})`, async () => {
       await using database = await open(1)
       const [lease] = await insert(database)
       for (let times = 0; times < 2; times += 1)

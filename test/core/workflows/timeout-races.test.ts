@@ -41,7 +41,7 @@ async function race(
 for (const [kind, first] of Object.entries(KINDS))
   for (const isLast of [true, false])
     for (const rival of RIVALS) {
-      test(`P7: ${rival} during a ${kind} that is ${isLast ? '' : 'not '}the last step`, async () => {
+      test(`timeout-spares-finished-runs: ${rival} during a ${kind} that is ${isLast ? '' : 'not '}the last step`, async () => {
         const run = await race(rival, async (w) => {
           await first(w)
           if (!isLast) await w.transaction('next', nothing)
@@ -90,7 +90,7 @@ for (const rival of RIVALS)
     })
   }
 
-test('P7: the timeout lets the last call finish', async () => {
+test('timeout-spares-finished-runs: the timeout lets the last call finish', async () => {
   const run = await race('timeout', (w) => call(w))
   assert.deepEqual(await run.end('pending'), ['x'])
   await run.end('ok')
@@ -98,7 +98,7 @@ test('P7: the timeout lets the last call finish', async () => {
   assert.deepEqual([run.isFinished, run.failure], [true, undefined])
 })
 
-test('P7: an event that arrived after the timeout does not end the last wait', async () => {
+test('timeout-spares-finished-runs: an event that arrived after the timeout does not end the last wait', async () => {
   const run = await race('timeout', (w) => w.wait('x', 'approved', { timeout: '48h' }))
   run.receive('approved', 'ann', run.nowMs + 1)
   await run.claim(run.nowMs + 2)

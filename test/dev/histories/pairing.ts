@@ -2,10 +2,10 @@
  * Pairs the invocation and completion lines of a log into operations.
  *
  * Invariants:
- *   P1. A process has at most one pending invocation, and its next completion belongs to that
- *       invocation.
- *   P2. An invocation that is still pending at the end of the log has an unknown outcome.
- *   P3. The time of an event is its line number, because a log records order but not duration.
+ *   one-pending-invocation-per-process: A process has at most one pending invocation, and its next completion belongs
+ *     to that invocation.
+ *   pending-invocations-are-unknown: An invocation that is still pending at the end of the log has an unknown outcome.
+ *   line-numbers-are-times: The time of an event is its line number, because a log records order but not duration.
  */
 import { type History, type Operation } from '../../support/histories/history.ts'
 

@@ -133,10 +133,14 @@ test('a real service gives ok, refused and failed outcomes, and a query sends it
     assert.match(String(Reflect.get(Object(each), 'traceId')), /^[\da-f]{32}$/)
   assert.deepEqual([failed?.kind, failed?.failure?.code], ['failed', 'HF_INPUT_INVALID'])
   assert.deepEqual(read, { kind: 'ok', value: { cents: 500 } })
-  assert.equal(client['pay'], undefined, 'L1: an operation without a route is not public')
+  assert.equal(
+    client['pay'],
+    undefined,
+    'only-routed-operations-are-generated: an operation without a route is not public',
+  )
 })
 
-test('R2: a lost response is retried with the same idempotency key', async (t) => {
+test('client-attempts-share-one-key: a lost response is retried with the same idempotency key', async (t) => {
   const { fetch, sent } = scripted(t, new Error('reset'), Response.json(placed, { status: 202 }))
   const client = await clientFor(orders, { fetch })
 
@@ -149,7 +153,7 @@ test('R2: a lost response is retried with the same idempotency key', async (t) =
   assert.ok(Number(sent[0]?.headers.get('holdfast-deadline-ms')) <= 3_000)
 })
 
-test('R3: after an attempt with an unknown effect, a rejected retry leaves the outcome unknown', async (t) => {
+test('possible-effect-is-never-failed: after an attempt with an unknown effect, a rejected retry leaves the outcome unknown', async (t) => {
   const lost = scripted(t, new Error('reset'), busy(), busy())
   const overloaded = scripted(t, busy(), busy(), busy())
 
@@ -162,7 +166,7 @@ test('R3: after an attempt with an unknown effect, a rejected retry leaves the o
   assert.deepEqual([failed?.kind, failed?.failure?.code], ['failed', 'HF_OVERLOADED'])
 })
 
-test('R3: a status that a proxy may have generated gives an unknown outcome', async (t) => {
+test('possible-effect-is-never-failed: a status that a proxy may have generated gives an unknown outcome', async (t) => {
   const ping = command({ input: z.object({}), http: { route: 'POST /ping' } })
   const outcomeForStatus = async (
     status: number,
@@ -197,7 +201,7 @@ test('each field of the input is sent once: in the path, in the query or in the 
   assert.deepEqual(await sent[1]?.json(), { page: '2' })
 })
 
-test('R4: a command without an idempotency key is never retried', async (t) => {
+test('client-attempts-are-bounded: a command without an idempotency key is never retried', async (t) => {
   const { fetch, sent } = scripted(t)
   const ping = command({ input: z.object({}), http: { route: 'POST /ping' } })
   const client = await clientFor(contract('once', { ping }), { fetch })
@@ -210,7 +214,7 @@ test('R4: a command without an idempotency key is never retried', async (t) => {
 const BOUNDED = { timeout: 10_000 }
 
 test(
-  'R4: the client does not retry if the server forbids it or Retry-After exceeds the deadline',
+  'client-attempts-are-bounded: the client does not retry if the server forbids it or Retry-After exceeds the deadline',
   BOUNDED,
   async (t) => {
     // With mocked timers, any backoff would hang the test.
@@ -225,7 +229,7 @@ test(
   },
 )
 
-test('R1: a request without a response is aborted at the deadline', async (t) => {
+test('client-call-meets-deadline: a request without a response is aborted at the deadline', async (t) => {
   let nowMs = 0
   t.mock.method(Math, 'random', () => 0)
   t.mock.method(performance, 'now', () => nowMs)

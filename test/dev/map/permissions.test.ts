@@ -10,7 +10,7 @@ import { renderMermaid } from '../../../packages/dev/src/map/render/mermaid.ts'
 import { renderText } from '../../../packages/dev/src/map/render/text.ts'
 import { accessSystem, payments } from '../../support/access-system.ts'
 
-test('G4: an operation that `only` omits is absent from the type and the value', () => {
+test('edges-have-only-listed-operations: an operation that `only` omits is absent from the type and the value', () => {
   const pay = edge(payments, { deadline: '1s', only: ['charge'] })
 
   assert.equal(pay.charge.target, 'payments')

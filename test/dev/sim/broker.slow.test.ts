@@ -66,7 +66,7 @@ async function runDeposits(
   })
 }
 
-test('B1: a reliable broker loses no events under any fault', async () => {
+test('reliable-broker-keeps-messages: a reliable broker loses no events under any fault', async () => {
   const result = await runDeposits({}, { broker: 'reliable', seeds: byLevel({ push: 2, full: 8 }) })
 
   assertProtected(result, ['crash', 'response-loss'])

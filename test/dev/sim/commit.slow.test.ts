@@ -22,7 +22,7 @@ class AllFaults extends Faults {
 describe('a COMMIT', () => {
   const fixture = new InterleaverFixture()
 
-  test('E5: two conditional inserts both succeed, because neither sees the other until COMMIT completes', () => {
+  test('commits-can-overlap: two conditional inserts both succeed, because neither sees the other until COMMIT completes', () => {
     const seats = query('select count(*)::int as cents from guest')
     const book = query('insert into guest select 1 where not exists (select from guest)')
     const [interleaver, one, other] = [
@@ -155,7 +155,7 @@ describe('a COMMIT', () => {
     )
   })
 
-  test('E5: a committing transaction holds its locks until the commit completes', () => {
+  test('commits-can-overlap: a committing transaction holds its locks until the commit completes', () => {
     const take = query(`update account set cents = cents - (select 60) where cents >= 60`)
     const [interleaver, one, other] = [
       fixture.createInterleaver(),

@@ -54,7 +54,7 @@ async function runDeposits(
   return { result, lost }
 }
 
-test('A1: a failover to a lagging standby loses the last acknowledged commits', async () => {
+test('only-latest-commits-are-lost: a failover to a lagging standby loses the last acknowledged commits', async () => {
   const { result, lost } = await runDeposits({ standby: { bank: '300ms' } })
 
   assert.deepEqual(result.violations, [])
@@ -126,7 +126,7 @@ test('a standby of an unknown database is rejected with its name', async () => {
   })
 })
 
-test('A3: a failover that outlasts the workload completes before the final checks', async () => {
+test('one-failover-at-a-time: a failover that outlasts the workload completes before the final checks', async () => {
   const failedOver: string[] = []
   const promoted: string[] = []
   for (let seed = 1; seed <= 12; seed += 1) {

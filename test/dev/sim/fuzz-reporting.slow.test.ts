@@ -37,7 +37,7 @@ suite('reporting violations when the fuzzing run fails', () => {
 
   after(() => rmSync(root, { recursive: true }))
 
-  test('K1: a violation is reported with its repro token even if the results cannot be saved', async () => {
+  test('failed-save-hides-no-violation: a violation is reported with its repro token even if the results cannot be saved', async () => {
     writeFileSync(join(root, '.holdfast'), 'not a directory')
 
     const { code, out, errors } = await sim('--seeds', '1')
@@ -52,7 +52,7 @@ suite('reporting violations when the fuzzing run fails', () => {
     )
   })
 
-  test('R3: seeds that finished before a worker died are reported, including a seed from the corpus', async () => {
+  test('abort-returns-finished-runs: seeds that finished before a worker died are reported, including a seed from the corpus', async () => {
     mkdirSync(join(root, '.holdfast/sim'), { recursive: true })
     writeFileSync(join(root, 'seeds.txt'), 'crashing, 40, -, it was empty\n')
 

@@ -54,7 +54,7 @@ function countServed(
   return served
 }
 
-test('I2: calls and events are distributed over all instances', async () => {
+test('service-name-reaches-any-instance: calls and events are distributed over all instances', async () => {
   const result = await runDeposits({ seeds: [1], faults: [], keepTrace: true })
 
   assert.deepEqual(result.violations, [])

@@ -42,7 +42,7 @@ describe('interleaving several connections on one backend', () => {
     assert.equal(cents(interleaver.attempt(other, READ)), 50)
   })
 
-  test('E1: a transaction that has written or locked a row holds the backend until it ends', () => {
+  test('writers-are-suspended-once: a transaction that has written or locked a row holds the backend until it ends', () => {
     for (const first of [write(1), query(`select 1 from account for update`)]) {
       const [interleaver, one, other] = [
         fixture.createInterleaver(),
@@ -59,7 +59,7 @@ describe('interleaving several connections on one backend', () => {
     }
   })
 
-  test('E1: a transaction that yields after a write keeps its generated ID when it resumes', () => {
+  test('writers-are-suspended-once: a transaction that yields after a write keeps its generated ID when it resumes', () => {
     const insertEntry = query(`insert into entry default values returning id`)
     const [interleaver, one, other] = [
       fixture.createInterleaver({ shouldYield: true }),
@@ -79,7 +79,7 @@ describe('interleaving several connections on one backend', () => {
     interleaver.attempt(one, script('rollback'))
   })
 
-  test('E1: a transaction that did not yield after its write can yield after a later statement', () => {
+  test('writers-are-suspended-once: a transaction that did not yield after its write can yield after a later statement', () => {
     let shouldYield = false
     const [interleaver, one, other] = [
       fixture.createInterleaver({ shouldYield: () => shouldYield }),
@@ -118,7 +118,7 @@ describe('interleaving several connections on one backend', () => {
     assert.notEqual(cents(interleaver.attempt(other, randomUuid)), first)
   })
 
-  test('E1: an idle transaction that has written is preempted, because its client may be waiting for another connection', () => {
+  test('writers-are-suspended-once: an idle transaction that has written is preempted, because its client may be waiting for another connection', () => {
     for (const first of [
       write(1),
       query(`select nextval('entry_id_seq')`),
@@ -224,7 +224,7 @@ describe('interleaving several connections on one backend', () => {
     assert.equal(cents(interleaver.attempt(one, READ)), 70)
   })
 
-  test('E2: while a transaction whose write depends on a read is suspended, others can read but not write', () => {
+  test('interleavings-are-realistic: while a transaction whose write depends on a read is suspended, others can read but not write', () => {
     const [interleaver, one, other] = [
       fixture.createInterleaver(),
       new TransactionState(),
@@ -241,7 +241,7 @@ describe('interleaving several connections on one backend', () => {
     assert.equal(cents(interleaver.attempt(other, write(70))), 70)
   })
 
-  test('E4: a violated deferred constraint raises no error before COMMIT', () => {
+  test('unpreparable-transactions-keep-the-backend: a violated deferred constraint raises no error before COMMIT', () => {
     const [interleaver, one, other] = [
       fixture.createInterleaver({ shouldYield: true }),
       new TransactionState(),
@@ -332,7 +332,7 @@ describe('interleaving several connections on one backend', () => {
     interleaver.attempt(one, script('rollback'))
   })
 
-  test('E1: a transaction with an advisory lock also holds the backend', () => {
+  test('writers-are-suspended-once: a transaction with an advisory lock also holds the backend', () => {
     const [interleaver, one, other] = [
       fixture.createInterleaver(),
       new TransactionState(),
@@ -345,7 +345,7 @@ describe('interleaving several connections on one backend', () => {
     interleaver.attempt(one, script('rollback'))
   })
 
-  test('E2: a serializable transaction is not interleaved', () => {
+  test('interleavings-are-realistic: a serializable transaction is not interleaved', () => {
     for (const begin of [
       'begin isolation level serializable',
       'begin; set transaction isolation level serializable',
@@ -363,7 +363,7 @@ describe('interleaving several connections on one backend', () => {
     }
   })
 
-  test('E2: a REPEATABLE READ transaction reads its snapshot and cannot update a row that another has changed', () => {
+  test('interleavings-are-realistic: a REPEATABLE READ transaction reads its snapshot and cannot update a row that another has changed', () => {
     for (const begin of [`begin ${REPEATABLE}`, `begin; set transaction ${REPEATABLE}`]) {
       const [interleaver, one, other] = [
         fixture.createInterleaver(),

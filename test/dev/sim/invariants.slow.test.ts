@@ -58,7 +58,7 @@ test('an unsatisfied sometimes assertion reports the error that it threw, such a
   assert.match(unreachedReasons['the bank has data'] ?? '', /'banc'; use one of: bank, audit/)
 })
 
-test('C1: an open transaction in another database does not hide commits from the invariants', async () => {
+test('checks-read-committed-rows: an open transaction in another database does not hide commits from the invariants', async () => {
   const archive = contract('archive', { copy: command({ input: z.object({}) }) })
   const migrations = new URL('./audit/migrations/', import.meta.url)
   const archiveService = service(archive, sql({ migrations }), {

@@ -158,7 +158,7 @@ ${respond('[count, evaluated.count, new Derived() instanceof Base, compiled.defa
   ])
 })
 
-test('R1: state in packages, globals and built-in modules does not outlive a process', async (t) => {
+test('incarnations-share-no-module: state in packages, globals and built-in modules does not outlive a process', async (t) => {
   const files = await project(t, {
     'node_modules/counter/index.js': `const fs = require('fs')
 const key = Symbol.for('count')
@@ -172,7 +172,7 @@ module.exports = () => [++count, uses, (globalThis[key] = (globalThis[key] ?? 0)
   assert.equal('uses' in globalThis, false)
 })
 
-test("D1, D2: a program reads its own writes, and the host's files do not change", async (t) => {
+test("host-files-are-never-changed, writes-are-private-to-incarnation: a program reads its own writes, and the host's files do not change", async (t) => {
   const files = await project(t, {
     'data/old.txt': 'old',
     'main.js': `import fs from 'node:fs'

@@ -71,7 +71,7 @@ test('an unsupported value of modules is rejected', async () => {
   )
 })
 
-test('P1: CommonJS modules and packages belong to one process, even if they are loaded lazily', async () => {
+test('programs-get-their-own-modules: CommonJS modules and packages belong to one process, even if they are loaded lazily', async () => {
   const lazy = { entry: new URL('programs/lazy.cjs', import.meta.url) }
   const seen: unknown[] = []
 

@@ -140,7 +140,7 @@ test('behind the server pipeline, the same service recovers after the spike', as
   )
 })
 
-test('C2: requests that arrive too fast are served sequentially, in order of arrival', async () => {
+test('cpu-work-runs-in-order: requests that arrive too fast are served sequentially, in order of arrival', async () => {
   const respondedMs: number[] = []
   const { violations } = await simulate(system('plain', { services: [] }), {
     ...programOptions,
@@ -177,7 +177,7 @@ test('two instances have twice the capacity', async () => {
   assert.ok(before(successRatios).every((ratio) => ratio > 0.95))
 })
 
-test('C1: without a CPU cost, work takes no time and every request succeeds', async () => {
+test('free-work-takes-no-time: without a CPU cost, work takes no time and every request succeeds', async () => {
   const { successRatios } = await runLoad(
     system('plain', { services: [] }),
     { ...programOptions, cpu: {} },

@@ -28,7 +28,7 @@ async function describeViolations(program: Program): Promise<string> {
   return (await runOnce(program)).violations.map(({ detail }) => detail).join()
 }
 
-test('U1: row-level security applies to the role that a program connects as', async () => {
+test('roles-limit-privileges: row-level security applies to the role that a program connects as', async () => {
   const expected = { inside: ['b'], all: ['a', 'b'], outside: [], user: ['app'] }
 
   assert.deepEqual(await ask(tenants('policies')), expected)
@@ -38,7 +38,7 @@ test('a user without a role is reported if the database has row-level security',
   assert.match(await describeViolations(tenants('unknown-user')), /connected as 'shop'/)
 })
 
-test('U2: the transactions and locks of an ordinary role are interleaved with others', async () => {
+test('simulator-statements-ignore-roles: the transactions and locks of an ordinary role are interleaved with others', async () => {
   assert.deepEqual(await ask(tenants('replay')), [3, 1, 'app', 2])
   assert.deepEqual(await ask(tenants('replay-role')), [3, 1, 'reader', 2])
   assert.deepEqual(await ask(tenants('replay-snapshot')), [3, 1, 'app', 2])
@@ -58,7 +58,7 @@ test('a transaction has the default isolation level of its connection', async ()
   assert.deepEqual(await ask(tenants('default-isolation')), [0, 0])
 })
 
-test('D1: a program cannot change the mode or the times of a file of the host', async () => {
+test('host-files-are-never-changed: a program cannot change the mode or the times of a file of the host', async () => {
   const path = join(folder, 'attributes')
   fs.writeFileSync(path, '')
   const before = fs.statSync(path)
@@ -86,7 +86,7 @@ test('a program receives its own signal, and cannot signal a process of the host
   assert.deepEqual(await ask(program), ['SIGTERM', 'Error: kill ESRCH'])
 })
 
-test('D3: a multipart upload to a temporary file is the same in every run', async () => {
+test('file-metadata-is-deterministic: a multipart upload to a temporary file is the same in every run', async () => {
   assert.deepEqual(await ask(hostAccess('upload')), ['a\r\nb', 'a"b.txt', 'text'])
 })
 

@@ -126,7 +126,7 @@ test('a setting stays on a pooled connection for its next user, as in production
   assert.deepEqual(JSON.parse(text), [{ application_name: 'left behind' }])
 })
 
-test('F1: a notification is delivered exactly if its transaction commits, even without a response', async () => {
+test('notifications-take-effect-at-commit: a notification is delivered exactly if its transaction commits, even without a response', async () => {
   const responses = new Set<string>()
 
   const { violations } = await requestPath('/notify', {

@@ -47,7 +47,7 @@ async function getRandomValues(seed: number): Promise<unknown> {
   return values
 }
 
-test('P1: processes do not share modules, even if they have the same entry file', async () => {
+test('programs-get-their-own-modules: processes do not share modules, even if they have the same entry file', async () => {
   const seen: unknown[] = []
 
   await runPrograms({ one: SERVER, two: { ...SERVER, env: { PORT: '8081' } } }, async (w) => {
@@ -66,7 +66,7 @@ test('P1: processes do not share modules, even if they have the same entry file'
   ])
 })
 
-test('O2: a program that exits, kills itself or aborts loses its memory and ends no other process', async () => {
+test('exit-ends-only-simulated-process: a program that exits, kills itself or aborts loses its memory and ends no other process', async () => {
   const seen: unknown[] = []
 
   const fatal = ['/exit', '/kill', '/abort']
@@ -143,7 +143,7 @@ test("new pg.Pool() connects to the program's database and returns PostgreSQL's 
   })
 })
 
-test('O1: a program sees the environment variables of its scenario and none from the host', async () => {
+test('host-environment-is-hidden: a program sees the environment variables of its scenario and none from the host', async () => {
   let seen: unknown
 
   await runPrograms(
@@ -157,7 +157,7 @@ test('O1: a program sees the environment variables of its scenario and none from
   })
 })
 
-test('O5: instances have distinct names that do not depend on the host', async () => {
+test('process-looks-like-a-container: instances have distinct names that do not depend on the host', async () => {
   const names = new Set<unknown>()
 
   await runPrograms({ one: SERVER, two: SERVER }, async (w) => {
@@ -167,7 +167,7 @@ test('O5: instances have distinct names that do not depend on the host', async (
   assert.deepEqual([...names], ['one:4194305', 'two:4194305'])
 })
 
-test('O4: a program that responds with a stack trace has the same trace hash in every run', async () => {
+test('stack-traces-are-deterministic: a program that responds with a stack trace has the same trace hash in every run', async () => {
   const stacks: unknown[] = []
   const workload = async (w: WorkloadContext): Promise<unknown> =>
     stacks.push(await getJson(w, 'one', '/stack'))
@@ -222,7 +222,7 @@ test('an exported fetch is served', async () => {
   assert.deepEqual(body, { count: 1, body: { n: 1 } })
 })
 
-test('P2: a program that exports its request listener receives no requests until it listens', async () => {
+test('program-is-ready-once-listening: a program that exports its request listener receives no requests until it listens', async () => {
   let seen: unknown
 
   await runPrograms(

@@ -65,14 +65,17 @@ test('with quorum durability, nothing reports a commit that only the primary has
 
   assert.deepEqual([...failovers.violations, ...mixedFaults.violations], [])
   assert.deepEqual([...failovers.phantoms, ...mixedFaults.phantoms], [])
-  assert.ok(Math.max(...mixedFaults.timelines) > 1, 'R3: a promotion starts a new timeline')
+  assert.ok(
+    Math.max(...mixedFaults.timelines) > 1,
+    'promotion-starts-a-timeline: a promotion starts a new timeline',
+  )
   const coverage = failovers.result.coverage.find(({ target }) => target === 'db:vault')
   assert.ok((coverage?.faults['failover'] ?? 0) > 0)
 })
 
 const run = (seed: number) => storeItems('quorum', { seeds: [seed], keepTrace: true })
 
-test('R1: commits wait for the standby, and a long outage makes writes fail fast', async () => {
+test('missing-standby-withholds-response: commits wait for the standby, and a long outage makes writes fail fast', async () => {
   for (let seed = 5; seed <= SEEDS_MAX; seed += 1) {
     const { result } = await run(seed)
     const trace = result.trace?.join('\n') ?? ''

@@ -26,7 +26,7 @@ test('with all faults, dropped items are repaired, and none twice', async () => 
   assertProtected(result, ['crash', 'db-connection-lost'])
 })
 
-test('R1: a repair whose leader crashes is repeated with the same key', async () => {
+test('repeated-repairs-share-a-key: a repair whose leader crashes is repeated with the same key', async () => {
   // This repair leaves the difference in place, so only its key keeps it from taking effect again.
   const scenario: SimulateOptions = {
     workload: async (w) => {
@@ -74,7 +74,7 @@ const inFlight: SimulateOptions = {
   eventually: { 'the copy agrees with the source': isInSync },
 }
 
-test('J1 (M22): work that is in flight for less than the grace period is not drift', async () => {
+test('drift-outlasts-the-grace-period (M22): work that is in flight for less than the grace period is not drift', async () => {
   const { violations } = await simulate(createMirror({ grace: '8s' }), inFlight)
 
   assert.deepEqual(violations, [])
@@ -127,7 +127,7 @@ function hangOnce(): { readonly fetch: () => Promise<Response> } {
   return { fetch: async () => responses.pop() ?? Response.json({ items: [] }) }
 }
 
-test('K1: a comparison that exceeds its timeout has an age, and is reported as failed', async () => {
+test('calls-end-before-comparison-timeout: a comparison that exceeds its timeout has an age, and is reported as failed', async () => {
   const expected = pagedRecords(providerEdge.list, {
     first: () => ({ offset: 0 }),
     next: () => undefined,
@@ -152,7 +152,7 @@ test('K1: a comparison that exceeds its timeout has an age, and is reported as f
   assert.deepEqual(violations, [])
 })
 
-test('K2: the fallback of a listing is not taken for its records', async () => {
+test('degraded-response-fails-comparison: the fallback of a listing is not taken for its records', async () => {
   const expected = pagedRecords(sourceEdge.list, {
     first: () => ({ offset: 0 }),
     next: () => undefined,

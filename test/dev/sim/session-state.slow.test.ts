@@ -12,7 +12,7 @@ describe('session state on a shared backend', () => {
   const fixture = new InterleaverFixture()
   const { time } = fixture
 
-  test('W1: a setting persists on its own connection and is invisible to others', () => {
+  test('settings-stay-in-their-session: a setting persists on its own connection and is invisible to others', () => {
     const tenant = query(`select coalesce(current_setting('app.tenant', true), '') as cents`)
     const [interleaver, one, other] = [
       fixture.createInterleaver({ shouldYield: true }),
@@ -40,7 +40,7 @@ describe('session state on a shared backend', () => {
     assert.equal(cents(interleaver.attempt(new TransactionState(), tenant)), '')
   })
 
-  test('W2: an advisory lock excludes other connections until it is released', () => {
+  test('session-locks-are-exclusive: an advisory lock excludes other connections until it is released', () => {
     for (const key of ['-7', '3, -4']) {
       const tryLock = query(`select pg_try_advisory_lock(${key}) as cents`)
       const lock = query(`select pg_advisory_lock(${key}) is null as cents`)

@@ -32,7 +32,7 @@ async function runIn(
   return { results: [...results.values()], failure, reported }
 }
 
-test('R1: the trace hash does not depend on the number of processes', async () => {
+test('result-ignores-worker-count: the trace hash does not depend on the number of processes', async () => {
   const local = await simulate(banking, { ...scenario, seeds: SEEDS })
 
   const { results, reported } = await runIn(2, folder, SEEDS)
@@ -41,7 +41,7 @@ test('R1: the trace hash does not depend on the number of processes', async () =
   assert.equal(reported, SEEDS.length)
 })
 
-test('R1: a search ends with the first failing seed, whichever worker finishes first', async () => {
+test('result-ignores-worker-count: a search ends with the first failing seed, whichever worker finishes first', async () => {
   const { results } = await runIn(2, leaking, SEEDS, { keepGoing: false })
 
   assert.deepEqual(
@@ -58,7 +58,7 @@ if (isFull)
   })
 
 if (isFull)
-  test('R2: a worker is replaced only after user code has leaked a lot of memory', async () => {
+  test('leaking-workers-are-replaced: a worker is replaced only after user code has leaked a lot of memory', async () => {
     const { results } = await runIn(
       1,
       leaking,
@@ -72,7 +72,7 @@ if (isFull)
     assert.notEqual(processes[0], processes.at(-1))
   })
 
-test('R3: a run that is aborted before it starts has an empty result', async () => {
+test('abort-returns-finished-runs: a run that is aborted before it starts has an empty result', async () => {
   const finished = await runIn(1, folder, SEEDS, { signal: AbortSignal.abort() })
 
   assert.deepEqual(finished, { results: [], failure: undefined, reported: 0 })

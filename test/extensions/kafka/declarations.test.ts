@@ -74,7 +74,7 @@ test('a URL selects TLS and SCRAM, and an invalid one is rejected without its pa
   )
 })
 
-test('T1: any bytes yield an envelope that PostgreSQL can store, and reach the decoder unchanged', async () => {
+test('any-message-yields-an-envelope: any bytes yield an envelope that PostgreSQL can store, and reach the decoder unchanged', async () => {
   const { raw } = contract('other', {
     raw: topic('raw', { payload, decode: (message) => () => message }),
   })

@@ -59,7 +59,7 @@ for (const engine of engines) {
   describe(`an election on ${engine.name}`, () => {
     beforeEach(() => clear(database))
 
-    test('C1: a renewal that hangs still ends the term before the lease expires', async () => {
+    test('term-ends-at-local-deadline: a renewal that hangs still ends the term before the lease expires', async () => {
       const { world, state, changes, wait, term } = startElection(database)
       const { signal } = await term(1)
 
@@ -71,7 +71,7 @@ for (const engine of engines) {
       assert.deepEqual(changes, ['acquired', 'lost'])
     })
 
-    test('C2: on shutdown the lease is renewed until the work has stopped, and then released', async () => {
+    test('lease-outlasts-the-work: on shutdown the lease is renewed until the work has stopped, and then released', async () => {
       const { state, changes, election, wait, term } = startElection(database)
       const first = await term(1)
 
@@ -86,7 +86,7 @@ for (const engine of engines) {
       assert.deepEqual(changes, ['acquired', 'released'])
     })
 
-    test('C2: work that ignores its signal is abandoned, and its lease is not released', async () => {
+    test('lease-outlasts-the-work: work that ignores its signal is abandoned, and its lease is not released', async () => {
       const { errors, election, wait, term } = startElection(database)
       const first = await term(1)
 
@@ -99,7 +99,7 @@ for (const engine of engines) {
       assert.match(String(errors), /ignored its signal/)
     })
 
-    test('C3: a process that has lost the lease competes again', async () => {
+    test('former-leaders-compete-again: a process that has lost the lease competes again', async () => {
       const { changes, wait, term } = startElection(database)
       const first = await term(1)
 

@@ -61,7 +61,7 @@ for (const [library, run] of Object.entries(LIBRARIES)) {
   })
 }
 
-test('F2: a transaction cannot commit after a failed fence, even if the client ignores the error', async () => {
+test('stale-token-aborts-the-transaction: a transaction cannot commit after a failed fence, even if the client ignores the error', async () => {
   const url = await freshPostgresUrl('leaders')
   const lease = await grant(url, 'a')
   await using client = await connect(url)
@@ -88,7 +88,7 @@ test('the fence fails on a connection without a transaction', async () => {
   await assert.rejects(fence(client, lease), { code: 'HF_DB_OUTSIDE_TRANSACTION' })
 })
 
-test('F1: a takeover waits for an open fenced transaction', async () => {
+test('fenced-tokens-never-decrease: a takeover waits for an open fenced transaction', async () => {
   const url = await freshPostgresUrl('leaders')
   const lease = await grant(url, 'a')
   await using client = await connect(url)
@@ -109,7 +109,7 @@ for (const [state, statement] of [
   ['is silent', 'select 1'],
   ['has sent a statement that does not end', 'select pg_sleep(600)'],
 ] as const) {
-  test(`F3: a takeover completes if the client of a fenced transaction ${state}`, async () => {
+  test(`takeover-delay-is-bounded: a takeover completes if the client of a fenced transaction ${state}`, async () => {
     const url = await freshPostgresUrl('leaders')
     const lease = await grant(url, 'a')
     await using client = await connect(url)
@@ -145,7 +145,7 @@ test('the fence keeps shorter timeouts, and its own end with the transaction', a
   assert.deepEqual(await read(), { statement: '20500ms', idle: '0' })
 })
 
-test('R1, R2: after a restore from a dump, tokens exceed those that the dump does not know', async () => {
+test('new-epoch-revokes-leases, new-epoch-has-higher-tokens: after a restore from a dump, tokens exceed those that the dump does not know', async () => {
   const [url, restoredUrl] = [await freshPostgresUrl('leaders'), await freshPostgresUrl()]
   const bin = dirname(requireServer(...postgresServers()))
   const dumped = await grant(url, 'a')

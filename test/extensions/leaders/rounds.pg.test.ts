@@ -106,7 +106,7 @@ test('a campaign rejects invalid arguments', async () => {
   await assert.rejects(start('job', {}), { code: 'HF_DB_UNREACHABLE' })
 })
 
-test('D1: a failed round leaves neither rows nor a cursor, and the next process continues from the cursor', async () => {
+test('round-commits-behind-its-fence: a failed round leaves neither rows nor a cursor, and the next process continues from the cursor', async () => {
   const url = await freshPostgresUrl('leaders')
   let failures = 1
   const countTo = (last: number): Leader<typeof ledger, SqlExecutor> =>
@@ -125,7 +125,7 @@ test('D1: a failed round leaves neither rows nor a cursor, and the next process 
   assert.deepEqual(await lines(url), [1, 2, 3, 4, 5])
 })
 
-test('D2: a round does not commit if its cursor has advanced since it was read', async () => {
+test('round-commits-once: a round does not commit if its cursor has advanced since it was read', async () => {
   const url = await freshPostgresUrl('leaders')
   await using _ = await startHost(
     url,

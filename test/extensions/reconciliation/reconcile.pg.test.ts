@@ -58,7 +58,7 @@ describe('reconciliation', { concurrency: 3 }, () => {
     assert.deepEqual(await mirror.repairs(), ['extra'])
   })
 
-  test('N1: too much drift stops the repairs until an operator allows it', async () => {
+  test('excessive-drift-stops-repairs: too much drift stops the repairs until an operator allows it', async () => {
     await using mirror = await startMirror({ source: insertItems(11) })
     const cli = (...args: string[]) => runCli(['reconcile', ...args], mirror.environment)
 
@@ -116,7 +116,7 @@ describe('reconciliation', { concurrency: 3 }, () => {
     await mirror.status(({ repaired, repairsTotal }) => repairsTotal === 1 && repaired === 0)
   })
 
-  test('R2: the same damage is repaired again, but a refused or ineffective repair only on request', async () => {
+  test('distinct-repairs-have-distinct-keys: the same damage is repaired again, but a refused or ineffective repair only on request', async () => {
     await using mirror = await startMirror({
       source: `insert into item values ('again', 'a'), ('no', 'a'), ('noop', 'has no effect')`,
       copy: `insert into item values ('no', 'locked')`,
@@ -177,7 +177,7 @@ describe('reconciliation', { concurrency: 3 }, () => {
   })
 
   for (const row of [`(null, 'a')`, `('k', null)`, `('k', repeat('a', 1001))`]) {
-    test(`S3: the row ${row} fails the comparison instead of being left out`, async () => {
+    test(`incomparable-rows-fail-the-query: the row ${row} fails the comparison instead of being left out`, async () => {
       await using mirror = await startMirror(
         { copy: `insert into item values ${row}` },
         { every: '1h' },

@@ -126,7 +126,7 @@ for (const engine of engines) {
       assert.deepEqual(repairs, [principal])
     })
 
-    test('J1: a change on either side restarts the grace period', async () => {
+    test('drift-outlasts-the-grace-period: a change on either side restarts the grace period', async () => {
       for (const values of [{}, { actual: 'x' }, { expected: 'y', actual: 'x' }]) {
         await runRound(values)
         await age()
@@ -174,7 +174,7 @@ for (const engine of engines) {
       assert.deepEqual(names, ['items', 'others'])
     })
 
-    test('S2: no page ends between two rows with the same key', async () => {
+    test('pages-leave-no-gaps: no page ends between two rows with the same key', async () => {
       // A page has 1,000 records, and the key 1000 occurs twice.
       const handler = selectRecords(
         'select least(n, 1000) as key, n as value from generate_series(1, 1001) as n',

@@ -111,7 +111,7 @@ const STRUCTURED = { 'content-type': 'application/cloudevents+json' }
 const BATCH = { 'content-type': 'application/cloudevents-batch+json' }
 const textOf = ({ body }: WireResponse): string => Buffer.from(body).toString()
 
-test('A1: exactly the declared calls are accepted, whether the name is verified or claimed', async () => {
+test('calls-need-a-declared-edge: exactly the declared calls are accepted, whether the name is verified or claimed', async () => {
   await using service = await start('payments')
   const accepted: string[] = []
   for (const name of [
@@ -139,7 +139,7 @@ test('A1: exactly the declared calls are accepted, whether the name is verified 
   assert.deepEqual(accepted, ['orders charge 200', 'support refund 200'])
 })
 
-test('A1: no spelling of a path reaches an operation that is not allowed', async () => {
+test('calls-need-a-declared-edge: no spelling of a path reaches an operation that is not allowed', async () => {
   await using service = await start('payments')
   const paths = [
     '/refunds/a',
@@ -166,7 +166,7 @@ test('A1: no spelling of a path reaches an operation that is not allowed', async
   assert.deepEqual(await service.log(), [])
 })
 
-test('A3: a denied request is not read, takes no key or quota, and gets no stored response', async () => {
+test('denied-calls-have-no-effect: a denied request is not read, takes no key or quota, and gets no stored response', async () => {
   await using service = await start(
     'payments',
     accessSystem({ quota: { perSecond: 0.001, burst: 1 } }),
@@ -187,7 +187,7 @@ test('A3: a denied request is not read, takes no key or quota, and gets no store
   assert.deepEqual(await service.log(), ['charge a', 'refund a'])
 })
 
-test('A4: an undeclared caller learns nothing about the contract, and the log names what is missing', async () => {
+test('unknown-callers-learn-no-paths: an undeclared caller learns nothing about the contract, and the log names what is missing', async () => {
   await using service = await start('payments')
   const requests = [
     { path: '/payments/refund' },
@@ -225,7 +225,7 @@ test('health probes and public routes need no edge, but the consumer probe does'
   assert.equal((await provider.sendPublic({ path: '/refunds/a' })).status, 200)
 })
 
-test('A2: only the producer may deliver an event, in every content mode', async () => {
+test('events-come-from-their-producer: only the producer may deliver an event, in every content mode', async () => {
   await using service = await start('ledger')
   const modes = (event: Record<string, unknown>): readonly Request[] => {
     const { data, ...attributes } = event
@@ -287,7 +287,7 @@ test('audit mode reports what would be denied and lets it through', async () => 
   )
 })
 
-test('A5: a flood of names and paths is reported within bounds and hides no declared caller', async () => {
+test('denial-reports-are-rate-limited: a flood of names and paths is reported within bounds and hides no declared caller', async () => {
   await using service = await start('payments')
   const refund = { path: '/payments/refund', caller: 'orders' }
 

@@ -71,12 +71,12 @@ async function flood(headersOf: (index: number) => Record<string, string>): Prom
   return statuses.slice(-2)
 }
 
-test('A3: an invalid key is rejected and counted, before or after a valid credential', async () => {
+test('every-credential-is-verified: an invalid key is rejected and counted, before or after a valid credential', async () => {
   assert.deepEqual(await flood((n) => ({ 'x-api-key': `k${n}`, cookie: 's=ok' })), [401, 429])
   assert.deepEqual(await flood((n) => ({ ...bearer(`k${n}`), cookie: 's=ok' })), [401, 429])
 })
 
-test('A3: guessed sessions are counted next to a valid key, but one expired session is not', async () => {
+test('every-credential-is-verified: guessed sessions are counted next to a valid key, but one expired session is not', async () => {
   assert.deepEqual(await flood((n) => ({ ...bearer('ok'), cookie: `s=${n}` })), [200, 429])
   assert.deepEqual(await flood(() => ({ ...bearer('ok'), cookie: 's=expired' })), [200, 200])
 })

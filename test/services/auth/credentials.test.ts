@@ -40,7 +40,7 @@ const byPrefix = apiKey({
     credential.startsWith('ok-') ? { id: credential.slice(3, 6) } : undefined,
 })
 
-test('U3: a client cannot state its own principal, on either port', async () => {
+test('principals-come-from-authenticators: a client cannot state its own principal, on either port', async () => {
   const { send, sendInternal } = await start(byPrefix)
   const forged = { 'holdfast-principal': encodePrincipal({ id: 'root' }) }
 
@@ -140,7 +140,7 @@ test('a credential reaches no log or response through an error or a principal', 
   assert.ok(!(throwing.transcript() + leaking.transcript()).includes(SECRET.slice(8)))
 })
 
-test('A2: a flood of invalid keys is verified 100 times, and active users are unaffected', async () => {
+test('verification-has-an-address-budget: a flood of invalid keys is verified 100 times, and active users are unaffected', async () => {
   let lookups = 0
   const toPrincipal = ({ credential }: { credential: string }): object | undefined => {
     lookups += 1
@@ -178,7 +178,7 @@ test('a quota counts each user once, across addresses and keys, and apart from o
   assert.equal((await send('GET /home')).status, 200)
 })
 
-test('U1: a missing, surplus or unusable rule is rejected at run time too', () => {
+test('one-rule-per-public-operation: a missing, surplus or unusable rule is rejected at run time too', () => {
   const declare = (options: object) => () =>
     service(site, noDatabase, { authenticate: byPrefix, authorize, handlers, ...options })
 

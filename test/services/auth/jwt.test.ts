@@ -128,7 +128,7 @@ test('forged, expired and misdirected tokens get a 401 and are never logged', as
     assert.ok(!running.transcript().includes(token))
 })
 
-test('J1: unknown key IDs cause at most one fetch in 10 seconds', async () => {
+test('key-fetches-are-rate-limited: unknown key IDs cause at most one fetch in 10 seconds', async () => {
   const { world, issuer, statusOf } = await start()
   const flood = async (round: number): Promise<readonly number[]> => {
     const forgers = Array.from({ length: 30 }, (_, index) =>
@@ -151,7 +151,7 @@ for (const [name, failure] of [
   ['an error status', { status: 500 }],
   ['a page that is not a key set', { body: '<html>' }],
 ] as const)
-  test(`J2: during an outage with ${name}, known keys work and unknown ones get a 503`, async () => {
+  test(`failed-fetch-keeps-the-keys: during an outage with ${name}, known keys work and unknown ones get a 503`, async () => {
     const { world, issuer, endpoint, statusOf, telemetry } = await start()
     const next = createTestIssuer({ secret: 'next', clock: world.clock })
     assert.equal(await statusOf(issuer.token({ sub: 'ada' })), 200)
@@ -164,7 +164,7 @@ for (const [name, failure] of [
     assert.equal(telemetry.filter(({ type }) => type === 'error').length, 1)
   })
 
-test('J2: an issuer that hangs delays a request with a known key by at most 500 ms', async () => {
+test('failed-fetch-keeps-the-keys: an issuer that hangs delays a request with a known key by at most 500 ms', async () => {
   const { world, issuer, endpoint, statusOf } = await start()
   await statusOf(issuer.token({ sub: 'ada' }))
   endpoint.hangs = true
@@ -178,7 +178,7 @@ test('J2: an issuer that hangs delays a request with a known key by at most 500 
   assert.equal(await status, 200)
 })
 
-test('J3: a new key works on first use, and a removed key stops working', async () => {
+test('successful-fetch-replaces-all-keys: a new key works on first use, and a removed key stops working', async () => {
   const { world, issuer, endpoint, statusOf } = await start()
   const next = createTestIssuer({ secret: 'next', clock: world.clock })
   assert.equal(await statusOf(issuer.token({ sub: 'ada' })), 200)

@@ -187,7 +187,7 @@ for (const engine of engines) {
     assert.equal(text, '"ben 2"')
   })
 
-  test(`${engine.name}: U4: a denied request takes no key and gets no stored response`, async (t) => {
+  test(`${engine.name}: unauthorized-requests-have-no-effect: a denied request takes no key and gets no stored response`, async (t) => {
     const running = await start(t, engine)
     assert.deepEqual(await sendAs(running, 'POST /chosen', ['a/ada']), ['ada 1'])
 
@@ -323,7 +323,7 @@ for (const engine of engines) {
   })
 }
 
-test('U2: a public command with a shared key needs a rule that examines the request', () => {
+test('shared-keys-need-request-rules: a public command with a shared key needs a rule that examines the request', () => {
   const http = { route: 'POST /pay' } as const
   const pay = command({ ...derived, idempotencyScope: 'service', http })
   const options = {

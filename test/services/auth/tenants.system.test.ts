@@ -20,7 +20,7 @@ const untilStatus = async ({ db }: Shop, tenant: string, status: string) => {
   await eventually(async () => (await workflows.get(order, 'o1'))?.status === status)
 }
 
-test('N1: no two pairs of a tenant and an ID are stored alike', () => {
+test('tenant-ids-never-collide: no two pairs of a tenant and an ID are stored alike', () => {
   const texts = ['a', 'b', '@', '/', '%', '%2F', 'a/b', '@a', '@a/b', '@/a', 'a%2Fb', '/b', 'a/']
   const pairs = [undefined, ...texts].flatMap((tenant) =>
     texts.map((id) => ({ id, stored: qualifyId(tenant, id) })),
@@ -52,7 +52,7 @@ test("a workflow's steps, calls, compensations and events run for the user who s
     assert.ok(!rows[0]?.text.includes(part))
 })
 
-test("C3, N2: a user cannot read, await, cancel, inform or occupy another tenant's run", async () => {
+test("runs-are-scoped-to-tenant, tenantless-work-names-no-tenant: a user cannot read, await, cancel, inform or occupy another tenant's run", async () => {
   await using shop = await startTenants()
   await start(shop, 'ada@acme')
 

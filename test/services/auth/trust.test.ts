@@ -51,7 +51,7 @@ test('an external producer cannot state a principal, directly or through a broke
   assert.deepEqual(seen, [undefined])
 })
 
-test('A6: a client states a principal only with assertsPrincipal', async () => {
+test('stating-principals-needs-permission: a client states a principal only with assertsPrincipal', async () => {
   const notes = contract('notes', { who: query(shape) }, { principal })
   const own = service(notes, noDatabase, {
     handlers: { who: ({ principal: user }) => user?.id ?? '' },
@@ -74,7 +74,7 @@ function declareWithTenancy(idempotencyScope: 'tenant' | 'service'): unknown {
   return service(contract('a', { pay }, { principal }), noDatabase, options)
 }
 
-test('U6: a service with tenancy cannot share a key between tenants', () => {
+test('tenants-never-share-keys: a service with tenancy cannot share a key between tenants', () => {
   assert.throws(() => declareWithTenancy('service'), /another's stored response of 'pay'/)
   assert.doesNotThrow(() => declareWithTenancy('tenant'))
 })

@@ -1,5 +1,5 @@
 /**
- * Simulation scenario that checks invariants S1 to S4 of `../events.ts` under message loss,
+ * Simulation scenario that checks the invariants of `../events.ts` under message loss,
  * duplication, delays and crashes.
  *
  * `npm run holdfast -- sim test/stress/world --seeds 2000` runs it with random faults.

@@ -96,7 +96,7 @@ test('an operation that may have taken effect is listed separately from the requ
   )
 })
 
-test('C2: minimization keeps an operation that may have taken effect late', () => {
+test('cutting-creates-no-violation: minimization keeps an operation that may have taken effect late', () => {
   const part = findCounterexample([
     operation('a', [0], 1),
     operation('b', [10, 11], 'read', 1),
@@ -171,7 +171,7 @@ function canBeOrdered(
   })
 }
 
-test('C1, C2: brute force confirms that a counterexample fails from every listed state', () => {
+test('every-reduction-is-verified, cutting-creates-no-violation: brute force confirms that a counterexample fails from every listed state', () => {
   let counterexamples = 0
   fc.assert(
     fc.property(fc.array(arbitraryOperation, { maxLength: 9 }), (generated) => {

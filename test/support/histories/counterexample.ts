@@ -7,13 +7,13 @@
  * does not depend on. The result is usually a few lines.
  *
  * Invariants:
- *   C1. Every reduction is verified by a search, so the counterexample is proven not to be
- *       linearizable.
- *   C2. Cutting off the start or end of a history never creates a violation, because it only
- *       relaxes constraints. An operation in flight at the cut may or may not take effect, and the
- *       initial state may be any that the search reached.
- *   C3. If the budget runs out, the last verified counterexample is returned. It is larger but
- *       still valid.
+ *   every-reduction-is-verified: Every reduction is verified by a search, so the counterexample is proven not to be
+ *     linearizable.
+ *   cutting-creates-no-violation: Cutting off the start or end of a history never creates a violation, because it only
+ *     relaxes constraints. An operation in flight at the cut may or may not take effect, and the initial state may be
+ *     any that the search reached.
+ *   last-verified-counterexample-is-returned: If the budget runs out, the last verified counterexample is returned. It
+ *     is larger but still valid.
  */
 import type { SearchBudget } from './search-limits.ts'
 import type { Model } from './model.ts'

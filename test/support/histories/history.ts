@@ -6,9 +6,9 @@
  * invocation, or never, because a lost response does not imply failure.
  *
  * Invariants:
- *   H1. A completion never precedes its invocation.
- *   H2. An operation that definitely had no effect is omitted from the history.
- *   H3. Times come from one clock shared by all clients, or are line numbers in one log.
+ *   completion-follows-invocation: A completion never precedes its invocation.
+ *   effectless-operations-are-omitted: An operation that definitely had no effect is omitted from the history.
+ *   history-uses-one-clock: Times come from one clock shared by all clients, or are line numbers in one log.
  */
 
 /** The result that the client received, and when it received it. */

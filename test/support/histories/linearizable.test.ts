@@ -62,7 +62,7 @@ test('after one client has read the new value, no client may read the old one', 
   assert.equal(verdictOf(during, read('b', [1, 4], 1), read('c', [2, 3], null)), 'linearizable')
 })
 
-test('L2: a write without a completion may take effect late or never', () => {
+test('incomplete-is-not-failed: a write without a completion may take effect late or never', () => {
   const lost = write('a', [0], 1)
 
   assert.equal(verdictOf(lost, read('b', [1, 2], null), read('b', [3, 4], 1)), 'linearizable')
@@ -107,7 +107,7 @@ test('keys are checked separately, and the counterexample names its key', () => 
   assert.equal(bad.verdict === 'not linearizable' && bad.part.key, 'x')
 })
 
-test('L1: a search that runs out of steps or memory returns unknown and names the limit', () => {
+test('verdicts-are-proven: a search that runs out of steps or memory returns unknown and names the limit', () => {
   const writes = Array.from({ length: 40 }, (_, i) => write(`w${i}`, [0, 100], i))
   const history = [...writes, read('r', [200, 201], -1)]
 
@@ -242,7 +242,7 @@ function bruteForce(history: History<RegisterInput, RegisterOutput>): boolean {
   return extend(register.initial, history)
 }
 
-test('S3: the search agrees with brute force on histories of up to six operations', () => {
+test('search-is-exhaustive: the search agrees with brute force on histories of up to six operations', () => {
   const seen = new Set<string>()
   fc.assert(
     fc.property(fc.array(arbitraryOperation, { maxLength: 6 }), (history) => {
@@ -255,7 +255,7 @@ test('S3: the search agrees with brute force on histories of up to six operation
   assert.deepEqual([...seen].toSorted(), ['linearizable', 'not linearizable'])
 })
 
-test('L3: the verdict does not depend on the order of the operations in the input', () => {
+test('verdict-ignores-input-order: the verdict does not depend on the order of the operations in the input', () => {
   const shuffled = fc
     .array(arbitraryOperation, { maxLength: 10 })
     .chain((history) =>

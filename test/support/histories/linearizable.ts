@@ -10,10 +10,10 @@
  * One expensive object therefore cannot use up the budget and hide a simple violation in another.
  *
  * Invariants:
- *   L1. 'linearizable' and 'not linearizable' are proven. If a limit is reached first, the verdict
- *       is 'unknown'.
- *   L2. An operation without a completion is never treated as failed.
- *   L3. The verdict does not depend on the order of the operations in the input.
+ *   verdicts-are-proven: 'linearizable' and 'not linearizable' are proven. If a limit is reached first, the verdict is
+ *     'unknown'.
+ *   incomplete-is-not-failed: An operation without a completion is never treated as failed.
+ *   verdict-ignores-input-order: The verdict does not depend on the order of the operations in the input.
  *
  * Source: Herlihy & Wing, Linearizability (1990), which also proves locality. See search.ts for the
  * search algorithm.

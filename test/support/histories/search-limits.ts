@@ -6,8 +6,8 @@
  * nothing, so its verdict is always 'unknown'.
  *
  * Invariants:
- *   B1. Once a limit is reached, `exhausted` never returns to undefined.
- *   B2. Memory is reserved before it is allocated.
+ *   exhaustion-is-final: Once a limit is reached, `exhausted` never returns to undefined.
+ *   memory-is-reserved-first: Memory is reserved before it is allocated.
  */
 
 /** The resource limits of a check. */

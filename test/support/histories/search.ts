@@ -12,12 +12,13 @@
  * takes a few machine words regardless of the history's length.
  *
  * Invariants:
- *   S1. An operation is linearized only after every operation that completed before its invocation.
- *   S2. An operation without a completion may be linearized at any time after its invocation, or
- *       never.
- *   S3. The search is exhaustive: 'impossible' means that no linearization exists from `start`.
- *   S4. The search is deterministic: its steps do not depend on time, memory addresses or
- *       randomness.
+ *   linearization-respects-real-time: An operation is linearized only after every operation that completed before its
+ *     invocation.
+ *   incomplete-operations-are-optional: An operation without a completion may be linearized at any time after its
+ *     invocation, or never.
+ *   search-is-exhaustive: The search is exhaustive: 'impossible' means that no linearization exists from `start`.
+ *   search-is-deterministic: The search is deterministic: its steps do not depend on time, memory addresses or
+ *     randomness.
  *
  * Sources: Wing & Gong, Testing and Verifying Concurrent Objects (1993), with the memoization from
  * Lowe, Testing for Linearizability (2017).

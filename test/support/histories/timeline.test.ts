@@ -23,7 +23,7 @@ test('the list holds invocations and completions in time order, and omits incomp
   assert.deepEqual(timeline.incomplete, [1])
 })
 
-test('T1: operations that are removed and restored in reverse order return to their positions', () => {
+test('restores-reverse-removals: operations that are removed and restored in reverse order return to their positions', () => {
   const timeline = new Timeline([span(0, 5), span(1, 2), span(3, 9)])
   const before = entriesOf(timeline)
 
@@ -37,14 +37,14 @@ test('T1: operations that are removed and restored in reverse order return to th
   assert.deepEqual(entriesOf(timeline), before)
 })
 
-test('T2: at equal times, invocations precede completions', () => {
+test('touching-intervals-overlap: at equal times, invocations precede completions', () => {
   const timeline = new Timeline([span(0, 1), span(1, 2)])
 
   assert.ok((timeline.invocationOf[1] ?? 0) < (timeline.completionOf[0] ?? 0))
   assert.equal(timeline.frontAfter(NONE), timeline.completionOf[0])
 })
 
-test('T3: the slot count equals the largest number of operations pending at once', () => {
+test('pending-operations-have-distinct-slots: the slot count equals the largest number of operations pending at once', () => {
   const sequential = Array.from({ length: 100 }, (_, i) => span(2 * i, 2 * i + 1))
 
   assert.equal(new Timeline(sequential).slotCount, 1)

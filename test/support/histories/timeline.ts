@@ -11,10 +11,10 @@
  * at the head and always be tried first, although they are the least likely candidates.
  *
  * Invariants:
- *   T1. `restore` is called in the reverse order of `remove`.
- *   T2. At equal times, invocations precede completions. Intervals are closed, so intervals that
- *       touch overlap.
- *   T3. Two operations that can be pending at the same front never share a slot.
+ *   restores-reverse-removals: `restore` is called in the reverse order of `remove`.
+ *   touching-intervals-overlap: At equal times, invocations precede completions. Intervals are closed, so intervals
+ *     that touch overlap.
+ *   pending-operations-have-distinct-slots: Two operations that can be pending at the same front never share a slot.
  */
 import type { History } from './history.ts'
 

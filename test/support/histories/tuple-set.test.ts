@@ -8,7 +8,7 @@ const tuples = fc.array(fc.tuple(fc.integer({ min: 0, max: 9 }), fc.nat(), fc.co
   maxLength: 600,
 })
 
-test('T1: add returns true exactly once for each tuple', () => {
+test('tuples-are-added-once: add returns true exactly once for each tuple', () => {
   fc.assert(
     fc.property(tuples, (all) => {
       const set = new TupleSet(3, new SearchBudget())
@@ -24,7 +24,7 @@ test('T1: add returns true exactly once for each tuple', () => {
   )
 })
 
-test('T3: when memory runs out, nothing is added and the budget is marked as exhausted', () => {
+test('growth-is-reserved-first: when memory runs out, nothing is added and the budget is marked as exhausted', () => {
   const budget = new SearchBudget({ bytesMax: 10_000 })
   const set = new TupleSet(2, budget)
   let added = 0

@@ -8,10 +8,10 @@
  * the result.
  *
  * Invariants:
- *   T1. `add` returns true exactly once for each tuple.
- *   T2. The table is at most half full, so a lookup takes two probes on average.
- *   T3. Memory is reserved from the budget before the set grows. If the reservation fails, nothing
- *       is added.
+ *   tuples-are-added-once: `add` returns true exactly once for each tuple.
+ *   table-stays-half-empty: The table is at most half full, so a lookup takes two probes on average.
+ *   growth-is-reserved-first: Memory is reserved from the budget before the set grows. If the reservation fails,
+ *     nothing is added.
  */
 import { FNV_OFFSET_BASIS, fnv1aStep } from 'holdfast/internal'
 import type { SearchBudget } from './search-limits.ts'

@@ -156,22 +156,25 @@ export async function testBehavior(
           assert.match(error ?? '', /its error was ignored/)
         })
 
-        check('O3: a commit in the callback fails the job, and saves nothing', async () => {
-          for (const commit of commitsOf(own)) {
-            const { status, error } = await run(({ complete }) =>
-              complete(async ({ tx }) => {
-                await own.insert(tx, 'unfenced')
-                await commit(tx)
-              }),
-            )
+        check(
+          'callback-cannot-commit: a commit in the callback fails the job, and saves nothing',
+          async () => {
+            for (const commit of commitsOf(own)) {
+              const { status, error } = await run(({ complete }) =>
+                complete(async ({ tx }) => {
+                  await own.insert(tx, 'unfenced')
+                  await commit(tx)
+                }),
+              )
 
-            assert.deepEqual([status, await orders()], ['parked', []])
-            assert.match(error ?? '', /its own COMMIT|transaction has ended/)
-          }
-        })
+              assert.deepEqual([status, await orders()], ['parked', []])
+              assert.match(error ?? '', /its own COMMIT|transaction has ended/)
+            }
+          },
+        )
 
         check(
-          'O3: no write autocommits after a ROLLBACK in SQL, even if errors are ignored',
+          'callback-cannot-commit: no write autocommits after a ROLLBACK in SQL, even if errors are ignored',
           async () => {
             const { status } = await run(({ complete }) =>
               complete(async ({ tx }) => {
@@ -240,20 +243,23 @@ export async function testBehavior(
           assert.deepEqual(received.toSorted(), ['before', 'kept'])
         })
 
-        check('O2: the client itself cannot write inside the transaction', async () => {
-          let failure: Record<string, unknown> = {}
+        check(
+          'client-refuses-other-connections: the client itself cannot write inside the transaction',
+          async () => {
+            let failure: Record<string, unknown> = {}
 
-          await run(async ({ transaction }) => {
-            failure = await failureOf(transaction(async () => own.insert(undefined, 'inside')))
-            await own.insert(undefined, 'outside')
-          })
+            await run(async ({ transaction }) => {
+              failure = await failureOf(transaction(async () => own.insert(undefined, 'inside')))
+              await own.insert(undefined, 'outside')
+            })
 
-          assert.match(
-            `${String(failure['message'])} ${String(failure['cause'])}`,
-            /client was used inside a Holdfast transaction/,
-          )
-          assert.deepEqual(await orders(), ['outside'])
-        })
+            assert.match(
+              `${String(failure['message'])} ${String(failure['cause'])}`,
+              /client was used inside a Holdfast transaction/,
+            )
+            assert.deepEqual(await orders(), ['outside'])
+          },
+        )
 
         check('the callback can change the role and the search path', async () => {
           const row = await run(({ complete }) =>
@@ -299,36 +305,42 @@ export async function testBehavior(
           },
         )
 
-        check('T1: a client of another database fails the job before its callback', async (t) => {
-          await useOther(t, otherUrl)
+        check(
+          'client-reaches-the-same-database: a client of another database fails the job before its callback',
+          async (t) => {
+            await useOther(t, otherUrl)
 
-          const { status, error } = await run(({ complete }) =>
-            complete(() => assert.fail('it ran')),
-          )
+            const { status, error } = await run(({ complete }) =>
+              complete(() => assert.fail('it ran')),
+            )
 
-          assert.equal(status, 'parked')
-          assert.match(error ?? '', /is connected to the database '\w+', but Holdfast uses/)
-        })
-
-        check('T2: the wait for a busy pool is not part of the timeout', async (t) => {
-          const other = await useOther(t, url, 1)
-          const held = Promise.withResolvers<void>()
-          const busy = transact(other.db, async (tx) => {
-            await held.promise
-            await other.run(tx, 'select 1 as slept from pg_sleep(0.7)')
-          })
-
-          const row = await run(({ complete }) => {
-            held.resolve()
-            return complete(({ tx }) => other.insert(tx, 'waited'), { timeout: '600ms' })
-          })
-
-          await busy
-          assert.deepEqual([row, await orders()], [COMPLETED, ['waited']])
-        })
+            assert.equal(status, 'parked')
+            assert.match(error ?? '', /is connected to the database '\w+', but Holdfast uses/)
+          },
+        )
 
         check(
-          'T2: a lost connection and an unreachable server are not failed attempts',
+          'lost-client-connection-is-unreachable: the wait for a busy pool is not part of the timeout',
+          async (t) => {
+            const other = await useOther(t, url, 1)
+            const held = Promise.withResolvers<void>()
+            const busy = transact(other.db, async (tx) => {
+              await held.promise
+              await other.run(tx, 'select 1 as slept from pg_sleep(0.7)')
+            })
+
+            const row = await run(({ complete }) => {
+              held.resolve()
+              return complete(({ tx }) => other.insert(tx, 'waited'), { timeout: '600ms' })
+            })
+
+            await busy
+            assert.deepEqual([row, await orders()], [COMPLETED, ['waited']])
+          },
+        )
+
+        check(
+          'lost-client-connection-is-unreachable: a lost connection and an unreachable server are not failed attempts',
           async (t) => {
             const proxy = await startCommitProxy(url)
             const other = await useOther(t, proxy.url, 1)
@@ -352,7 +364,7 @@ export async function testBehavior(
         )
 
         check(
-          "T3: the client's own isolation level is kept, and the lease is locked first",
+          "client-keeps-its-isolation-level: the client's own isolation level is kept, and the lease is locked first",
           async (t) => {
             const other = await useOther(
               t,

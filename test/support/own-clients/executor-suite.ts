@@ -21,7 +21,7 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
   describe(`${client.name}: the executor`, () => {
     after(() => own.close())
 
-    test("X5: parameters and results do not depend on the client's settings", async () => {
+    test("library-parsers-change-no-result: parameters and results do not depend on the client's settings", async () => {
       const text = `select $1::text as unique_key, $2::int as i, $3::boolean as b, $4::text::jsonb as j,
         encode($5::bytea, 'hex') as y, $6::text[] as ts, $7::float8[] as fs, $8::text as nothing,
         $4::text::jsonb ? 'a_b' as "hasKey", '$$ ? :a' as signs, pg_sleep(0) as void -- The end`
@@ -55,7 +55,7 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
       assert.deepEqual(rows, [{ unique_key: params[0], ...read, signs: '$$ ? :a', void: '' }])
     })
 
-    test('X1, X2: statements see the transaction, count their rows and roll back with it', async () => {
+    test('statements-stay-in-given-transaction, row-count-means-affected-rows: statements see the transaction, count their rows and roll back with it', async () => {
       const id = `${client.name} counts`
       const counts: number[] = []
       const rolledBack = transact(async (tx) => {
@@ -76,7 +76,7 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
       assert.deepEqual([counts, await count(id)], [[1, 1, 2, 2, 0], 0])
     })
 
-    test('X4: the root object and a finished transaction are rejected', async () => {
+    test('ended-transaction-never-autocommits: the root object and a finished transaction are rejected', async () => {
       const { tx } = await transact(async (given) => ({ tx: given }))
 
       assert.throws(() => toExecutor(own.db), OUTSIDE)
@@ -92,7 +92,7 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
     })
 
     if (client.name.includes('postgres.js'))
-      test('X4: a transaction that the application has opened and finished is rejected', async () => {
+      test('ended-transaction-never-autocommits: a transaction that the application has opened and finished is rejected', async () => {
         let used: unknown, unused: unknown
         await begin(async (tx) => toExecutor((used = tx)).query('select 1'))
         await begin(async (tx) => void (unused = tx))
@@ -101,7 +101,7 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
         await begin(() => assert.rejects(toExecutor(used).query('select 1'), OUTSIDE))
       })
 
-    test('O3: the callback can neither commit nor report its own rollback as a commit', async () => {
+    test('callback-cannot-commit: the callback can neither commit nor report its own rollback as a commit', async () => {
       const id = `${client.name} commits`
 
       for (const end of [...commitsOf(own), rollBack])
@@ -116,7 +116,7 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
       assert.equal(await count(id), 0)
     })
 
-    test('O3: nothing autocommits after a rollback with a comment or in a script', async () => {
+    test('callback-cannot-commit: nothing autocommits after a rollback with a comment or in a script', async () => {
       const id = `${client.name} hides`
 
       for (const text of ['/* now */ rollback', 'select 1; rollback', 'rollback and chain'])
@@ -131,7 +131,7 @@ export async function testExecutor(client: OwnClient, url: string): Promise<void
       assert.equal(await count(id), 0)
     })
 
-    test("O4: a nested transaction that outlives the callback cannot undo only Holdfast's writes", async () => {
+    test("late-savepoint-rollback-commits-nothing: a nested transaction that outlives the callback cannot undo only Holdfast's writes", async () => {
       const id = `${client.name} dangles`
       const [started, recorded] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()]
 

@@ -1,6 +1,6 @@
 /**
- * Tests that a call of `in(tx)` which outlives its transaction writes nothing (W1 of `transaction-watch.ts`).
- * Each pool has one connection, so the next caller gets the same one.
+ * Tests that a call of `in(tx)` which outlives its transaction writes nothing (statements-need-their-open-transaction
+ * of `transaction-watch.ts`). Each pool has one connection, so the next caller gets the same one.
  */
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'

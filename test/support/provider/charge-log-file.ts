@@ -2,9 +2,9 @@
  * Stores the provider's charge log in a JSON Lines file that survives `kill -9` and power loss.
  *
  * Invariants:
- *   F1. An entry is on disk when `append` returns.
- *   F2. An entry truncated by a crash was never acknowledged, and is removed when the log is
- *       opened.
+ *   appended-entries-are-on-disk: An entry is on disk when `append` returns.
+ *   truncated-entries-are-removed: An entry truncated by a crash was never acknowledged, and is removed when the log is
+ *     opened.
  */
 import { fsyncSync, mkdirSync, openSync, readFileSync, truncateSync, writeSync } from 'node:fs'
 import { dirname } from 'node:path'

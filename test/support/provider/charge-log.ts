@@ -4,9 +4,9 @@
  * The log is append-only so that tests can audit it.
  *
  * Invariants:
- *   K1. An entry is durable before it is applied in memory, and therefore before any caller sees
- *       it.
- *   K2. Replaying the entries restores the in-memory state, so a crash loses nothing.
+ *   entries-are-durable-first: An entry is durable before it is applied in memory, and therefore before any caller sees
+ *     it.
+ *   replay-restores-the-charges: Replaying the entries restores the in-memory state, so a crash loses nothing.
  */
 
 /** A charge. While it is `authorized`, the amount is on hold on the customer's card. */

@@ -80,7 +80,7 @@ test('a retry after a lost response returns the original charge', async () => {
   assert.equal(log.list().length, 1)
 })
 
-test('P3: a request that fails with 500 charges nothing', async () => {
+test('status-500-charged-nothing: a request that fails with 500 charges nothing', async () => {
   const log = createMemoryLog()
 
   const response = await createProvider(log, { ...reliable, failureRate: 1 })(charge('k1'))
@@ -106,7 +106,7 @@ test('an amount over the limit is declined with card_declined, also on retry', a
   assert.deepEqual(await json(again), problem)
 })
 
-test('P2: a key reused with a different amount is rejected and charges nothing', async () => {
+test('one-charge-per-key: a key reused with a different amount is rejected and charges nothing', async () => {
   const log = createMemoryLog()
   const handle = createProvider(log, reliable)
 
@@ -131,7 +131,7 @@ async function authorize(log: ChargeLog, key: string, cents = 500) {
   }
 }
 
-test('P4: a charge is captured or voided once, and never both', async () => {
+test('authorization-settles-once: a charge is captured or voided once, and never both', async () => {
   const log = createMemoryLog()
   const [first, second] = [await authorize(log, 'k1'), await authorize(log, 'k2')]
 

@@ -9,12 +9,12 @@
  * double charges and forgotten holds are visible.
  *
  * Invariants:
- *   P1. A charge is logged before the response is sent, so a crash loses no charge that a caller
- *       has seen.
- *   P2. A key has at most one charge. Reusing it with a different amount is rejected.
- *   P3. A request that fails with 500 charged nothing. A request without a response may have
- *       charged.
- *   P4. An authorized charge is captured or voided at most once, and never both.
+ *   charge-is-logged-before-response: A charge is logged before the response is sent, so a crash loses no charge that a
+ *     caller has seen.
+ *   one-charge-per-key: A key has at most one charge. Reusing it with a different amount is rejected.
+ *   status-500-charged-nothing: A request that fails with 500 charged nothing. A request without a response may have
+ *     charged.
+ *   authorization-settles-once: An authorized charge is captured or voided at most once, and never both.
  *
  * This module does not use Holdfast, so the audit does not depend on the code that it judges.
  */

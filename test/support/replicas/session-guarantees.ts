@@ -6,12 +6,12 @@
  * that a read missed.
  *
  * Invariants, for every key:
- *   N1. own-write: a read sees at least the highest version that its session has written.
- *   N2. monotonic: a read sees at least the highest version that its session has read.
- *   N3. stale: a read sees every write that was acknowledged more than `stalenessMaxMs` before the
- *       read began. Later acknowledgements are ignored, so there are no false positives.
- *   N4. invented: a read sees either version 0, which precedes all writes, or a version that was
- *       written. A write with an unknown outcome counts as written.
+ *   sessions-read-their-own-writes: own-write: a read sees at least the highest version that its session has written.
+ *   session-reads-are-monotonic: monotonic: a read sees at least the highest version that its session has read.
+ *   read-staleness-is-bounded: stale: a read sees every write that was acknowledged more than `stalenessMaxMs` before
+ *     the read began. Later acknowledgements are ignored, so there are no false positives.
+ *   versions-are-never-invented: invented: a read sees either version 0, which precedes all writes, or a version that
+ *     was written. A write with an unknown outcome counts as written.
  *
  * A session runs one operation at a time, so its entries must be in order. The check takes linear
  * time, apart from sorting the writes of each key.

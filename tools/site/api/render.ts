@@ -136,7 +136,7 @@ function renderProse(text: string): string {
   return text
     .trim()
     .replaceAll(/\{@link (\S+)\}/g, '`$1`')
-    .replaceAll(/^ +(?=[A-Z]\d+\. )/gm, '- ')
+    .replaceAll(/^ {2}(?=[a-z][a-z\d]*(?:-[a-z\d]+)+: )/gm, '- ')
     .replaceAll(/```[\s\S]*?```|`[^`]*`|<|\bHF_[A-Z_]*[A-Z]\b/g, (found) => {
       if (found === '<') return '&lt;'
       const [, code] = /^`?(HF_[A-Z_]*[A-Z])`?$/.exec(found) ?? []

@@ -2,9 +2,10 @@
  * Polls a route while a component is on the screen.
  *
  * Invariants:
- *   Q1. The next poll is scheduled only after a response, so a slow server is not overloaded.
- *   Q2. Data is returned only for the current parameters, so a button never acts on the wrong item.
- *   Q3. After a failure, the last data stays available beside the error.
+ *   poll-follows-response: The next poll is scheduled only after a response, so a slow server is not overloaded.
+ *   data-matches-parameters: Data is returned only for the current parameters, so a button never acts on the wrong
+ *     item.
+ *   failure-keeps-last-data: After a failure, the last data stays available beside the error.
  */
 import { useEffect, useState } from 'preact/hooks'
 import { Store, useStore } from '../store.ts'

@@ -8,7 +8,7 @@ import { ensureStateFolder } from './state-dir.ts'
 const readGitignore = (directory: string): string =>
   readFileSync(join(directory, '.gitignore'), 'utf8')
 
-test('O1: a new directory is ignored by git, and an existing one keeps its .gitignore', () => {
+test('new-state-directory-is-ignored: a new directory is ignored by git, and an existing one keeps its .gitignore', () => {
   const home = mkdtempSync(join(tmpdir(), 'holdfast-own-'))
   try {
     writeFileSync(join(home, '.gitignore'), 'node_modules\n')

@@ -1,8 +1,9 @@
 /**
  * Creates Holdfast's state directory in a project, such as `.holdfast`, and its subfolders.
  *
- * Invariant O1: a new directory gets a `.gitignore` that ignores everything. An existing directory
- * is left as it is, because it may contain the user's own files.
+ * Invariant:
+ *   new-state-directory-is-ignored: A new directory gets a `.gitignore` that ignores everything. An existing directory
+ *     is left as it is, because it may contain the user's own files.
  */
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'

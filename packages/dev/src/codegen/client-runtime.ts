@@ -6,14 +6,14 @@
  * installed. `test/dev/map/client.slow.test.ts` compiles it and runs it against a real service.
  *
  * Invariants of the generated code:
- *   R1. A call ends within its deadline, including all attempts and backoff.
- *   R2. All attempts of a call use the same idempotency key.
- *   R3. If any attempt may have taken effect, the outcome is `ok`, `refused` or `unknown`, never
- *       `failed`. A 5xx, 408 or 409 response counts as having no effect only if the service says
- *       so.
- *   R4. A call makes at most `maxAttempts` attempts, and only one if a retry could take effect
- *       twice.
- *   R5. Each client keeps a position token and receipts, by the rules of the runtime's `PositionSession`.
+ *   client-call-meets-deadline: A call ends within its deadline, including all attempts and backoff.
+ *   client-attempts-share-one-key: All attempts of a call use the same idempotency key.
+ *   possible-effect-is-never-failed: If any attempt may have taken effect, the outcome is `ok`, `refused` or `unknown`,
+ *     never `failed`. A 5xx, 408 or 409 response counts as having no effect only if the service says so.
+ *   client-attempts-are-bounded: A call makes at most `maxAttempts` attempts, and only one if a retry could take effect
+ *     twice.
+ *   client-keeps-position-token: Each client keeps a position token and receipts, by the rules of the runtime's
+ *     `PositionSession`.
  *
  * Each attempt except the last gets 60% of the remaining time, and backoff doubles from 50 ms to
  * 1 s with full jitter. These constants come from the RPC client.

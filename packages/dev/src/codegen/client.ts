@@ -7,11 +7,11 @@
  * outcomes.
  *
  * Invariants:
- *   L1. Only operations with an `http` route are included, because external clients cannot reach
- *       the others. Webhooks are left out too.
- *   L2. A command without an idempotency key is never retried.
- *   L3. Types are derived from the schemas. A schema that cannot be converted to JSON Schema
- *       becomes `unknown`.
+ *   only-routed-operations-are-generated: Only operations with an `http` route are included, because external clients
+ *     cannot reach the others. Webhooks are left out too.
+ *   keyless-commands-are-never-retried: A command without an idempotency key is never retried.
+ *   types-come-from-schemas: Types are derived from the schemas. A schema that cannot be converted to JSON Schema
+ *     becomes `unknown`.
  */
 import {
   bodyStyleOf,

@@ -2,10 +2,11 @@
  * Runs every rule for every operation and subscription of a service.
  *
  * Invariants:
- *   C1. Every rule that applies has a result, also if its operation has no probe.
- *   C2. A rule passes only if all of its responses arrived and all of its effects were counted.
- *   C3. No other rule runs unless a valid request succeeds. A service that rejects everything would
- *       otherwise pass the rules about rejections.
+ *   every-rule-has-a-result: Every rule that applies has a result, also if its operation has no probe.
+ *   passing-needs-complete-evidence: A rule passes only if all of its responses arrived and all of its effects were
+ *     counted.
+ *   valid-request-comes-first: No other rule runs unless a valid request succeeds. A service that rejects everything
+ *     would otherwise pass the rules about rejections.
  */
 import { HoldfastError, isForeign, type Operation } from 'holdfast/internal'
 import { callersOf, operationsOf } from './messages.ts'

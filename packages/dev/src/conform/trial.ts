@@ -5,9 +5,9 @@
  * are therefore read with the probe's `measure`, which must first prove that it can count.
  *
  * Invariants:
- *   T1. Effects are counted only after two distinct requests have each changed the measure by the
- *       same amount, which is not zero. A constant or a "row exists" flag would hide a duplicate.
- *   T2. A trial that had to count effects and could not has `isBlind` set.
+ *   measure-is-calibrated-first: Effects are counted only after two distinct requests have each changed the measure by
+ *     the same amount, which is not zero. A constant or a "row exists" flag would hide a duplicate.
+ *   uncounted-trial-is-marked: A trial that had to count effects and could not has `isBlind` set.
  */
 import {
   header,
@@ -33,7 +33,7 @@ export class Trial {
   readonly operation: Operation
   isBlind = false
   readonly #subject: string
-  /** How much one effect changes the measure, if that is known (T1). */
+  /** How much one effect changes the measure, if that is known (measure-is-calibrated-first). */
   readonly #step: number | undefined
   #initial = 0
 
@@ -58,7 +58,10 @@ export class Trial {
     return Trial.start(this.target, this.probe, this.#step)
   }
 
-  /** Returns how much one effect changes the measure. @throws NotObserved unless T1 holds. */
+  /**
+   * Returns how much one effect changes the measure.
+   * @throws NotObserved unless `measure-is-calibrated-first` holds.
+   */
   async calibrate(): Promise<number> {
     const first = await this.#measure()
     await this.succeed(await this.request())

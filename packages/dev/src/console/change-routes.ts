@@ -2,8 +2,8 @@
  * The POST routes of the console's API.
  *
  * Invariants:
- *   C1. A change to a service is audited in that service's database. A fault or a request from the
- *       explorer is audited in the console's storage before it takes effect.
+ *   console-changes-are-audited: A change to a service is audited in that service's database. A fault or a request from
+ *     the explorer is audited in the console's storage before it takes effect.
  */
 import { formatDuration, Parameters, RequestError } from 'holdfast/internal'
 import type { Fault } from './api.ts'

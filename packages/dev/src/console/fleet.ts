@@ -3,8 +3,8 @@
  * an instance that runs it.
  *
  * Invariants:
- *   F1. Each instance is polled on its own, so one that hangs delays no other.
- *   F2. A change goes to a second instance only if the first certainly did not act on it.
+ *   instances-are-polled-independently: Each instance is polled on its own, so one that hangs delays no other.
+ *   change-reaches-one-instance: A change goes to a second instance only if the first certainly did not act on it.
  */
 import { lookup } from 'node:dns/promises'
 import { setMaxListeners } from 'node:events'

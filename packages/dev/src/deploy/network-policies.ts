@@ -2,9 +2,10 @@
  * Generates the network policies of a system.
  *
  * Invariants:
- *   N1. A pod reaches another service's internal port only over a declared edge. Both ends check it.
- *   N2. Every rule names its ports.
- *   N3. A migration reaches only DNS and its database, and nothing reaches it.
+ *   pods-reach-only-declared-edges: A pod reaches another service's internal port only over a declared edge. Both ends
+ *     check it.
+ *   rules-name-their-ports: Every rule names its ports.
+ *   migration-pods-are-isolated: A migration reaches only DNS and its database, and nothing reaches it.
  */
 import type { System } from 'holdfast/internal'
 import type { ProcessGroup } from './processes.ts'

@@ -2,9 +2,11 @@
  * Derives what each service needs in order to run in a container of its own, on any platform.
  *
  * Invariants:
- *   K1. The result does not depend on the order of the services. Every container uses the same ports.
- *   K2. A secret appears only as the name of its variable.
- *   K3. A service has the address of another only if it calls it, or delivers events to it directly.
+ *   workloads-ignore-service-order: The result does not depend on the order of the services. Every container uses the
+ *     same ports.
+ *   secrets-appear-by-name: A secret appears only as the name of its variable.
+ *   only-callers-get-addresses: A service has the address of another only if it calls it, or delivers events to it
+ *     directly.
  */
 import {
   type Config,

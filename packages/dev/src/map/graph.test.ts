@@ -48,7 +48,7 @@ test('the graph contains every declared edge with its enforced policy', () => {
   assert.equal(stores.length, 3)
 })
 
-test('G1: a handler without a prepare phase makes no calls, and one with it may call every edge of its service', () => {
+test('calls-need-a-prepare-phase: a handler without a prepare phase makes no calls, and one with it may call every edge of its service', () => {
   const graph = buildGraph(
     buildSystem({ ...plan, mail: { subscribesTo: ['orders'], calls: { stock: {} } } }),
   )
@@ -61,7 +61,7 @@ test('G1: a handler without a prepare phase makes no calls, and one with it may 
   )
 })
 
-test('G2: a query emits nothing, and a subscription may emit every event of its service', () => {
+test('queries-emit-no-events: a query emits nothing, and a subscription may emit every event of its service', () => {
   const graph = buildGraph(buildSystem(plan))
 
   assert.deepEqual(handler(graph, 'orders.get').emits, [])

@@ -12,10 +12,10 @@
  * each command with an idempotency key in a service that has workflows.
  *
  * Invariants:
- *   G1. A handler without a prepare phase makes no calls, because it has no access to `call`.
- *   G2. A query or a follower emits no events, because it has no access to `emit`.
- *   G3. Without `causes`, the graph contains every other possible call and event, and counts
- *       each call once.
+ *   calls-need-a-prepare-phase: A handler without a prepare phase makes no calls, because it has no access to `call`.
+ *   queries-emit-no-events: A query or a follower emits no events, because it has no access to `emit`.
+ *   graph-assumes-every-possible-call: Without `causes`, the graph contains every other possible call and event, and
+ *     counts each call once.
  */
 import {
   type ForeignService,

@@ -18,7 +18,7 @@ suite('PGlite in memory', () => {
     mock.timers.reset()
   })
 
-  test('M1: values match those of pg', () => {
+  test('in-memory-values-match-pg: values match those of pg', () => {
     const { rows, rowCount } = withFrozenClock(() =>
       database.query(
         `select $1::bigint as big, 1.50::numeric as exact, 7::int as small, true as yes,
@@ -44,7 +44,7 @@ suite('PGlite in memory', () => {
     ])
   })
 
-  test('M1: an interval that was read can be passed as a parameter', () => {
+  test('in-memory-values-match-pg: an interval that was read can be passed as a parameter', () => {
     const [row] = withFrozenClock(() =>
       database.query(`select interval '-2 days 3s' as i`, []),
     ).rows
@@ -54,7 +54,7 @@ suite('PGlite in memory', () => {
     assert.deepEqual(rows, [{ text: '-2 days +00:00:03' }])
   })
 
-  test('M1: an error carries its SQLSTATE, and the next statement works', () => {
+  test('in-memory-values-match-pg: an error carries its SQLSTATE, and the next statement works', () => {
     assert.throws(() => withFrozenClock(() => database.query('select 1 / $1::int', [0])), {
       code: '22012',
     })
@@ -63,7 +63,7 @@ suite('PGlite in memory', () => {
     ])
   })
 
-  test('M1: a cached statement reflects a later schema change', () => {
+  test('in-memory-values-match-pg: a cached statement reflects a later schema change', () => {
     withFrozenClock(() =>
       database.script('create table grown (a int); insert into grown values (1)'),
     )
@@ -76,7 +76,7 @@ suite('PGlite in memory', () => {
     withFrozenClock(() => database.script('drop table grown'))
   })
 
-  test('M3: restoring a snapshot reproduces everything that a statement can observe', async () => {
+  test('restore-returns-to-snapshot: restoring a snapshot reproduces everything that a statement can observe', async () => {
     withFrozenClock(() =>
       database.script('create table kept (id serial, ref uuid default gen_random_uuid())'),
     )
@@ -105,7 +105,7 @@ suite('PGlite in memory', () => {
     })
   })
 
-  test('M3: full-text search works after a restore to before its first use', async () => {
+  test('restore-returns-to-snapshot: full-text search works after a restore to before its first use', async () => {
     const stem = (): unknown =>
       withFrozenClock(() => database.query(`select to_tsvector('english', 'running') as v`, []))
         .rows
@@ -115,7 +115,7 @@ suite('PGlite in memory', () => {
     assert.deepEqual(stem(), [{ v: "'run':1" }])
   })
 
-  test('M3: several snapshots can be restored in any order', async () => {
+  test('restore-returns-to-snapshot: several snapshots can be restored in any order', async () => {
     const write = (text: string): unknown => withFrozenClock(() => database.script(text))
     const readState = (): unknown =>
       withFrozenClock(() =>
@@ -140,7 +140,7 @@ suite('PGlite in memory', () => {
     assert.deepEqual(states, [fullState, emptyState, fullState, emptyState])
   })
 
-  test('M4: prepared statements in a snapshot return the same results before and after a restore', async () => {
+  test('snapshot-includes-prepared-statements: prepared statements in a snapshot return the same results before and after a restore', async () => {
     const used = 'select $1::int + 1 as next'
     const other = 'select $1::text as same'
     const snapshot = await withFrozenClock(async () =>

@@ -5,15 +5,16 @@
  * runs within a single instant of virtual time. Values are decoded by the parsers of `pg`.
  *
  * Invariants:
- *   M1. Values match those of `pg`. Errors come from PostgreSQL and carry their SQLSTATE in `code`.
- *   M2. PostgreSQL's randomness comes only from `seed`, and it reads the time from the global clock
- *       on each use.
- *   M3. `restore` returns the database to its state at the snapshot. The state is bit-identical if
- *       the database was opened with `isExact`, and otherwise equivalent to a copy of its files.
- *   M4. An exact snapshot includes the statements listed when it was taken, already parsed, planned
- *       and run once.
- *   M5. A statement that must wait for a lock, which only a prepared transaction can hold, sets a 1
- *       ms timer. `cancel` then ends the statement, which would otherwise wait forever.
+ *   in-memory-values-match-pg: Values match those of `pg`. Errors come from PostgreSQL and carry their SQLSTATE in
+ *     `code`.
+ *   in-memory-database-is-deterministic: PostgreSQL's randomness comes only from `seed`, and it reads the time from the
+ *     global clock on each use.
+ *   restore-returns-to-snapshot: `restore` returns the database to its state at the snapshot. The state is
+ *     bit-identical if the database was opened with `isExact`, and otherwise equivalent to a copy of its files.
+ *   snapshot-includes-prepared-statements: An exact snapshot includes the statements listed when it was taken, already
+ *     parsed, planned and run once.
+ *   lock-wait-can-be-canceled: A statement that must wait for a lock, which only a prepared transaction can hold, sets
+ *     a 1 ms timer. `cancel` then ends the statement, which would otherwise wait forever.
  */
 import type { PGlite } from '@electric-sql/pglite'
 import {
@@ -89,7 +90,7 @@ const SETTINGS = {
   full_page_writes: 'off',
   synchronous_commit: 'off',
   plan_cache_mode: 'force_generic_plan',
-  // This is the timer that signals a lock wait (M5).
+  // This is the timer that signals a lock wait (lock-wait-can-be-canceled).
   deadlock_timeout: '1ms',
 }
 

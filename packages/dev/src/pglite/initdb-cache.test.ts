@@ -8,7 +8,7 @@ import { getCachedInitdbFiles } from './initdb-cache.ts'
 const folder = mkdtempSync(join(tmpdir(), 'hf-fresh-files-'))
 after(() => rmSync(folder, { recursive: true }))
 
-test('F1: a cache entry written by one process is complete and is read by the next', async () => {
+test('initdb-cache-is-versioned: a cache entry written by one process is complete and is read by the next', async () => {
   const created = await getCachedInitdbFiles(['-one'], async () => new Blob(['made']), folder)
   const [name = ''] = readdirSync(folder)
   // Different arguments simulate a new process, because this one also caches in memory.
@@ -23,7 +23,7 @@ test('F1: a cache entry written by one process is complete and is read by the ne
   assert.equal(await read.text(), 'made')
 })
 
-test('F2: with an unwritable cache, the files are created once per process', async () => {
+test('initdb-cache-is-optional: with an unwritable cache, the files are created once per process', async () => {
   const unwritable = join(folder, readdirSync(folder)[0] ?? '', 'below a file')
   let calls = 0
   const create = async (): Promise<Blob> => new Blob([`made ${(calls += 1)}`])

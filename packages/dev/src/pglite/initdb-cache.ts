@@ -7,10 +7,10 @@
  * cached copy is equivalent and loads in a tenth of the time.
  *
  * Invariants:
- *   F1. A cache entry is keyed by the PGlite version and the `initdb` arguments, and is written
- *       atomically.
- *   F2. If the cache is not writable, each process runs `initdb` once, and behavior is otherwise
- *       the same.
+ *   initdb-cache-is-versioned: A cache entry is keyed by the PGlite version and the `initdb` arguments, and is written
+ *     atomically.
+ *   initdb-cache-is-optional: If the cache is not writable, each process runs `initdb` once, and behavior is otherwise
+ *     the same.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -56,7 +56,7 @@ function write(path: string, bytes: Uint8Array): void {
     writeFileSync(partial, bytes)
     renameSync(partial, path)
   } catch {
-    // F2: a read-only or full cache folder only costs time.
+    // initdb-cache-is-optional: a read-only or full cache folder only costs time.
   }
 }
 

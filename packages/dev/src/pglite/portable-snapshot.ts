@@ -4,8 +4,9 @@
  * Both instances must have started from the same base, bit for bit. The data is then the memory, the
  * files that differ from the base, and the open files.
  *
- * Invariant P1: the memory may point into the WebAssembly function table, which is not exported. So
- * nothing is exported if the table has grown since the base, as it does when a library is loaded.
+ * Invariant:
+ *   grown-function-table-prevents-export: The memory may point into the WebAssembly function table, which is not
+ *     exported. So nothing is exported if the table has grown since the base, as it does when a library is loaded.
  */
 import { createHash } from 'node:crypto'
 import {

@@ -5,7 +5,7 @@ import { Snapshotter } from './snapshot.ts'
 const PAGE_BYTES = 64 * 1024
 const IS_DIRECTORY = 0o040000
 
-test('S1: restore zeroes pages that were empty, whether between used pages, after them or at the end', () => {
+test('restore-covers-everything-observable: restore zeroes pages that were empty, whether between used pages, after them or at the end', () => {
   const HEAPU8 = new Uint8Array(8 * PAGE_BYTES)
   const root = { mode: IS_DIRECTORY, usedBytes: 0, contents: {} }
   const FS = { root, streams: [], nameTable: [], nextInode: 1, currentPath: '/' }

@@ -7,11 +7,11 @@
  * Snapshots share the others.
  *
  * Invariants:
- *   S1. While the database is idle (no running statement or open transaction), `restore` restores
- *       everything that a statement can observe: rows, sequences, transaction IDs, object IDs and
- *       the WAL position.
- *   S2. A snapshot is valid only for the instance that it was taken from. `portable-snapshot.ts`
- *       moves one to another instance.
+ *   restore-covers-everything-observable: While the database is idle (no running statement or open transaction),
+ *     `restore` restores everything that a statement can observe: rows, sequences, transaction IDs, object IDs and the
+ *     WAL position.
+ *   snapshot-belongs-to-one-instance: A snapshot is valid only for the instance that it was taken from.
+ *     `portable-snapshot.ts` moves one to another instance.
  *
  * This depends on the internals of PGlite 0.5 and Emscripten, so `snapshot.test.ts` checks
  * a restore on the installed version.

@@ -8,11 +8,11 @@
  * period, which makes it significant, and over a short one, which lets it clear soon after a fix.
  *
  * Invariants:
- *   R1. No burn alert fires for fewer than `BAD_EVENTS_MIN` bad events in its long period.
- *   R2. An objective without measurements is `no-data` and one without events is `idle`. Neither is
- *       ever `ok`.
- *   R3. An overdue event is bad in every period until it is delivered, so that a stalled edge burns
- *       its budget although it delivers nothing.
+ *   alerts-need-enough-bad-events: No burn alert fires for fewer than `BAD_EVENTS_MIN` bad events in its long period.
+ *   missing-data-is-never-ok: An objective without measurements is `no-data` and one without events is `idle`. Neither
+ *     is ever `ok`.
+ *   overdue-events-keep-burning: An overdue event is bad in every period until it is delivered, so that a stalled edge
+ *     burns its budget although it delivers nothing.
  *
  * Source: "The Site Reliability Workbook", chapter 5, "Multiwindow, Multi-Burn-Rate Alerts".
  */

@@ -39,7 +39,7 @@ function start(options: Omit<StubOptions<typeof bank, number[]>, 'state'>) {
   return { send, errors }
 }
 
-test('S1, S2: concurrent requests with one key run once, and another input is rejected', async () => {
+test('stub-runs-once-per-key, stub-rejects-reused-keys: concurrent requests with one key run once, and another input is rejected', async () => {
   const { send } = start({
     handlers: { charge: async ({ state }) => state.push(await Promise.resolve(1)) },
   })
@@ -83,7 +83,7 @@ test("an input is parsed once: by Holdfast's client, or else by the stub", async
   assert.match(await send('/refunds', 5), /^404 /)
 })
 
-test('S3: an invalid output and a missing handler are reported as bugs in the stub', async () => {
+test('stub-responses-match-the-contract: an invalid output and a missing handler are reported as bugs in the stub', async () => {
   const { send, errors } = start({ handlers: { tip: () => 0.5 } })
 
   assert.match(await send('/tips', 1), /^500 .*violates the contract/)

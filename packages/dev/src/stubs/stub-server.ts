@@ -2,12 +2,13 @@
  * Serves a stub over the HTTP protocol of the service that it replaces.
  *
  * Invariants:
- *   S1. For a command that declares an idempotency key, the handler runs at most once per key until it
- *       has produced an output or a business error. Concurrent repeats wait for the first request.
- *   S2. A key that is reused with another input is rejected with 422.
- *   S3. Outputs and business errors match the contract, or the request fails as a bug in the stub.
- *   S4. For a service of the system, a compensation cancels its call's key, and its handler runs
- *       only if that call succeeded. A third party makes no such promise.
+ *   stub-runs-once-per-key: For a command that declares an idempotency key, the handler runs at most once per key until
+ *     it has produced an output or a business error. Concurrent repeats wait for the first request.
+ *   stub-rejects-reused-keys: A key that is reused with another input is rejected with 422.
+ *   stub-responses-match-the-contract: Outputs and business errors match the contract, or the request fails as a bug in
+ *     the stub.
+ *   stub-compensation-cancels-the-key: For a service of the system, a compensation cancels its call's key, and its
+ *     handler runs only if that call succeeded. A third party makes no such promise.
  */
 import {
   decodePrincipal,

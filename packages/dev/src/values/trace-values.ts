@@ -3,11 +3,11 @@
  * no exporter, admin port or file.
  *
  * Invariants:
- *   V1. A secret that is found anywhere in a trace is removed from all of its values. That happens when
- *       they are read, because a new token is an SQL parameter before it is a named output.
- *   V2. No parameter or message of an authenticator's statement is kept, because it can have any
- *       part of a credential.
- *   V3. About `TOTAL_CHARS_MAX` are kept. The least recently written traces are dropped whole.
+ *   secrets-are-removed-trace-wide: A secret that is found anywhere in a trace is removed from all of its values. That
+ *     happens when they are read, because a new token is an SQL parameter before it is a named output.
+ *   authenticator-statements-keep-no-values: No parameter or message of an authenticator's statement is kept, because
+ *     it can have any part of a credential.
+ *   trace-values-are-bounded: About `TOTAL_CHARS_MAX` are kept. The least recently written traces are dropped whole.
  */
 import type { Environment, ObservedValues, SpanIds, WireResponse } from 'holdfast/internal'
 import { findSecrets, namesSecret, REDACTED, snapshot } from './snapshot.ts'
@@ -68,7 +68,10 @@ export class TraceValues {
     this.#store(trace, spanId, 'user', user ?? undefined)
   }
 
-  /** Records the parameters of a round trip. Returns false if they belong to an authenticator (V2). */
+  /**
+   * Records the parameters of a round trip. Returns false if they belong to an authenticator
+   * (authenticator-statements-keep-no-values).
+   */
   addStatements(
     { traceId, spanId }: SpanIds,
     parentId: string,

@@ -7,9 +7,9 @@
  * copies nothing twice, and skips unneeded messages.
  *
  * Invariants:
- *   W1. An exchange ends with Sync or consists of one Query, so every response ends with
- *       ReadyForQuery.
- *   W2. A parsed response holds no reference to the bytes that it was read from.
+ *   exchanges-end-with-ready: An exchange ends with Sync or consists of one Query, so every response ends with
+ *     ReadyForQuery.
+ *   parsed-responses-own-their-bytes: A parsed response holds no reference to the bytes that it was read from.
  *
  * Source: PostgreSQL 18, chapter 54, "Frontend/Backend Protocol", version 3.
  */

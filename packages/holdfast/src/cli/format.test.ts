@@ -27,7 +27,7 @@ test('a count is rounded, and an infinite count is shown as unbounded', () => {
   ])
 })
 
-test('U1: a percentage is rounded down and keeps its nines', () => {
+test('percentages-round-down: a percentage is rounded down and keeps its nines', () => {
   assert.deepEqual([1, 0.999, 0.998001, 0.99999, 0.5].map(formatPercent), [
     '100 %',
     '99.90 %',

@@ -2,9 +2,9 @@
  * Formats numbers for display, with their units.
  *
  * Invariants:
- *   U1. A percentage is rounded down, so that the map never overstates availability.
- *   U2. Rounded numbers have at most three significant digits, but percentages keep all their
- *       leading nines.
+ *   percentages-round-down: A percentage is rounded down, so that the map never overstates availability.
+ *   three-significant-digits: Rounded numbers have at most three significant digits, but percentages keep all their
+ *     leading nines.
  */
 
 export { plural } from '../core/base/errors/plural.ts'

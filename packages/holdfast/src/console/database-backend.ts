@@ -2,11 +2,14 @@
  * Runs the console's operations directly on the database, without declarations or a running worker.
  *
  * Invariants:
- *   D1. The console borrows no connection from the application. It opens its own at the first request.
- *   D2. At most `SLOTS` reads and as many changes run at once, so polling pages never delay a repair. At most
- *       `WAITERS_MAX` of each kind wait, and each statement has a timeout (B1 of `core/db/database.ts`).
- *   D3. Each request reads the list of services again, so any process can serve any request.
- *   D4. The console creates and migrates no tables.
+ *   console-opens-own-connections: The console borrows no connection from the application. It opens its own at the
+ *     first request.
+ *   reads-never-delay-repairs: At most `SLOTS` reads and as many changes run at once, so polling pages never delay a
+ *     repair. At most `WAITERS_MAX` of each kind wait, and each statement has a timeout (database-waits-end-by-deadline
+ *     of `core/db/database.ts`).
+ *   console-requests-are-stateless: Each request reads the list of services again, so any process can serve any
+ *     request.
+ *   console-creates-no-tables: The console creates and migrates no tables.
  */
 import { connectIdle } from '../core/client/connect.ts'
 import type { DatabaseSource } from '../core/client/application-pool.ts'

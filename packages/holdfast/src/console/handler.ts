@@ -5,10 +5,13 @@
  * for `/api/jobs`). It therefore works wherever it is mounted, and behind a proxy that rewrites paths.
  *
  * Invariants:
- *   H1. No route runs, and no database is read, without a user who may view and has the route's permission.
- *   H2. A page of another origin can call no route, even if the application allows it with CORS.
- *   H3. A user who may not read payloads receives only what the route's mask shows, and cannot select by a payload.
- *   H4. No response can be framed or cached, or can run an inline script.
+ *   routes-need-permission: No route runs, and no database is read, without a user who may view and has the route's
+ *     permission.
+ *   other-origins-call-nothing: A page of another origin can call no route, even if the application allows it with
+ *     CORS.
+ *   payloads-need-permission: A user who may not read payloads receives only what the route's mask shows, and cannot
+ *     select by a payload.
+ *   console-responses-are-locked-down: No response can be framed or cached, or can run an inline script.
  */
 import { loadConsoleFiles } from './console-files.ts'
 import { isHoldfastError } from '../core/base/errors/error.ts'

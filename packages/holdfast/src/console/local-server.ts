@@ -2,9 +2,9 @@
  * Serves a console on this machine, for `holdfast console` and `holdfast dev`.
  *
  * Invariants:
- *   L1. A request whose `Host` is not a loopback name is rejected, which defeats DNS rebinding.
- *   L2. Every route needs the token. It is not a cookie, because a browser would send a cookie to every port of
- *       this machine.
+ *   host-must-be-loopback: A request whose `Host` is not a loopback name is rejected, which defeats DNS rebinding.
+ *   local-routes-need-the-token: Every route needs the token. It is not a cookie, because a browser would send a cookie
+ *     to every port of this machine.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import { isHoldfastError } from '../core/base/errors/error.ts'

@@ -33,14 +33,14 @@ async function runTogether(
   return results.filter(({ status }) => status === 'fulfilled').length
 }
 
-test('G5: callers share the connections that the server allows', async (t) => {
+test('full-server-makes-callers-wait: callers share the connections that the server allows', async (t) => {
   const { pool } = await openLimited(t, 3)
   await runTogether(pool, 1)
 
   assert.equal(await runTogether(pool, 30), 30)
 })
 
-test('G5: callers share the connections that a pooler allows', async (t) => {
+test('full-server-makes-callers-wait: callers share the connections that a pooler allows', async (t) => {
   const url = await freshPostgresUrl()
   await using pooler = await startPgBouncer([url], 'transaction', ['max_client_conn = 3'])
   const pool = connectPostgres({ url: pooler.through(url) })
@@ -68,7 +68,7 @@ test('a pool without any connection reports the limit instead of waiting', async
   await assert.rejects(pool.acquire(3_600_000), { message: /too many connections/ })
 })
 
-test('G5: a dedicated pool, which renews leases, borrows a connection', async (t) => {
+test('full-server-makes-callers-wait: a dedicated pool, which renews leases, borrows a connection', async (t) => {
   const { pool } = await openLimited(t, 2)
   await runTogether(pool, 2)
   const dedicated = pool.openDedicated?.() ?? assert.fail()

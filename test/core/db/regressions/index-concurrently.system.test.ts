@@ -52,34 +52,40 @@ testOnEachEngine('an index is built, rebuilt and dropped concurrently', async (d
   assert.deepEqual(await indexes(database), [])
 })
 
-testOnEachEngine('P1, P4: a failed build is removed, and the file continues', async (database) => {
-  const unique = logged(INDEX.replace('index', 'unique index'))
+testOnEachEngine(
+  'transactional-steps-apply-once, completed-statements-are-immutable: a failed build is removed, and the file continues',
+  async (database) => {
+    const unique = logged(INDEX.replace('index', 'unique index'))
 
-  await assert.rejects(migrate(database, numbered(TABLE, unique)), {
-    code: 'HF_MIGRATION_FAILED',
-    effect: 'unknown',
-    message: /0002_change\.sql, line 2: .*23505/,
-  })
-  assert.deepEqual(await indexes(database), [])
-  await assert.rejects(migrate(database, numbered(TABLE, unique.replace('before', 'edited'))), {
-    code: 'HF_MIGRATION_CHANGED',
-  })
-  await migrate(database, numbered(TABLE, logged(INDEX.replace(' concurrently', ''))))
+    await assert.rejects(migrate(database, numbered(TABLE, unique)), {
+      code: 'HF_MIGRATION_FAILED',
+      effect: 'unknown',
+      message: /0002_change\.sql, line 2: .*23505/,
+    })
+    assert.deepEqual(await indexes(database), [])
+    await assert.rejects(migrate(database, numbered(TABLE, unique.replace('before', 'edited'))), {
+      code: 'HF_MIGRATION_CHANGED',
+    })
+    await migrate(database, numbered(TABLE, logged(INDEX.replace(' concurrently', ''))))
 
-  await assertAppliedOnce(database)
-})
+    await assertAppliedOnce(database)
+  },
+)
 
-testOnEachEngine('P3: IF NOT EXISTS does not accept an invalid index', async (database) => {
-  await migrate(database, numbered(TABLE))
-  const unique = INDEX.replace('index', 'unique index')
-  await assert.rejects(async () => database.runStandalone?.(unique, { timeoutMs: 60_000 }))
-  assert.deepEqual(await indexes(database), ['orders_lower false'])
+testOnEachEngine(
+  'only-valid-indexes-are-complete: IF NOT EXISTS does not accept an invalid index',
+  async (database) => {
+    await migrate(database, numbered(TABLE))
+    const unique = INDEX.replace('index', 'unique index')
+    await assert.rejects(async () => database.runStandalone?.(unique, { timeoutMs: 60_000 }))
+    assert.deepEqual(await indexes(database), ['orders_lower false'])
 
-  const guarded = INDEX.replace('orders_lower on ', 'if not exists Orders_Lower on only public.')
-  await migrate(database, numbered(TABLE, logged(guarded)))
+    const guarded = INDEX.replace('orders_lower on ', 'if not exists Orders_Lower on only public.')
+    await migrate(database, numbered(TABLE, logged(guarded)))
 
-  await assertAppliedOnce(database)
-})
+    await assertAppliedOnce(database)
+  },
+)
 
 testOnEachEngine("an existing index is not mistaken for the file's own", async (database) => {
   const files = numbered(`${TABLE}; create index orders_lower on orders (id)`, INDEX)
@@ -169,7 +175,7 @@ for (const route of ['directly', 'through PgBouncer']) {
   })
 }
 
-test('P3: an instance rebuilds the invalid index of one that crashed', async () => {
+test('only-valid-indexes-are-complete: an instance rebuilds the invalid index of one that crashed', async () => {
   const url = await freshPostgresUrl()
   await using database = open(connectPostgres({ url }))
   const files = numbered(TABLE, logged(INDEX))
@@ -187,7 +193,7 @@ test('P3: an instance rebuilds the invalid index of one that crashed', async () 
   await assertAppliedOnce(database)
 })
 
-test('P2: a statement is not taken over while it runs, however long that is', async () => {
+test('only-absent-claims-are-taken: a statement is not taken over while it runs, however long that is', async () => {
   await using database = open(connectPostgres({ url: await freshPostgresUrl() }))
   const block = `do $$ begin insert into log values ('run'); commit; perform pg_sleep(7); end $$`
   const files = numbered(TABLE, `-- holdfast:no-transaction\n${block}`)

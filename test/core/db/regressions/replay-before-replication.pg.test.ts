@@ -193,7 +193,7 @@ test('the relay does not read an event until a standby has it', async () => {
   assert.equal(waiting.length, 1)
 })
 
-test('D1: a duplicate is acknowledged only once a standby has the original', async () => {
+test('a duplicate is acknowledged only once a standby has the original', async () => {
   await standby.crash()
   const originals = acknowledged(LONG_MS)
   await untilWaiting(PATHS.length, originals)

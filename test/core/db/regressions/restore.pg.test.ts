@@ -134,7 +134,7 @@ test('a disk snapshot that is restored while no instance runs does not repeat a 
   assert.ok((await leaderToken(await servers.start('snapshot'))) > lostToken)
 })
 
-test('T2: after a move that did not copy the sequence, events keep their order', async () => {
+test('new-rows-follow-restored-ones: after a move that did not copy the sequence, events keep their order', async () => {
   const [original, moved, ledger] = [
     await freshPostgresUrl(),
     await freshPostgresUrl(),
@@ -157,7 +157,7 @@ test('T2: after a move that did not copy the sequence, events keep their order',
 })
 
 for (const flags of [['--section=pre-data'], ['--section=pre-data', '--section=data']]) {
-  test(`T1: a service refuses a database that was restored with ${flags.join(' ')}`, async () => {
+  test(`incomplete-restore-is-refused: a service refuses a database that was restored with ${flags.join(' ')}`, async () => {
     const [original, partial] = [await freshPostgresUrl(), await freshPostgresUrl()]
     await leaveBacklog(original, original)
     await dumpAndRestore(original, partial, ...flags)

@@ -24,7 +24,7 @@ async function migratedUrl(): Promise<string> {
   return url
 }
 
-test('U4: a new database gets all migrations in one transaction', async () => {
+test('first-tables-commit-together: a new database gets all migrations in one transaction', async () => {
   const url = await freshPostgresUrl()
 
   await upgrade(url, { ...BREAKING, index: `begin; select 1; commit; ${index}` })
@@ -69,7 +69,7 @@ test('the previous version writes and starts during an index build, which can be
   assert.equal((await queryOnce(url, VALID_INDEX)).length, 1)
 })
 
-test('U3: a migration that never gets its lock fails, and earlier ones stay applied', async () => {
+test('upgrades-commit-one-by-one: a migration that never gets its lock fails, and earlier ones stay applied', async () => {
   const url = await migratedUrl()
   const later = { first: 'alter table hf.job_start add note text', indexed }
   {
@@ -99,7 +99,7 @@ test('a long autovacuum gives way to a migration', async (t) => {
   assert.equal(await upgrade(url, { column }, 10_000), 1)
 })
 
-test('F4, F5: a breaking migration accepts only the version before it', async () => {
+test('breaking-migrations-name-their-minimum, breaking-migration-awaits-its-minimum: a breaking migration accepts only the version before it', async () => {
   const url = await migratedUrl()
   const code = 'HF_MIGRATION_INCOMPATIBLE'
 

@@ -53,7 +53,7 @@ test('no migration is edited, removed or missing from the history', () => {
 test('a breaking migration needs one of an earlier minor version', () => {
   for (const { scope, migration, entry, line, version } of migrations) {
     const number = neededNumberOf(migration)
-    // A migration that needs itself makes the previous version stop (F5).
+    // A migration that needs itself makes the previous version stop (breaking-migration-awaits-its-minimum).
     if (number === 0 || number === migration.number) continue
     const needed = migrations.find(
       (each) => each.scope === scope && each.migration.number === number,

@@ -236,7 +236,7 @@ for (const engine of engines) {
       assert.equal((await status(rig)).status, 'waiting')
     })
 
-    test('D1: the old expression and zone stay in effect until no instance confirms them', async () => {
+    test('one-schedule-expression-applies: the old expression and zone stay in effect until no instance confirms them', async () => {
       await using rig = await JobRig.open(engine, {}, 0)
       const { db } = rig
       await migrate(db, [], ALL_FEATURES)

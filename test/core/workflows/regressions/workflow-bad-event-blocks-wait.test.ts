@@ -1,6 +1,6 @@
 /**
  * An event that could not be read blocked its wait for good. It now parks the run, which a release or a cancellation
- * continues (E1 and E2 in `pending-events.ts`).
+ * continues (unreadable-event-stops-the-run and throwing-match-stops-the-run in `pending-events.ts`).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -25,7 +25,7 @@ test('a slow projection does not delay another one', async () => {
   assert.deepEqual([attempts, rig.errors], [1, []])
 })
 
-test('C3: an event that crashes the process is found and parked, and a retry resumes', async () => {
+test('repeated-crashes-park-the-projection: an event that crashes the process is found and parked, and a retry resumes', async () => {
   await using rig = await Rig.create()
   const writer = await rig.start(release([]))
   await rig.register(totals(1))

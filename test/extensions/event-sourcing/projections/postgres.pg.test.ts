@@ -112,7 +112,7 @@ test('an open transaction neither stalls a projection nor loses its event', asyn
   assert.deepEqual(rig.errors, [])
 })
 
-test('P2: a projector takes no snapshot on a standby, which would not list an open transaction', async () => {
+test('snapshots-come-from-the-primary: a projector takes no snapshot on a standby, which would not list an open transaction', async () => {
   await using cluster = await startCluster()
   await using rig = new Rig(cluster.primary.url)
   await using standby = new Rig(cluster.standby.url)

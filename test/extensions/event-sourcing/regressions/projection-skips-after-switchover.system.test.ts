@@ -113,7 +113,7 @@ test('a restart needs no repair, and a clone with the same identity gets its own
   await payAndProject(rig, instance)
 })
 
-test('W4: a relay does not use its watermarks on a server that was rewound', async () => {
+test('watermarks-belong-to-one-server: a relay does not use its watermarks on a server that was rewound', async () => {
   await using servers = await createServers()
   using address = await startAddress({ url: await start(servers, 'blue') })
   await using rig = new Rig(address.url)

@@ -168,7 +168,7 @@ function declareReaders() {
   return system('shop', { services: [bankService] })
 }
 
-test('P13: every context is protected, also through a view or a function', async () => {
+test('only-live-versions-return-rows: every context is protected, also through a view or a function', async () => {
   const url = await freshPostgresUrl()
   await using running = await start(declareReaders(), { DATABASE_URL_BANK: url })
   const everywhere = async (text: string): Promise<readonly string[]> => {

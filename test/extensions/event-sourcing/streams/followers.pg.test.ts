@@ -91,7 +91,7 @@ for (const engine of engines) {
     )
   })
 
-  test(`${engine.name}: F3: a follower reports an owner that issues a version again`, async () => {
+  test(`${engine.name}: reissued-versions-are-reported: a follower reports an owner that issues a version again`, async () => {
     const release = { follower: createFollower() }
     await using rig = await StreamRig.open(engine, release)
     await rig.deploy('reports', release)

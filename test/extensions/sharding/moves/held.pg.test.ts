@@ -93,7 +93,7 @@ for (const engine of engines) {
     await rig.assertIntact()
   })
 
-  test(`${engine.name}: timers and delayed events move, and E2: order holds`, async () => {
+  test(`${engine.name}: timers and delayed events move, and new-owner-repeats-deliveries: order holds`, async () => {
     await using rig = await MoveRig.onEngine(engine)
     const [busy, sleeper] = [rig.ownerIn(1), rig.ownerIn(2)]
     const inFlight = Promise.withResolvers<void>()
@@ -160,7 +160,7 @@ for (const engine of engines) {
     await rig.assertEventsInOrder()
   })
 
-  test(`${engine.name}: O1, O3: the target opens after the seal, and the directory follows`, async () => {
+  test(`${engine.name}: opening-follows-hand-over, directory-is-updated-last: the target opens after the seal, and the directory follows`, async () => {
     await using rig = await MoveRig.onEngine(engine)
     const { id } = await rig.start({ buckets: [1], to: 'b' })
     const seen = new Set<string>()
@@ -184,7 +184,7 @@ for (const engine of engines) {
     )
   })
 
-  test(`${engine.name}: F2, F3: a paused mover that wakes up changes nothing`, async () => {
+  test(`${engine.name}: shards-reject-older-movers, move-changes-require-a-phase: a paused mover that wakes up changes nothing`, async () => {
     await using rig = await MoveRig.onEngine(engine)
     const points = [/'prepared', schema/, SEALED, HANDED_OVER, /,"cleaning"\]/]
     for (const [bucket, point] of points.entries()) {

@@ -186,7 +186,7 @@ test('a move is reverted before the seal if it lags, differs, is migrated or can
   await rig.assertIntact()
 })
 
-test('L4: the target does not confirm changes that it has lost in a crash', async () => {
+test('confirmation-reads-the-seal-marker: the target does not confirm changes that it has lost in a crash', async () => {
   await using rig = await openOnServers(2)
   const owner = rig.ownerIn(1)
   await rig.deposit(owner)
@@ -212,7 +212,7 @@ test('L4: the target does not confirm changes that it has lost in a crash', asyn
   assert.match(error ?? '', /shard 'b' has lost replicated changes/)
 })
 
-test('R3: a revert drops the slot even if the target is unreachable', async () => {
+test('shards-tear-down-independently: a revert drops the slot even if the target is unreachable', async () => {
   await using rig = await openOnServers(2)
   await rig.deposit(rig.ownerIn(1))
   const { id } = await copyOnly(rig)
@@ -252,7 +252,7 @@ test('a revert during the initial copy leaves no slot behind', async () => {
   await rig.assertIntact()
 })
 
-test('R2: a table whose updates a publication would break is refused', async () => {
+test('publications-need-replica-identity: a table whose updates a publication would break is refused', async () => {
   const sql = 'create table keys (id uuid primary key, owner text not null)'
   await using rig = await openOnServers(2, { tables: ['keys'], sql })
   const request = { buckets: [1], to: 'b' }

@@ -37,7 +37,7 @@ test('a move is refused if both shards have a run with one ID', async () => {
   await assert.rejects(rig.start(REQUEST), /rows of hf.job have the same/)
 })
 
-test('U3: a child from before sharding moves only together with its parent', async () => {
+test('moves-keep-children-with-parents: a child from before sharding moves only together with its parent', async () => {
   await using rig = await openOnServers(2)
   const [parent, child] = [rig.ownerIn(1), rig.ownerIn(2)]
   for (const owner of [parent, child]) await rig.call('scheduleBonus', { owner })
@@ -61,7 +61,7 @@ test('U3: a child from before sharding moves only together with its parent', asy
   ])
 })
 
-test('E1: events keep their order even if an earlier one was updated last', async () => {
+test('moved-events-keep-their-order: events keep their order even if an earlier one was updated last', async () => {
   await using rig = await openOnServers(2)
   const owner = rig.ownerIn(1)
   for (let n = 0; n < 3; n += 1) await rig.call('remind', { owner })
@@ -80,7 +80,7 @@ test('E1: events keep their order even if an earlier one was updated last', asyn
   assert.deepEqual(await rig.column('b', inOrder), ids)
 })
 
-test('E4: events keep a column that a newer version of Holdfast has added', async () => {
+test('moved-rows-keep-unknown-columns: events keep a column that a newer version of Holdfast has added', async () => {
   await using rig = await openOnServers(2)
   await rig.call('remind', { owner: rig.ownerIn(1) })
   const upgrade = `alter table hf.outbox add note text; alter table hf.move_outbox add note text;

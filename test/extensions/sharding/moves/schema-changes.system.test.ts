@@ -101,7 +101,7 @@ test("another tool's migration reverts the move, so that it is not applied twice
   assert.match(error ?? '', /was migrated during the move/)
 })
 
-test('R2: a generated column in the replica identity never makes updates fail', async () => {
+test('publications-need-replica-identity: a generated column in the replica identity never makes updates fail', async () => {
   const sql = `
     create table lines (id int primary key, owner text not null, n int, twice int generated always as (2 * n) stored);
     alter table lines replica identity full`

@@ -109,7 +109,8 @@ async function rebuildAll(rig: MoveRig): Promise<void> {
     for (const name of PROJECTIONS) await rebuildProjection(rig.shard(shard), { name, version: 1 })
 }
 
-// On a push, the tests V2 and V4 check what logical replication adds.
+// On a push, the tests of `hand-over-waits-for-projections` and `verification-never-waits-for-projections` check what
+// logical replication adds.
 for (const method of byLevel({ push: ['held'], full: ['logical', 'held'] } as const)) {
   test(`${method}: each event is applied once across moves and a revert under load, and by a rebuild`, async () => {
     // The projection is slow, so that it has a backlog whenever writes are held.
@@ -202,7 +203,7 @@ test('a skipped dead letter from before sharding moves with its stream, where an
   assert.deepEqual(await rig.column('b', owners), [rig.ownerIn(1)])
 })
 
-test('V4: the verification holds a lagging projection back instead of waiting for it', async () => {
+test('verification-never-waits-for-projections: the verification holds a lagging projection back instead of waiting for it', async () => {
   await using rig = await open()
   await deposit(rig, [1])
   await assertExact(rig)
@@ -226,7 +227,7 @@ test('V4: the verification holds a lagging projection back instead of waiting fo
   await assertExact(rig)
 })
 
-test('P10: a projection that hangs during the pause does not prolong it', async () => {
+test('projection-batches-are-fenced: a projection that hangs during the pause does not prolong it', async () => {
   const state = { isAppended: false, isSealed: false, batches: 0 }
   const hang = Promise.withResolvers<void>()
   await using rig = await open(async () => {
@@ -258,7 +259,7 @@ test('P10: a projection that hangs during the pause does not prolong it', async 
   await assertExact(rig)
 })
 
-test('V2: the target waits for the rows that a projection writes after the seal', async () => {
+test('hand-over-waits-for-projections: the target waits for the rows that a projection writes after the seal', async () => {
   await using rig = await open()
   const { id } = await rig.start({ buckets: [1], to: 'b', method: 'logical' })
   const marker = async (shard: string): Promise<string> =>

@@ -84,24 +84,27 @@ for (const engine of engines) {
       assert.ok(durationMs >= 5_000)
     })
 
-    await t.test('L3: runs no statements while idle, except to delete the keys', async () => {
-      const instance = createMeter(database)
-      assert.equal(instance.hasTimer(), false)
-      instance.record('acme', 7, 60)
-      await instance.fire()
-      assert.equal(Math.round(instance.meter.rateOf('a').operationsPerSecond), 1)
-      await database.query(`update hf.shard_load set ended_at = ended_at - interval '310 s'`)
-      assert.deepEqual((await readLoad(database, WINDOW_MS)).buckets, [])
+    await t.test(
+      'idle-meter-runs-no-statement: runs no statements while idle, except to delete the keys',
+      async () => {
+        const instance = createMeter(database)
+        assert.equal(instance.hasTimer(), false)
+        instance.record('acme', 7, 60)
+        await instance.fire()
+        assert.equal(Math.round(instance.meter.rateOf('a').operationsPerSecond), 1)
+        await database.query(`update hf.shard_load set ended_at = ended_at - interval '310 s'`)
+        assert.deepEqual((await readLoad(database, WINDOW_MS)).buckets, [])
 
-      await instance.fire()
+        await instance.fire()
 
-      assert.deepEqual((await database.query('select from hf.shard_load')).rows, [])
-      assert.deepEqual([instance.state.statements, instance.hasTimer()], [2, false])
-      assert.equal(instance.meter.rateOf('a').operationsPerSecond, 0)
-    })
+        assert.deepEqual((await database.query('select from hf.shard_load')).rows, [])
+        assert.deepEqual([instance.state.statements, instance.hasTimer()], [2, false])
+        assert.equal(instance.meter.rateOf('a').operationsPerSecond, 0)
+      },
+    )
 
     await t.test(
-      'L2: drops a sample during an outage, and stores the last one at a stop',
+      'recording-load-never-fails: drops a sample during an outage, and stores the last one at a stop',
       async () => {
         const instance = createMeter(database)
         instance.state.isDown = true

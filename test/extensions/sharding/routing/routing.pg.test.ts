@@ -252,7 +252,7 @@ describe('a sharded service', () => {
     await rig.waitForNotes('b', onB, ['reminder'])
   })
 
-  test('U1: events that arrived before the service was sharded follow their run, whenever it starts', async () => {
+  test('unassigned-work-blocks-moves: events that arrived before the service was sharded follow their run, whenever it starts', async () => {
     await using rig = await Rig.create(['a', 'b'], 'workflows')
     const { sharding: _sharding, ...db } = cartsService.db
     const before = await rig.start({ a: 'a' }, { ...cartsService, db })

@@ -5,9 +5,9 @@
  * key and certificate of one service or client.
  *
  * Invariants:
- *   D1. Every file appears atomically and a key shares its file with its certificate, so processes
- *       that start at the same time agree on one CA and never read a mismatched pair.
- *   D2. Files with a key are readable only by their owner.
+ *   certificate-files-appear-atomically: Every file appears atomically and a key shares its file with its certificate,
+ *     so processes that start at the same time agree on one CA and never read a mismatched pair.
+ *   key-files-are-private: Files with a key are readable only by their owner.
  */
 import { X509Certificate } from 'node:crypto'
 import { existsSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'

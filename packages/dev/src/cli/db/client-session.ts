@@ -3,12 +3,12 @@
  * client borrows that session from the service's pool for each transaction.
  *
  * Invariants:
- *   S1. A client's message never runs inside another's transaction.
- *   S2. The service gets the session back with its own settings and role, and with nothing of the
- *       client's. If that fails, the database is reopened.
- *   S3. A client keeps its settings, its role and its driver's prepared statements between
- *       transactions. It gets a warning when it loses temporary tables, locks, cursors or channels.
- *       Neither covers what a stored function does in an ordinary statement.
+ *   client-transactions-never-interleave: A client's message never runs inside another's transaction.
+ *   service-session-is-restored: The service gets the session back with its own settings and role, and with nothing of
+ *     the client's. If that fails, the database is reopened.
+ *   client-keeps-its-session: A client keeps its settings, its role and its driver's prepared statements between
+ *     transactions. It gets a warning when it loses temporary tables, locks, cursors or channels. Neither covers what a
+ *     stored function does in an ordinary statement.
  */
 import type { BorrowedSession } from 'holdfast/internal'
 import pg from 'pg'

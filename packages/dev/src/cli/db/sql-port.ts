@@ -5,8 +5,8 @@
  * `postgres` in its own catalog, and graphical clients reconnect with the name that they find there.
  *
  * Invariants:
- *   P1. Nothing reaches a database before the client has sent the password.
- *   P2. One transaction keeps a service waiting for at most `TRANSACTION_MS_MAX`.
+ *   password-comes-first: Nothing reaches a database before the client has sent the password.
+ *   service-wait-is-bounded: One transaction keeps a service waiting for at most `TRANSACTION_MS_MAX`.
  */
 import { hash, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'

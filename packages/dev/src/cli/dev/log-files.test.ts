@@ -15,7 +15,7 @@ import type { LogRecord } from '../../../../holdfast/src/core/telemetry/log.ts'
 import { toEventRecord } from '../../../../holdfast/src/core/telemetry/event-log.ts'
 import { openLogFiles } from './log-files.ts'
 
-test('writes each event immediately, even if its error is not JSON; J2: an unwritable log does not throw', () => {
+test('writes each event immediately, even if its error is not JSON; log-failure-stops-nothing: an unwritable log does not throw', () => {
   const home = mkdtempSync(join(tmpdir(), 'holdfast-logs-'))
   const circular: Record<string, unknown> = { cents: 5n }
   circular['self'] = circular
@@ -39,7 +39,7 @@ test('writes each event immediately, even if its error is not JSON; J2: an unwri
   }
 })
 
-test('J1: a log filled by earlier runs is rotated after the first write', () => {
+test('log-size-is-bounded: a log filled by earlier runs is rotated after the first write', () => {
   const home = mkdtempSync(join(tmpdir(), 'holdfast-logs-'))
   const full = join(home, 'logs', 'payments.jsonl')
   try {

@@ -2,9 +2,9 @@
  * Writes log lines to `<directory>/logs/<service>.jsonl`, in the format that production uses.
  *
  * Invariants:
- *   J1. A service's log uses at most two files of `LOG_BYTES_MAX` each. Rotation replaces the older
- *       file.
- *   J2. A failure to write the log, such as a full disk, never stops the service.
+ *   log-size-is-bounded: A service's log uses at most two files of `LOG_BYTES_MAX` each. Rotation replaces the older
+ *     file.
+ *   log-failure-stops-nothing: A failure to write the log, such as a full disk, never stops the service.
  */
 import { closeSync, fstatSync, openSync, renameSync, writeSync } from 'node:fs'
 import { hostname } from 'node:os'
@@ -78,7 +78,7 @@ class LogFile {
       // before it has written `SIZE_CHECK_INTERVAL_LINES` lines.
       if (this.#lines % SIZE_CHECK_INTERVAL_LINES === 1) this.#rotateIfFull(this.#file)
     } catch {
-      // J2: drop this line. The next write may succeed.
+      // log-failure-stops-nothing: drop this line. The next write may succeed.
     }
   }
 
@@ -99,7 +99,7 @@ function tryOpen(path: string): number | undefined {
   try {
     return openSync(path, 'a')
   } catch {
-    // J2: run without a log.
+    // log-failure-stops-nothing: run without a log.
     return undefined
   }
 }

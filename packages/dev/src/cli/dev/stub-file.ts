@@ -2,10 +2,10 @@
  * Keeps the memory of a stub in a file, so that it survives a restart of `holdfast dev`.
  *
  * Invariants:
- *   F1. The file is replaced atomically before a response is sent, so `kill -9` loses nothing that a
- *       service has seen.
- *   F2. A file is used only if the stub's `state` function is unchanged, and the state is saved only
- *       if it would be restored exactly.
+ *   stub-saves-before-responding: The file is replaced atomically before a response is sent, so `kill -9` loses nothing
+ *     that a service has seen.
+ *   stub-state-restores-exactly: A file is used only if the stub's `state` function is unchanged, and the state is
+ *     saved only if it would be restored exactly.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'

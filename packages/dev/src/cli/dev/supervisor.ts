@@ -5,9 +5,9 @@
  * does not see migrations together with imports, and it cannot keep the console on its port.
  *
  * Invariants:
- *   W1. At most one child runs, because an embedded database can be open in only one process.
- *   W2. Once the system has been ready, a failed child does not end the command.
- *   W3. The child does not outlive the supervisor.
+ *   at-most-one-child: At most one child runs, because an embedded database can be open in only one process.
+ *   supervisor-survives-failed-child: Once the system has been ready, a failed child does not end the command.
+ *   child-ends-with-supervisor: The child does not outlive the supervisor.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { relative } from 'node:path'

@@ -28,7 +28,7 @@ suite('checking out a revision', () => {
 
   after(() => rmSync(root, { recursive: true }))
 
-  test('V1: inside a git hook, staged changes are not modified', async () => {
+  test('user-repository-is-untouched: inside a git hook, staged changes are not modified', async () => {
     const hook = { GIT_DIR: join(root, '.git'), GIT_INDEX_FILE: join(root, '.git/index') }
     Object.assign(process.env, hook)
     try {
@@ -47,7 +47,7 @@ suite('checking out a revision', () => {
     ['calls process.exit', 'process.exit(7)', 7],
     ['is interrupted', `process.kill(process.pid, 'SIGINT'), setInterval(() => {}, 1000)`, 130],
   ] as const)
-    test(`V2: a process that ${how} leaves no checkout behind`, () => {
+    test(`worktree-is-always-removed: a process that ${how} leaves no checkout behind`, () => {
       const module = JSON.stringify(new URL('revision.ts', import.meta.url).href)
       const program = `const { atRevision } = await import(${module})
         await atRevision(${JSON.stringify(root)}, 'HEAD', async () => { ${end}; await new Promise(() => {}) })`

@@ -2,12 +2,12 @@
  * Checks out another git revision of a folder in a temporary worktree, and removes it after use.
  *
  * Invariants:
- *   V1. The user's working tree, index and branches are not modified, even when this runs inside a
- *       git hook. None of the repository's hooks run.
- *   V2. The worktree is removed whatever `use` does, even if the process receives a signal or calls
- *       `process.exit`.
- *   V3. Dependencies resolve to the currently installed packages. Workspace packages come from the
- *       revision, because otherwise the old code would import the new contracts.
+ *   user-repository-is-untouched: The user's working tree, index and branches are not modified, even when this runs
+ *     inside a git hook. None of the repository's hooks run.
+ *   worktree-is-always-removed: The worktree is removed whatever `use` does, even if the process receives a signal or
+ *     calls `process.exit`.
+ *   workspaces-come-from-revision: Dependencies resolve to the currently installed packages. Workspace packages come
+ *     from the revision, because otherwise the old code would import the new contracts.
  */
 import { execFile, spawnSync } from 'node:child_process'
 import { rmSync, statSync } from 'node:fs'

@@ -5,9 +5,9 @@
  * by one seed can make a later seed fail, although that seed passes when it is replayed on its own.
  *
  * Invariants:
- *   F1. Each reported check has failed in a process that ran nothing else.
- *   F2. If any violation fails to reproduce, only the violations that were confirmed individually
- *       are reported.
+ *   violations-reproduce-in-isolation: Each reported check has failed in a process that ran nothing else.
+ *   unconfirmed-violations-are-omitted: If any violation fails to reproduce, only the violations that were confirmed
+ *     individually are reported.
  */
 import { HoldfastError } from 'holdfast/internal'
 import {

@@ -5,8 +5,9 @@
  * next to the scenario, which the user maintains and commits, and from `.holdfast/sim/seeds.txt`,
  * which `holdfast sim` writes.
  *
- * Invariant K1: a failure to save results prints a warning. It neither stops the simulation nor
- * hides a violation.
+ * Invariant:
+ *   failed-save-hides-no-violation: A failure to save results prints a warning. It neither stops the simulation nor
+ *     hides a violation.
  */
 import { appendFile, readFile } from 'node:fs/promises'
 import { join, relative } from 'node:path'
@@ -26,7 +27,7 @@ export function ensureResultsFolder(): void {
 
 /**
  * Creates the results folder and calls `write`. If either fails, prints a warning and returns false
- * (K1).
+ * (failed-save-hides-no-violation).
  */
 export async function trySave(write: () => Promise<void>): Promise<boolean> {
   try {

@@ -9,9 +9,9 @@
  * random number unless `--seed` is given, so that nightly runs do not repeat each other.
  *
  * Invariants:
- *   H1. Memory is bounded: results are merged after each round, and only violations are retained in
- *       full.
- *   H2. The summary covers every finished seed, however the search ended.
+ *   search-memory-is-bounded: Memory is bounded: results are merged after each round, and only violations are retained
+ *     in full.
+ *   summary-covers-finished-seeds: The summary covers every finished seed, however the search ended.
  */
 import {
   type Duration,

@@ -7,7 +7,7 @@
  * A few dozen such seeds reproduce an hour's coverage in a minute.
  *
  * Invariants:
- *   C1. A seed is saved only if it covers something that no earlier seed covered.
+ *   saved-seeds-add-coverage: A seed is saved only if it covers something that no earlier seed covered.
  */
 import { appendFile, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -45,7 +45,7 @@ export class SeedCorpus {
     return this.#seeds
   }
 
-  /** Records the coverage of finished seeds, and saves each seed that added some (C1). */
+  /** Records the coverage of finished seeds, and saves each seed that added some (saved-seeds-add-coverage). */
   async add(finished: ReadonlyMap<number, SeedResult>): Promise<void> {
     const lines = [...finished].flatMap(([seed, result]) => this.#record(seed, result))
     if (lines.length > 0) await trySave(async () => appendFile(FILE, lines.join('')))

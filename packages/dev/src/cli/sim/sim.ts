@@ -5,9 +5,9 @@
  * saved.
  *
  * Invariants:
- *   Y1. Violations are confirmed in a fresh process, and then printed before they are shrunk,
- *       however the search ended, together with a command that replays one of them.
- *   Y2. The exit code is 0 only if all requested seeds finished and none failed.
+ *   violations-print-before-shrinking: Violations are confirmed in a fresh process, and then printed before they are
+ *     shrunk, however the search ended, together with a command that replays one of them.
+ *   success-needs-every-seed: The exit code is 0 only if all requested seeds finished and none failed.
  */
 import { availableParallelism } from 'node:os'
 import { formatFinding } from '../../map/index.ts'

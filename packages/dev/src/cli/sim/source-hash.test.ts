@@ -26,7 +26,7 @@ async function hashFiles(files: Readonly<Record<string, string>>): Promise<strin
   }
 }
 
-test('Q1: the hash depends on file names and contents, but not on the location of the folder', async () => {
+test('source-hash-ignores-location: the hash depends on file names and contents, but not on the location of the folder', async () => {
   const hash = await hashFiles(SOURCES)
 
   assert.match(hash, /^[0-9a-f]{8}$/)
@@ -35,13 +35,13 @@ test('Q1: the hash depends on file names and contents, but not on the location o
   assert.notEqual(await hashFiles({ 'other.ts': 'one', 'below/0001.sql': 'two' }), hash)
 })
 
-test('Q2: packages, hidden files and files that are not source code are ignored', async () => {
+test('only-source-is-hashed: packages, hidden files and files that are not source code are ignored', async () => {
   const more = { 'node_modules/x.js': '1', '.env.json': '2', 'README.md': '3', 'x.log': '4' }
 
   assert.equal(await hashFiles({ ...SOURCES, ...more }), await hashFiles(SOURCES))
 })
 
-test('Q2: an unreadable folder, such as a database directory, is ignored', async () => {
+test('only-source-is-hashed: an unreadable folder, such as a database directory, is ignored', async () => {
   const folder = await createFolder(SOURCES)
   await chmod(folder, 0o755)
   await mkdir(join(folder, 'pgdata'), { mode: 0 })

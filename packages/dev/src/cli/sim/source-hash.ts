@@ -6,9 +6,10 @@
  * on uncommitted changes.
  *
  * Invariants:
- *   Q1. Two folders with the same file names and contents have the same hash, wherever they are.
- *   Q2. Packages, hidden files, unreadable files and files that are not source code are ignored. At
- *       most `FILES_MAX` files are hashed.
+ *   source-hash-ignores-location: Two folders with the same file names and contents have the same hash, wherever they
+ *     are.
+ *   only-source-is-hashed: Packages, hidden files, unreadable files and files that are not source code are ignored. At
+ *     most `FILES_MAX` files are hashed.
  */
 import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'

@@ -2,12 +2,11 @@
  * Distributes runs over worker processes, and returns the results in the order of the runs.
  *
  * Invariants:
- *   R1. The result does not depend on the number of workers or on their speed.
- *   R2. A worker is replaced once its memory has grown by `GROWTH_BYTES_MAX`, which bounds leaks in
- *       user code. It is not replaced earlier, because a new worker is slow for its first hundred
- *       seeds.
- *   R3. When `signal` aborts, the workers stop and the finished runs are returned. If a worker stalls
- *       or dies, the others finish their current runs first.
+ *   result-ignores-worker-count: The result does not depend on the number of workers or on their speed.
+ *   leaking-workers-are-replaced: A worker is replaced once its memory has grown by `GROWTH_BYTES_MAX`, which bounds
+ *     leaks in user code. It is not replaced earlier, because a new worker is slow for its first hundred seeds.
+ *   abort-returns-finished-runs: When `signal` aborts, the workers stop and the finished runs are returned. If a worker
+ *     stalls or dies, the others finish their current runs first.
  */
 import { type ChildProcess, fork } from 'node:child_process'
 import { getCompileCacheDir } from 'node:module'
@@ -24,7 +23,7 @@ import {
 } from './worker.ts'
 
 /**
- * The memory growth at which a worker is replaced (R2). It is several times the garbage that
+ * The memory growth at which a worker is replaced (leaking-workers-are-replaced). It is several times the garbage that
  * normally accumulates between two runs.
  */
 const GROWTH_BYTES_MAX = 512 * 1024 * 1024

@@ -2,9 +2,9 @@
  * Stores what each poll of an instance returns, and remembers how far each instance has been read.
  *
  * Invariants:
- *   I1. A record is stored once, even if several consoles share the file or a console restarts: the
- *       cursors commit together with the records, and records before them are skipped.
- *   I2. Every record that was overwritten before it was read is counted as a loss.
+ *   record-is-stored-once: A record is stored once, even if several consoles share the file or a console restarts: the
+ *     cursors commit together with the records, and records before them are skipped.
+ *   overwritten-records-are-counted: Every record that was overwritten before it was read is counted as a loss.
  */
 import type { Batches, Cursors, InstanceIdentity, PollResult } from 'holdfast/internal'
 import { addEvent, pruneEntries } from './entries.ts'

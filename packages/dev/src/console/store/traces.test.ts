@@ -71,7 +71,7 @@ test('pages neither skip nor repeat traces that start at the same time', () => {
   assert.equal(second.next, null)
 })
 
-test('T1: the oldest traces are deleted whole', () => {
+test('stored-spans-are-bounded: the oldest traces are deleted whole', () => {
   const storage = new Storage(':memory:')
 
   addSpans(storage, [span('a', 1), span('b', 2), span('a', 3), span('c', 4)], 3)

@@ -2,7 +2,7 @@
  * Stores spans, keeps a summary of each trace, and searches them.
  *
  * Invariants:
- *   T1. At most `SPANS_MAX` spans are stored. The oldest traces are deleted whole.
+ *   stored-spans-are-bounded: At most `SPANS_MAX` spans are stored. The oldest traces are deleted whole.
  */
 import { eventSeries, type FinishedSpan, type Page } from 'holdfast/internal'
 import type { AttributeValue, Span, TraceQuery, TraceSummary } from '../api.ts'

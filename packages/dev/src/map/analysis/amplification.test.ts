@@ -66,7 +66,7 @@ test('the example makes 6 requests with retry suppression while pricing is down'
   assert.equal(load(callGraph, 'web', 'pricing')?.down, 6)
 })
 
-test('M3: the load in a cycle and downstream of it is unbounded', () => {
+test('cycles-amplify-without-bound: the load in a cycle and downstream of it is unbounded', () => {
   const plan = {
     web: { calls: { a: {} } },
     a: { calls: { b: {} } },
@@ -111,7 +111,7 @@ function productOverPaths(graph: Graph, from: string, to: string): number {
   )
 }
 
-test('M1: one pass in topological order gives the same result as following every path', () => {
+test('product-is-the-upper-bound: one pass in topological order gives the same result as following every path', () => {
   fc.assert(
     fc.property(graphs, (graph) => {
       const callGraph = buildCallGraph(graph)
@@ -128,7 +128,7 @@ test('M1: one pass in topological order gives the same result as following every
   )
 })
 
-test('M1: retry budgets and retry suppression never add requests', () => {
+test('product-is-the-upper-bound: retry budgets and retry suppression never add requests', () => {
   const changes = fc.record({
     budgetRatio: fc.option(fc.double({ min: 0, max: 3, noNaN: true }), { nil: undefined }),
     suppressesRetries: fc.boolean(),

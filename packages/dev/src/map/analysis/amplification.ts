@@ -14,14 +14,15 @@
  *   down      Σ base(u) · times · A                      v is down; retries are suppressed
  *
  * Invariants:
- *   M1. base ≤ bounded ≤ product, and base ≤ down ≤ product.
- *   M2. Without retry budgets, bounded = product. Without retry suppression, down = product.
- *   M3. In a cycle and downstream of it, every value is Infinity rather than a large number.
- *   M4. `product` limits a single request. `bounded` limits the average over many requests, apart
- *       from the retries that a full budget allows at once. Thresholds check `product`, because the
- *       budget may be full.
- *   M5. `bounded` does not rely on retry suppression. If a response is lost, the caller never
- *       learns that the error was marked as not retryable.
+ *   product-is-the-upper-bound: base ≤ bounded ≤ product, and base ≤ down ≤ product.
+ *   unprotected-amplification-equals-product: Without retry budgets, bounded = product. Without retry suppression, down
+ *     = product.
+ *   cycles-amplify-without-bound: In a cycle and downstream of it, every value is Infinity rather than a large number.
+ *   thresholds-check-the-product: `product` limits a single request. `bounded` limits the average over many requests,
+ *     apart from the retries that a full budget allows at once. Thresholds check `product`, because the budget may be
+ *     full.
+ *   bounded-ignores-retry-suppression: `bounded` does not rely on retry suppression. If a response is lost, the caller
+ *     never learns that the error was marked as not retryable.
  *
  * Based on Google, "Site Reliability Engineering", chapters 21 and 22, and on Finagle's
  * RetryBudget.

@@ -24,7 +24,7 @@ test('backoffs of up to 100, 200, 400 and 800 ms limit how many of five attempts
   assert.deepEqual(attemptsThatFit(policy(750, 5)), { slow: 2, fast: 4 })
 })
 
-test('F1, F3: 1 ≤ slow ≤ fast ≤ attemptsMax, and slow never exceeds 2', () => {
+test('attempt-counts-are-ordered, at-most-two-slow-attempts: 1 ≤ slow ≤ fast ≤ attemptsMax, and slow never exceeds 2', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 60_000 }),

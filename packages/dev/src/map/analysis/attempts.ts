@@ -6,9 +6,10 @@
  * backoff between them.
  *
  * Invariants:
- *   F1. 1 ≤ slow ≤ fast ≤ attemptsMax.
- *   F2. `fast` attempts start within the deadline, even if every backoff has its maximum length.
- *   F3. `slow` never exceeds 2, because the second attempt may use the rest of the deadline.
+ *   attempt-counts-are-ordered: 1 ≤ slow ≤ fast ≤ attemptsMax.
+ *   fast-attempts-fit-the-deadline: `fast` attempts start within the deadline, even if every backoff has its maximum
+ *     length.
+ *   at-most-two-slow-attempts: `slow` never exceeds 2, because the second attempt may use the rest of the deadline.
  */
 import { backoffMsMax } from 'holdfast/internal'
 import { type EdgePolicySummary, firstAttemptTimeoutMs } from '../edge-policy.ts'

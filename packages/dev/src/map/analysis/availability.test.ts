@@ -57,7 +57,7 @@ test('a database that is reached over two branches of a diamond is counted once'
   assert.equal(availability.needs[0], 'db(base)')
 })
 
-test('V1: a fallback removes a dependency, and availability is reported with and without it', () => {
+test('fallbacks-never-lower-availability: a fallback removes a dependency, and availability is reported with and without it', () => {
   const plan: Plan = { web: { calls: { a: { hasFallback: true }, b: {} } }, a: {}, b: {} }
   const { availability } = path(plan, 'web.get')
 

@@ -8,9 +8,9 @@
  * as degraded.
  *
  * Invariants:
- *   V1. Availability with fallbacks ≥ availability without them.
- *   V2. Retries are not counted. They help with independent failures, but not with long outages.
- *       Leaving them out can only underestimate availability.
+ *   fallbacks-never-lower-availability: Availability with fallbacks ≥ availability without them.
+ *   availability-ignores-retries: Retries are not counted. They help with independent failures, but not with long
+ *     outages. Leaving them out can only underestimate availability.
  */
 import { get } from '../lookup.ts'
 import type { Graph } from '../graph.ts'

@@ -5,9 +5,9 @@
  * grows exponentially. A system with 1,000 services and 5,000 edges takes 5,000 steps.
  *
  * Invariants:
- *   N1. Outside a cycle, a caller comes before all of its callees.
- *   N2. A handler is in `cycleOf` if and only if a chain of calls leads back to it. The members of
- *       a cycle are adjacent in the order.
+ *   callers-precede-callees: Outside a cycle, a caller comes before all of its callees.
+ *   cycle-membership-is-exact: A handler is in `cycleOf` if and only if a chain of calls leads back to it. The members
+ *     of a cycle are adjacent in the order.
  */
 import { stronglyConnectedComponents } from './components.ts'
 import { at, get } from '../lookup.ts'

@@ -16,7 +16,7 @@ function reachableFrom(targets: readonly (readonly number[])[], from: number): S
   return seen
 }
 
-test('K1: two nodes share a component if and only if they can reach each other', () => {
+test('one-component-per-node: two nodes share a component if and only if they can reach each other', () => {
   fc.assert(
     fc.property(graphs, (targets) => {
       const found = stronglyConnectedComponents(targets)
@@ -38,7 +38,7 @@ test('K1: two nodes share a component if and only if they can reach each other',
   )
 })
 
-test('K2: a component is listed before all components that can reach it', () => {
+test('reachable-components-come-first: a component is listed before all components that can reach it', () => {
   fc.assert(
     fc.property(graphs, (targets) => {
       const found = stronglyConnectedComponents(targets)

@@ -3,8 +3,8 @@
  * all reach each other.
  *
  * Invariants:
- *   K1. Every node is in exactly one component.
- *   K2. A component is listed before all components that can reach it.
+ *   one-component-per-node: Every node is in exactly one component.
+ *   reachable-components-come-first: A component is listed before all components that can reach it.
  *
  * Source: Tarjan, "Depth-first search and linear graph algorithms" (1972). An explicit stack
  * replaces recursion, so that a chain of 100,000 nodes does not overflow the call stack.

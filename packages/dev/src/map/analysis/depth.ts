@@ -2,9 +2,9 @@
  * Synchronous call depth: the length of the longest chain of nested calls below each handler.
  *
  * Invariants:
- *   H1. A handler that makes no calls has depth 0. A caller's depth is that of its deepest callee
- *       plus 1.
- *   H2. A handler that reaches a cycle has unbounded depth.
+ *   depth-follows-deepest-callee: A handler that makes no calls has depth 0. A caller's depth is that of its deepest
+ *     callee plus 1.
+ *   cycles-have-unbounded-depth: A handler that reaches a cycle has unbounded depth.
  */
 import { at } from '../lookup.ts'
 import type { CallGraph } from './call-graph.ts'

@@ -45,7 +45,7 @@ test('a call to a callee that responds within 10 ms takes at most its attempts p
   assert.equal(callLatency(policy(2_000, 3), uniformLatency(10)).enforcedMs, 330)
 })
 
-test('L1: the enforced latency exceeds neither the deadline nor the unenforced latency', () => {
+test('enforced-latency-fits-deadline: the enforced latency exceeds neither the deadline nor the unenforced latency', () => {
   fc.assert(
     fc.property(policies, times, (each, calleeMs) => {
       const { enforcedMs, unenforcedMs } = callLatency(each, uniformLatency(calleeMs))
@@ -56,7 +56,7 @@ test('L1: the enforced latency exceeds neither the deadline nor the unenforced l
   )
 })
 
-test('L2: a longer deadline, another attempt or a slower callee never makes a call faster', () => {
+test('latency-bounds-are-monotonic: a longer deadline, another attempt or a slower callee never makes a call faster', () => {
   fc.assert(
     fc.property(policies, times, fc.integer({ min: 0, max: 5_000 }), (each, calleeMs, more) => {
       const before = callLatency(each, uniformLatency(calleeMs))
@@ -74,7 +74,7 @@ test('L2: a longer deadline, another attempt or a slower callee never makes a ca
   )
 })
 
-test('L3: the latencies of ten sequential calls add up', () => {
+test('call-latencies-add-up: the latencies of ten sequential calls add up', () => {
   const targets = Array.from({ length: 10 }, (_, index) => `s${index}`)
   const calls = Object.fromEntries(
     targets.map((each) => [each, { deadline: '200ms', maxAttempts: 1 } as const]),

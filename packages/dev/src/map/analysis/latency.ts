@@ -14,9 +14,9 @@
  * If the duration of the callee's own work is unknown, W is unbounded and T = D.
  *
  * Invariants:
- *   L1. enforced ≤ D, and enforced ≤ unenforced.
- *   L2. Neither value decreases when D, A or W increases.
- *   L3. A handler waits for the sum of the latencies of its calls.
+ *   enforced-latency-fits-deadline: enforced ≤ D, and enforced ≤ unenforced.
+ *   latency-bounds-are-monotonic: Neither value decreases when D, A or W increases.
+ *   call-latencies-add-up: A handler waits for the sum of the latencies of its calls.
  */
 import { backoffMsMax } from 'holdfast/internal'
 import { at } from '../lookup.ts'

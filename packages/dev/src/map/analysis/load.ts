@@ -7,8 +7,8 @@
  * whether retries alone could keep a service overloaded.
  *
  * Invariants:
- *   D1. worstPerSecond ≥ ratePerSecond, because retries only add load.
- *   D2. Downstream of a cycle, both are unbounded.
+ *   retries-only-add-load: worstPerSecond ≥ ratePerSecond, because retries only add load.
+ *   cycles-have-unbounded-load: Downstream of a cycle, both are unbounded.
  */
 import { computeLoads } from './amplification.ts'
 import { at, get } from '../lookup.ts'

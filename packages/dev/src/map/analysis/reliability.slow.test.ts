@@ -89,7 +89,7 @@ function enumerateStates(components: readonly Component[]): number {
   return sum
 }
 
-test('R1: the result equals the sum over all states', () => {
+test('few-shared-components-are-exact: the result equals the sum over all states', () => {
   fc.assert(
     fc.property(systems, (components) => {
       const { low, high } = computeReliability(components, 0)
@@ -115,7 +115,7 @@ test('the system fails whenever a required component fails', () => {
   )
 })
 
-test('R3: improving a component never lowers the result', () => {
+test('improvements-never-lower-reliability: improving a component never lowers the result', () => {
   fc.assert(
     fc.property(systems, fc.nat(), (components, which) => {
       const index = which % components.length
@@ -147,7 +147,7 @@ function adjacentPairsProbability(count: number): number {
   return lastUp + lastDown
 }
 
-test('R1: the result is exact with 20 shared components', () => {
+test('few-shared-components-are-exact: the result is exact with 20 shared components', () => {
   // The first and last components are needed only once, so they are not shared.
   const { low, high } = computeReliability(adjacentPairs(SHARED_MAX + 2), 0)
 
@@ -155,7 +155,7 @@ test('R1: the result is exact with 20 shared components', () => {
   assert.equal(low, high)
 })
 
-test('R1: the result is exact for any number of independent choices', () => {
+test('few-shared-components-are-exact: the result is exact for any number of independent choices', () => {
   const root = needs(...Array.from({ length: 40 }, (_, index) => [1 + 2 * index, 2 + 2 * index]))
   const { low, high } = computeReliability([root, ...Array.from({ length: 80 }, () => up(0.9))], 0)
 
@@ -163,7 +163,7 @@ test('R1: the result is exact for any number of independent choices', () => {
   assert.equal(low, high)
 })
 
-test('R2: with more shared components, the interval contains the true value for about 95% of seeds', () => {
+test('estimate-has-confidence-interval: with more shared components, the interval contains the true value for about 95% of seeds', () => {
   const components = adjacentPairs(SHARED_MAX + 5)
   const truth = adjacentPairsProbability(SHARED_MAX + 5)
 

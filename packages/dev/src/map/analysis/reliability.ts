@@ -9,10 +9,10 @@
  * more than 20 shared components is estimated by Monte Carlo sampling, with a confidence interval.
  *
  * Invariants:
- *   R1. With at most SHARED_MAX shared components in each group of choices, the result is exact:
- *       low = high.
- *   R2. Otherwise, the true value lies within [low, high] for 95% of seeds.
- *   R3. Improving a component or adding an alternative never lowers the result.
+ *   few-shared-components-are-exact: With at most SHARED_MAX shared components in each group of choices, the result is
+ *     exact: low = high.
+ *   estimate-has-confidence-interval: Otherwise, the true value lies within [low, high] for 95% of seeds.
+ *   improvements-never-lower-reliability: Improving a component or adding an alternative never lowers the result.
  *
  * Based on Shannon expansion, as used in fault tree analysis. The interval is the Wilson score
  * interval (1927).

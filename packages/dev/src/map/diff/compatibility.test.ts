@@ -290,7 +290,7 @@ function soldEvent(payload: z.ZodType, options: Omit<Parameters<typeof event>[0]
   return { sold: event({ payload, ...options }) }
 }
 
-test('K4: a new default in an event breaks old subscribers, because events are sent as emitted', () => {
+test('payload-is-fixed-per-version: a new default in an event breaks old subscribers, because events are sent as emitted', () => {
   const [sent, filled] = [
     z.object({ priority: z.int() }),
     z.object({ priority: z.int().default(0) }),
@@ -301,7 +301,7 @@ test('K4: a new default in an event breaks old subscribers, because events are s
   ])
 })
 
-test('K4: a new required field in an event needs a new version with an upcaster', () => {
+test('payload-is-fixed-per-version: a new required field in an event needs a new version with an upcaster', () => {
   const [less, more] = [z.object({ id: z.string() }), z.object({ id: z.string(), cents: z.int() })]
   const upcast = { 1: (old: unknown) => ({ ...Object(old), cents: 0 }) }
 
@@ -322,7 +322,7 @@ test('a schema without a JSON form is reported as unclear', () => {
   ])
 })
 
-test('K3: keywords that cannot be compared are a mismatch, and comparing recursive schemas terminates', () => {
+test('incomparable-schema-is-unclear: keywords that cannot be compared are a mismatch, and comparing recursive schemas terminates', () => {
   const Tree = z.object({
     name: z.string(),
     get children() {
@@ -348,7 +348,7 @@ function money(max: number): z.ZodType {
   return z.int().max(max).meta({ id: 'Money' })
 }
 
-test('S4: a rejected union variant does not affect the next one', () => {
+test('recursion-is-assumed-compatible: a rejected union variant does not affect the next one', () => {
   const before = z.object({ amount: money(100) })
   const capped = money(10)
   const after = z.union([
@@ -361,7 +361,7 @@ test('S4: a rejected union variant does not affect the next one', () => {
   ])
 })
 
-test('S4: a result that relied on an incompatible recursive reference is recomputed', () => {
+test('recursion-is-assumed-compatible: a result that relied on an incompatible recursive reference is recomputed', () => {
   const [node, leaf] = [{ $ref: '#/$defs/node' }, { $ref: '#/$defs/leaf' }]
   const sized = (maximum: number): JsonObject => ({
     node: { type: 'object', properties: { leaf, size: { type: 'integer', maximum } } },

@@ -7,13 +7,12 @@
  * caller may send, and an old caller understands every response of the new provider.
  *
  * Invariants:
- *   K1. Inputs may only widen. Outputs and refusals may only narrow.
- *   K2. A refusal is part of the response, so adding one breaks old callers.
- *   K3. A schema that cannot be compared is reported as `unclear`, and is never skipped.
- *   K4. An event is sent as it was emitted, before its schema parses it, and an event emitted under
- *       the old contract may arrive after the deployment. Within a version, its payload may
- *       therefore neither widen nor narrow. A new version needs an upcaster from the old one. The
- *       upcaster's output is not checked.
+ *   inputs-widen-outputs-narrow: Inputs may only widen. Outputs and refusals may only narrow.
+ *   new-refusal-breaks-callers: A refusal is part of the response, so adding one breaks old callers.
+ *   incomparable-schema-is-unclear: A schema that cannot be compared is reported as `unclear`, and is never skipped.
+ *   payload-is-fixed-per-version: An event is sent as it was emitted, before its schema parses it, and an event emitted
+ *     under the old contract may arrive after the deployment. Within a version, its payload may therefore neither widen
+ *     nor narrow. A new version needs an upcaster from the old one. The upcaster's output is not checked.
  *
  * An edge does not say which operations its service calls, so it counts as using all of them. The
  * contracts of external services are not compared, because they only describe what this system

@@ -61,7 +61,7 @@ test('additions and removals are symmetric', () => {
   assert.deepEqual(names(diffPlans(more, plan), 'removed'), added)
 })
 
-test('T1: a name that contains a pipe or a line break does not break its row', () => {
+test('names-cannot-break-tables: a name that contains a pipe or a line break does not break its row', () => {
   const table = renderDifferences(
     [{ change: 'added', kind: 'call', name: 'a|b\nc', before: [], after: ['x'] }],
     'main',

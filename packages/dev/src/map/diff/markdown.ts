@@ -2,7 +2,7 @@
  * Renders map differences and breaking changes as Markdown, for a pull request description.
  *
  * Invariants:
- *   T1. A name cannot break the table: `|` is escaped and line breaks become spaces.
+ *   names-cannot-break-tables: A name cannot break the table: `|` is escaped and line breaks become spaces.
  */
 import type { BreakingChange } from './compatibility.ts'
 import type { Difference } from './diff.ts'

@@ -32,7 +32,7 @@ test('keywords next to a reference narrow its target', () => {
   assert.deepEqual(mismatches(Cents.min(100), Cents.min(100).describe('at least a euro')), [])
 })
 
-test('S2: a keyword that appears both next to a reference and in its target is unclear', () => {
+test('incomparable-means-mismatch: a keyword that appears both next to a reference and in its target is unclear', () => {
   const fields = { $defs: { Base: { required: ['id'] } }, $ref: '#/$defs/Base', required: ['name'] }
 
   assert.deepEqual(findSchemaMismatches({ required: ['name'] }, fields), [
@@ -40,7 +40,7 @@ test('S2: a keyword that appears both next to a reference and in its target is u
   ])
 })
 
-test('S5: identical keywords are compatible only if the schemas that they reference are', () => {
+test('references-are-compared-too: identical keywords are compatible only if the schemas that they reference are', () => {
   const containers: readonly ((inner: z.ZodString) => z.ZodType)[] = [
     (inner) => z.record(inner, z.int()),
     (inner) => z.tuple([inner]),
@@ -56,7 +56,7 @@ test('S5: identical keywords are compatible only if the schemas that they refere
   }
 })
 
-test('S2: a reference under a negation is unclear', () => {
+test('incomparable-means-mismatch: a reference under a negation is unclear', () => {
   const [short, long] = [5, 9].map((maxLength) => ({
     $defs: { Sku: { type: 'string', maxLength } },
     not: { $ref: '#/$defs/Sku' },

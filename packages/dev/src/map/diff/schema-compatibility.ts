@@ -6,15 +6,15 @@
  * between the schemas.
  *
  * Invariants:
- *   S1. Identical schemas have no mismatches.
- *   S2. Anything that cannot be compared is a mismatch. The exception is a field that the writer's
- *       schema does not list, which is assumed to be absent. Otherwise no field could ever be
- *       added.
- *   S3. At most `MISMATCHES_MAX` mismatches are returned.
- *   S4. A recursive pair of schemas is assumed to be compatible while it is being compared. If it
- *       is not, results that relied on the assumption are discarded, so a rejected union variant
- *       does not affect the next one.
- *   S5. Identical keywords are compatible only if the schemas that they reference are compatible.
+ *   identical-schemas-match: Identical schemas have no mismatches.
+ *   incomparable-means-mismatch: Anything that cannot be compared is a mismatch. The exception is a field that the
+ *     writer's schema does not list, which is assumed to be absent. Otherwise no field could ever be added.
+ *   mismatches-are-bounded: At most `MISMATCHES_MAX` mismatches are returned.
+ *   recursion-is-assumed-compatible: A recursive pair of schemas is assumed to be compatible while it is being
+ *     compared. If it is not, results that relied on the assumption are discarded, so a rejected union variant does not
+ *     affect the next one.
+ *   references-are-compared-too: Identical keywords are compatible only if the schemas that they reference are
+ *     compatible.
  *
  * Based on JSON Schema 2020-12. Containment is undecidable in general, so only the listed keywords
  * are compared.
@@ -89,7 +89,8 @@ function compareReferenced(
   const found = compareResolved(comparison, writer, reader, '').slice(0, MISMATCHES_MAX)
   if (found.length === 0) return found
   known.set(pair, found)
-  // Pairs found compatible in the meantime may have relied on this pair being compatible (S4).
+  // Pairs found compatible in the meantime may have relied on this pair being compatible
+  // (recursion-is-assumed-compatible).
   for (const [each, mismatches] of known)
     if (mismatches.length === 0 && !earlier.has(each)) known.delete(each)
   return found

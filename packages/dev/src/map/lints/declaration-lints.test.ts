@@ -174,7 +174,7 @@ test('an event without subscribers is a note', () => {
   )
 })
 
-test('N1: callers come before their callees', () => {
+test('callers-precede-callees: callers come before their callees', () => {
   const { handlers, steps } = buildCallGraph(buildGraph(buildSystem(chain(['c', 'b', 'a', 'd']))))
 
   for (const [index, each] of steps.entries()) for (const { to } of each) assert.ok(to > index)

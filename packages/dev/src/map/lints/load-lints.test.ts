@@ -89,7 +89,7 @@ test('a fan-out of eleven calls is reported, and a fan-out of three is not', () 
   assert.deepEqual(messages(buildMap(buildSystem(fanOut(3))), 'wide-fan-out'), [])
 })
 
-test('D2: the load downstream of a cycle is reported as unbounded', () => {
+test('cycles-have-unbounded-load: the load downstream of a cycle is reported as unbounded', () => {
   const loop: Plan = { ...chain(['a', 'b']), b: { calls: { a: {} }, route: 'GET /b' } }
   const { demands } = buildMap(buildSystem(loop), { ratePerSecond: 1, capacityPerSecond: { a: 5 } })
 

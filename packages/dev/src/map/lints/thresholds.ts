@@ -2,11 +2,11 @@
  * Checks every path of a map against thresholds, so that CI can reject a change that violates them.
  *
  * Invariants:
- *   G1. A violation reports the path, its value and the threshold.
- *   G2. An unbounded value violates every threshold. An availability that is estimated as an
- *       interval is checked by its lower bound.
- *   G3. Amplification is checked for a single request. A retry budget limits only the average over
- *       many requests, and a full budget lets one request use all of its attempts.
+ *   violation-names-path-and-value: A violation reports the path, its value and the threshold.
+ *   unbounded-violates-every-threshold: An unbounded value violates every threshold. An availability that is estimated
+ *     as an interval is checked by its lower bound.
+ *   amplification-is-checked-per-request: Amplification is checked for a single request. A retry budget limits only the
+ *     average over many requests, and a full budget lets one request use all of its attempts.
  */
 import type { Path } from '../path.ts'
 import type { SystemMap } from '../system-map.ts'

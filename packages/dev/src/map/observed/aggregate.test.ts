@@ -97,7 +97,7 @@ test('the order of events does not matter, and unrelated events are skipped', ()
   )
 })
 
-test('Q1: a quantile is never below the true one and at most 2 % above', () => {
+test('quantile-is-never-underestimated: a quantile is never below the true one and at most 2 % above', () => {
   const durations = fc.array(fc.double({ min: 0.01, max: 1e6, noNaN: true }), { minLength: 1 })
   fc.assert(
     fc.property(durations, fc.constantFrom(0.01, 0.5, 0.99, 1), (all, fraction) => {

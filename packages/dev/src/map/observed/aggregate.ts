@@ -8,8 +8,8 @@
  * them.
  *
  * Invariants:
- *   O1. Each collection holds at most NAMES_MAX edges or handlers. Events for any others are
- *       ignored.
+ *   observed-names-are-bounded: Each collection holds at most NAMES_MAX edges or handlers. Events for any others are
+ *     ignored.
  */
 import { escapeText } from 'holdfast/internal'
 import { Histogram } from './histogram.ts'

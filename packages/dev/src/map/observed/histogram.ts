@@ -4,8 +4,8 @@
  * Durations within 2 % of each other share a bucket.
  *
  * Invariants:
- *   Q1. An estimated quantile is never below the true value and at most 2 % above it.
- *   Q2. There are at most 1,745 buckets, which cover one microsecond to 30 years.
+ *   quantile-is-never-underestimated: An estimated quantile is never below the true value and at most 2 % above it.
+ *   histogram-buckets-are-bounded: There are at most 1,745 buckets, which cover one microsecond to 30 years.
  */
 const STEP = Math.log(1.02)
 const MS_MIN = 0.001

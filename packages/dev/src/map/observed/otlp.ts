@@ -6,9 +6,9 @@
  * misleading. Spans that lack required fields are counted and skipped.
  *
  * Invariants:
- *   O1. An export with more than `SPANS_MAX` spans is rejected.
- *   O2. Names have at most `NAME_MAX` characters and contain no control characters. Some names are
- *       entire SQL statements, and all of them end up in a terminal or a diagram.
+ *   oversized-export-is-rejected: An export with more than `SPANS_MAX` spans is rejected.
+ *   span-names-are-sanitized: Names have at most `NAME_MAX` characters and contain no control characters. Some names
+ *     are entire SQL statements, and all of them end up in a terminal or a diagram.
  *
  * @see https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding
  * @see https://opentelemetry.io/docs/specs/otel/protocol/file-exporter/

@@ -2,12 +2,13 @@
  * Converts trace spans to edge samples: the calls and event deliveries between services.
  *
  * Invariants:
- *   G1. Each call yields one sample. It comes from the caller's span, or from the callee's if the
- *       caller reported none.
- *   G2. A request without a parent span comes from outside and is not an edge between services.
- *   G3. A failed call to an address is attributed to the service that has responded at that
- *       address. A refused connection leaves no server span, so a service that is down would
- *       otherwise appear as an unknown peer.
+ *   one-sample-per-call: Each call yields one sample. It comes from the caller's span, or from the callee's if the
+ *     caller reported none.
+ *   parentless-request-is-external: A request without a parent span comes from outside and is not an edge between
+ *     services.
+ *   failed-call-follows-its-address: A failed call to an address is attributed to the service that has responded at
+ *     that address. A refused connection leaves no server span, so a service that is down would otherwise appear as an
+ *     unknown peer.
  */
 import type { Span } from './otlp.ts'
 
@@ -41,8 +42,8 @@ export function* extractEdgeSamples(
   const serviceByAddress = mapAddressesToServices(spans, serverSpanByParent)
   for (const each of spans) {
     const serverSpan = serverSpanByParent.get(each.id)
-    // Only a failed call is attributed by its address (G3). A successful call without a server span
-    // may have reached a different, uninstrumented service at the same address.
+    // Only a failed call is attributed by its address (failed-call-follows-its-address). A successful call without a
+    // server span may have reached a different, uninstrumented service at the same address.
     const targetService =
       serverSpan?.service ?? (each.isFailed ? serviceByAddress.get(addressOf(each)) : undefined)
     const sample = toEdgeSample(each, byId, { serverSpan, targetService })

@@ -117,7 +117,7 @@ test('an edge records which end reported no spans', () => {
   )
 })
 
-test('G3: a service that refused a connection is not mistaken for an uninstrumented one', () => {
+test('failed-call-follows-its-address: a service that refused a connection is not mistaken for an uninstrumented one', () => {
   const at = { 'server.address': 'orders.internal', 'server.port': 80 }
   const { edges } = mapFrom(
     { id: 'a', in: 'web', kind: CLIENT, name: 'GET', at: [0, 1], has: at, failed: true },
@@ -135,7 +135,7 @@ test('G3: a service that refused a connection is not mistaken for an uninstrumen
   )
 })
 
-test('O2: long names are truncated and control characters are removed', () => {
+test('span-names-are-sanitized: long names are truncated and control characters are removed', () => {
   const { edges } = mapFrom({
     id: 'a',
     in: 'web\u0007',
@@ -232,7 +232,7 @@ test('a consumer span is linked to its producer, and the duration is the lag', (
   assert.ok(event !== undefined && event.p50Ms >= 240 && event.p50Ms < 245)
 })
 
-test('T1: the order of the spans in the file does not matter', () => {
+test('map-ignores-span-order: the order of the spans in the file does not matter', () => {
   assert.deepEqual(mapFrom(...shop.toReversed()), mapFrom(...shop))
 })
 

@@ -10,8 +10,8 @@
  * as a retry if it starts after a failed call with the same parent on the same edge.
  *
  * Invariants:
- *   T1. The map does not depend on the order of the spans in the file.
- *   T2. At most `EDGES_MAX` edges are kept. Calls on any others are counted in `dropped`.
+ *   map-ignores-span-order: The map does not depend on the order of the spans in the file.
+ *   observed-edges-are-bounded: At most `EDGES_MAX` edges are kept. Calls on any others are counted in `dropped`.
  *
  * @see https://opentelemetry.io/docs/specs/semconv/
  */

@@ -51,7 +51,7 @@ test('an undeclared edge is reported once, from the most detailed source', () =>
   ])
 })
 
-test('H1, H2: declared edges and external callers are not reported', () => {
+test('declared-edges-are-never-reported, outside-calls-are-never-reported: declared edges and external callers are not reported', () => {
   const declared = { type: 'call.completed', edge: 'web>orders.get', attempts: 1 }
   const outside = { type: 'call.completed', edge: 'client>web.get', attempts: 1 }
 

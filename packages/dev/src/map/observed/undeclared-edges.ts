@@ -7,8 +7,8 @@
  * handler). Each edge is reported once, from the most detailed source.
  *
  * Invariants:
- *   H1. A declared edge is never reported, regardless of which source observed it.
- *   H2. A call from outside the system uses an entry point and is never reported.
+ *   declared-edges-are-never-reported: A declared edge is never reported, regardless of which source observed it.
+ *   outside-calls-are-never-reported: A call from outside the system uses an entry point and is never reported.
  */
 import type { Graph } from '../graph.ts'
 import type { Observation, ObservedCalls } from './aggregate.ts'

@@ -1,5 +1,6 @@
 /**
- * JSON renderer for workflows, schedules and leaders. J1 and J2 in `json.ts` apply.
+ * JSON renderer for workflows, schedules and leaders. `map-fields-are-only-added` and `unbounded-is-null` in `json.ts`
+ * apply.
  */
 import type { QueueLimit, RetryPolicy } from 'holdfast/internal'
 import type { BackgroundWork, JobNode, WorkflowNode } from '../background.ts'

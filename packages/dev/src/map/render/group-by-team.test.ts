@@ -47,14 +47,14 @@ test('each team becomes one node, and all calls between two teams become one edg
   )
 })
 
-test('P1: every edge between two nodes is counted in exactly one merged edge', () => {
+test('grouping-is-a-partition: every edge between two nodes is counted in exactly one merged edge', () => {
   const { edges } = groupByTeam(buildDiagram(map), map)
   const events = edges.find(({ kind, source }) => kind === 'event' && source === 'team shop')
 
   assert.equal(events?.lines[0]?.text, '2 events')
 })
 
-test('P2: violated limits and undeclared edges stay visible after grouping', () => {
+test('merged-edge-shows-worst-status: violated limits and undeclared edges stay visible after grouping', () => {
   const observation = aggregateTelemetry([
     {
       type: 'call.completed',
@@ -75,7 +75,7 @@ test('P2: violated limits and undeclared edges stay visible after grouping', () 
   assert.equal(edges.find((each) => each.source === 'team no team')?.status, 'undeclared')
 })
 
-test('P3: an undeclared edge is never merged with declared edges', () => {
+test('undeclared-edges-are-never-merged: an undeclared edge is never merged with declared edges', () => {
   const called = { type: 'call.completed', outcome: 'ok', attempts: 1, durationMs: 1 }
   const observation = aggregateTelemetry([{ ...called, edge: 'stock>mail.get' }])
   const observedMap = buildMap(buildSystem(plan), { observation })

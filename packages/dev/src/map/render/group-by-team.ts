@@ -2,11 +2,11 @@
  * Groups the services of a large diagram into one node per team.
  *
  * Invariants:
- *   P1. Every service belongs to exactly one node, and every declared edge between two nodes
- *       belongs to exactly one diagram edge.
- *   P2. A merged edge has the worst status of the edges that it contains.
- *   P3. Undeclared edges are never merged, because the label of a merged edge counts only declared
- *       edges.
+ *   grouping-is-a-partition: Every service belongs to exactly one node, and every declared edge between two nodes
+ *     belongs to exactly one diagram edge.
+ *   merged-edge-shows-worst-status: A merged edge has the worst status of the edges that it contains.
+ *   undeclared-edges-are-never-merged: Undeclared edges are never merged, because the label of a merged edge counts
+ *     only declared edges.
  */
 import type { ServiceNode } from '../graph.ts'
 import {

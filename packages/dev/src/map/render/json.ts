@@ -2,8 +2,8 @@
  * JSON renderer for the service map. `docs/reference/map.schema.json` describes every field.
  *
  * Invariants:
- *   J1. Within one `version`, fields may be added but are never renamed or removed.
- *   J2. Unbounded values are `null`, because JSON has no Infinity.
+ *   map-fields-are-only-added: Within one `version`, fields may be added but are never renamed or removed.
+ *   unbounded-is-null: Unbounded values are `null`, because JSON has no Infinity.
  */
 import type { Demand } from '../analysis/load.ts'
 import type { Finding } from '../lints/finding.ts'

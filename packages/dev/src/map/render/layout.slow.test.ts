@@ -55,7 +55,10 @@ function isOnSide({ x, y }: Point, area: Rectangle): boolean {
   return distance < TOLERANCE && y > area.y && y < area.y + area.height
 }
 
-/** Asserts L1 and L2, that each edge connects its nodes, and that everything is within the bounds. */
+/**
+ * Asserts `nodes-never-overlap` and `edges-avoid-nodes`, that each edge connects its nodes, and that everything is
+ * within the bounds.
+ */
 function assertValidLayout(nodes: readonly LayoutNode[], edges: readonly LayoutEdge[]): void {
   const { routes, nodes: corners, width, height } = layOut(nodes, edges)
   const placed = new Map(nodes.map((each, index) => [each.id, { ...each, ...at(corners, index) }]))
@@ -66,8 +69,11 @@ function assertValidLayout(nodes: readonly LayoutNode[], edges: readonly LayoutE
   )
 
   for (const [index, area] of areas.entries()) {
-    assert.ok(!areas.slice(index + 1).some((other) => overlaps(area, other)), 'L1 is violated')
-    assert.ok(!segments.some((segment) => overlaps(area, segment)), 'L2 is violated')
+    assert.ok(
+      !areas.slice(index + 1).some((other) => overlaps(area, other)),
+      'nodes-never-overlap is violated',
+    )
+    assert.ok(!segments.some((segment) => overlaps(area, segment)), 'edges-avoid-nodes is violated')
   }
   for (const [index, { source, target }] of edges.entries()) {
     const { points } = at(routes, index)
@@ -93,18 +99,18 @@ function edge(pair: string): LayoutEdge {
   return { source, target, label: { width: 30, height: 15 } }
 }
 
-test('L1, L2: nothing overlaps in the layout of a random graph', () => {
+test('nodes-never-overlap, edges-avoid-nodes: nothing overlaps in the layout of a random graph', () => {
   fc.assert(
     fc.property(graphs, ({ nodes, edges }) => assertValidLayout(nodes, edges)),
     { numRuns: 200 },
   )
 })
 
-test('L1, L2: nothing overlaps in a graph with cycles', () => {
+test('nodes-never-overlap, edges-avoid-nodes: nothing overlaps in a graph with cycles', () => {
   assertValidLayout(['a', 'b', 'c', 'd'].map(node), ['a>b', 'b>a', 'b>c', 'c>d', 'd>a'].map(edge))
 })
 
-test('L1, L2: parallel edges have separate ports and labels', () => {
+test('nodes-never-overlap, edges-avoid-nodes: parallel edges have separate ports and labels', () => {
   const [nodes, edges] = [['a', 'b'].map(node), ['a>b', 'a>b', 'a>b', 'b>a', 'b>a'].map(edge)]
 
   assertValidLayout(nodes, edges)
@@ -112,7 +118,7 @@ test('L1, L2: parallel edges have separate ports and labels', () => {
   assert.equal(new Set(ports.map((port) => JSON.stringify(port))).size, 10)
 })
 
-test('L1, L2: nothing overlaps in a deep graph of the largest size that is rendered', () => {
+test('nodes-never-overlap, edges-avoid-nodes: nothing overlaps in a deep graph of the largest size that is rendered', () => {
   const nodes = Array.from({ length: 120 }, (_, index) => node(`s${index}`))
   const edges = Array.from({ length: 400 }, (_, index) => {
     const distance = index < 120 ? 1 : 2 + (index % 7)
@@ -139,7 +145,7 @@ test('nodes are reordered to avoid crossings', () => {
   for (const index of at(routes, 0).points.keys()) assert.deepEqual(order(index), order(0))
 })
 
-test('L3: the same input produces the same layout', () => {
+test('layout-is-deterministic: the same input produces the same layout', () => {
   fc.assert(
     fc.property(graphs, ({ nodes, edges }) => {
       assert.deepEqual(layOut(nodes, edges), layOut(nodes, edges))

@@ -7,9 +7,9 @@
  * between columns.
  *
  * Invariants:
- *   L1. Nodes and labels do not overlap each other.
- *   L2. No edge passes through a node or a label.
- *   L3. The same input produces the same layout.
+ *   nodes-never-overlap: Nodes and labels do not overlap each other.
+ *   edges-avoid-nodes: No edge passes through a node or a label.
+ *   layout-is-deterministic: The same input produces the same layout.
  */
 import { Graph, layout } from '@dagrejs/dagre'
 import { assert } from 'holdfast/internal'
@@ -164,7 +164,7 @@ function assignPorts(paths: readonly Path[]): ReadonlyMap<EdgeEnd, Point> {
   return ports
 }
 
-/** Crosses each column horizontally, at the height that dagre reserved for the edge (L2). */
+/** Crosses each column horizontally, at the height that dagre reserved for the edge (edges-avoid-nodes). */
 function routeEdge(
   { source, target, waypoints }: Path,
   ports: ReadonlyMap<EdgeEnd, Point>,

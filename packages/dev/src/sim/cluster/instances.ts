@@ -3,10 +3,10 @@
  * independently.
  *
  * Invariants:
- *   I1. A single instance has the name of its service. Multiple instances are named `payments-1`,
- *       `payments-2` and so on.
- *   I2. `Cluster.resolve` returns all instances. Each request to the bare service name goes to a
- *       randomly chosen instance, as with DNS load balancing.
+ *   instances-are-named-after-service: A single instance has the name of its service. Multiple instances are named
+ *     `payments-1`, `payments-2` and so on.
+ *   service-name-reaches-any-instance: `Cluster.resolve` returns all instances. Each request to the bare service name
+ *     goes to a randomly chosen instance, as with DNS load balancing.
  */
 import { HoldfastError, type System } from 'holdfast/internal'
 import { randomFor } from '../kernel/prng.ts'

@@ -7,11 +7,11 @@
  * omitting one does not change the others.
  *
  * Invariants:
- *   M1. A crashed process is restarted after 20 ms to 2 s, as by a supervisor.
- *   M2. A partition heals within 40 s, or when the recovery phase starts. A flapping link heals
- *       within 6 s.
- *   M3. A paused process resumes within 40 s. Its clocks keep running during the pause.
- *   M4. A link is slow for at most 6 s, and a name is misrouted for at most 3 s.
+ *   crashed-processes-restart: A crashed process is restarted after 20 ms to 2 s, as by a supervisor.
+ *   partitions-heal: A partition heals within 40 s, or when the recovery phase starts. A flapping link heals within 6
+ *     s.
+ *   paused-processes-resume: A paused process resumes within 40 s. Its clocks keep running during the pause.
+ *   slow-links-recover: A link is slow for at most 6 s, and a name is misrouted for at most 3 s.
  */
 import { assert } from 'holdfast/internal'
 import { randomFor } from '../kernel/prng.ts'

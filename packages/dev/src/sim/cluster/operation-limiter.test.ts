@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { OperationLimiter } from './operation-limiter.ts'
 
-test('T1: no more operations start than the limit allows', async () => {
+test('started-operations-are-bounded: no more operations start than the limit allows', async () => {
   const limiter = new OperationLimiter(2)
   const started: number[] = []
   const operation = (n: number) => async () => void started.push(n)
@@ -15,7 +15,7 @@ test('T1: no more operations start than the limit allows', async () => {
   assert.equal(limiter.count, 2)
 })
 
-test('T2: the limiter closes once it has blocked an operation and none is in flight', async () => {
+test('closed-limiter-is-idle: the limiter closes once it has blocked an operation and none is in flight', async () => {
   const limiter = new OperationLimiter(1)
   const { promise, resolve } = Promise.withResolvers<void>()
   const first = limiter.run(async () => promise)

@@ -6,8 +6,8 @@
  * have finished.
  *
  * Invariants:
- *   T1. At most `operationsMax` operations start.
- *   T2. `isClosed` is true only if an operation was blocked and none is in flight.
+ *   started-operations-are-bounded: At most `operationsMax` operations start.
+ *   closed-limiter-is-idle: `isClosed` is true only if an operation was blocked and none is in flight.
  */
 import { never } from '../kernel/current-process.ts'
 

@@ -24,7 +24,7 @@ function createSender(count: number, responses: string[], gapMs = 10): ProcessMa
   }
 }
 
-test('P1: no timer, response or finally block runs after a crash', async () => {
+test('crashed-code-never-resumes: no timer, response or finally block runs after a crash', async () => {
   const log: string[] = []
   const program: ProcessMain = async ({ name, world }) => {
     const record = (what: string): void => void log.push(`${name} ${what}`)
@@ -50,7 +50,7 @@ test('P1: no timer, response or finally block runs after a crash', async () => {
   assert.deepEqual(log, ['a#1 caught', 'a#1 interval', 'a#1 interval'])
 })
 
-test('P2: a restarted process is a new incarnation whose monotonic clock is reset', async () => {
+test('one-live-incarnation: a restarted process is a new incarnation whose monotonic clock is reset', async () => {
   const seen: string[] = []
   const world = smallWorld({
     a: ({ name, world: { clock } }) =>
@@ -80,7 +80,7 @@ test('a paused process does nothing until it resumes, and its timers fire late',
   assert.deepEqual(firedMs, [105])
 })
 
-test('X2: when a response is lost, the request is served but the caller times out', async () => {
+test('lost-messages-raise-no-error: when a response is lost, the request is served but the caller times out', async () => {
   const served: string[] = []
   const responses: string[] = []
   const world = smallWorld(
@@ -156,7 +156,7 @@ test('a delayed request is served after its caller has timed out', async () => {
   assert.ok(responses.includes('HF_CONNECTION_LOST'))
 })
 
-test('N1: a partition blocks both directions and then heals', async () => {
+test('cut-link-drops-messages: a partition blocks both directions and then heals', async () => {
   const [responsesToA, responsesToB, served]: [string[], string[], string[]] = [[], [], []]
   const createPeer =
     (target: string, responses: string[]): ProcessMain =>
@@ -182,7 +182,7 @@ test('N1: a partition blocks both directions and then heals', async () => {
   assert.equal(served.length, 4)
 })
 
-test('N2: a stopped process refuses connections, and a crash during a request loses the connection', async () => {
+test('down-process-refuses-connections: a stopped process refuses connections, and a crash during a request loses the connection', async () => {
   const responses: string[] = []
   const world = smallWorld({ a: createSender(40, responses, 0), b: unresponsiveService })
 
@@ -198,7 +198,7 @@ test('N2: a stopped process refuses connections, and a crash during a request lo
   assert.ok(responses.includes('HF_CONNECTION_LOST'))
 })
 
-test('F1: removing one fault does not change the others', async () => {
+test('faults-are-independent: removing one fault does not change the others', async () => {
   const all = await listLostResponses({})
   const remaining = all.filter((_, index) => index !== 1)
 
@@ -273,7 +273,7 @@ test('callbacks run in the async context that registered them', async () => {
   assert.deepEqual(seen, [...Array.from({ length: 7 }, () => 'one'), undefined])
 })
 
-test('G1: globals are real outside the simulation and are restored afterward', async () => {
+test('every-patch-is-undone: globals are real outside the simulation and are restored afterward', async () => {
   const before = globals()
   const realYear = new Date().getFullYear()
   const world = smallWorld({ a: () => {} })

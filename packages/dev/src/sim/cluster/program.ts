@@ -7,11 +7,11 @@
  * an Express app.
  *
  * Invariants:
- *   P1. Two incarnations never share a module (`../node/loader/registry.ts`).
- *   P2. A program is ready once it listens, or `LISTEN_TIMEOUT_MS` after its entry was evaluated.
- *       Its export is served only after that timeout, because many programs export their app for
- *       tests and also listen with it. A server that is still starting up by then gets more time.
- *       The workers that it is starting must have started too.
+ *   programs-get-their-own-modules: Two incarnations never share a module (`../node/loader/registry.ts`).
+ *   program-is-ready-once-listening: A program is ready once it listens, or `LISTEN_TIMEOUT_MS` after its entry was
+ *     evaluated. Its export is served only after that timeout, because many programs export their app for tests and
+ *     also listen with it. A server that is still starting up by then gets more time. The workers that it is starting
+ *     must have started too.
  */
 import { findDeclarations, isPool, sleep, startWorker, type WireHandler } from 'holdfast/internal'
 import { never } from '../kernel/current-process.ts'

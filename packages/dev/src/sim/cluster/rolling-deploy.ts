@@ -8,11 +8,11 @@
  * the deploy.
  *
  * Invariants:
- *   R1. The seed decides which version a process runs, and a process is never downgraded.
- *   R2. A message that one version sends and the other's contract rejects is a violation, even if
- *       the sender retries until the deploy is over.
- *   R3. After `finish`, every service is running or starting the new version. Only that version has
- *       to become idle.
+ *   processes-are-never-downgraded: The seed decides which version a process runs, and a process is never downgraded.
+ *   cross-version-rejection-is-violation: A message that one version sends and the other's contract rejects is a
+ *     violation, even if the sender retries until the deploy is over.
+ *   deploy-ends-on-new-version: After `finish`, every service is running or starting the new version. Only that version
+ *     has to become idle.
  *
  * The tables have the new version's schema from the start, because migrations run before the new
  * code does.

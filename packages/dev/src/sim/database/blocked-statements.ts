@@ -2,9 +2,9 @@
  * Tracks statements that have reached a simulated server but cannot be executed yet.
  *
  * Invariants:
- *   Q1. A blocked statement is retried whenever a transaction ends, and at the latest when its wait
- *       times out. One that waits for the backend, rather than for a lock, is also retried when the
- *       owner may have become idle.
+ *   blocked-statements-are-retried: A blocked statement is retried whenever a transaction ends, and at the latest when
+ *     its wait times out. One that waits for the backend, rather than for a lock, is also retried when the owner may
+ *     have become idle.
  */
 import { IDLE_US } from './interleaver.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'

@@ -5,7 +5,8 @@
  * simulated server checks many properties of each. Results are therefore cached by text.
  *
  * Invariants:
- *   T1. The classification depends only on the text, so the state of the cache never affects a run.
+ *   classification-depends-only-on-text: The classification depends only on the text, so the state of the cache never
+ *     affects a run.
  */
 import { INBOX_TABLE, LOCKING_FUNCTIONS, sqlTag, type StatementTag } from 'holdfast/internal'
 import { listInjectableErrors, type InjectedError } from './sql-error.ts'

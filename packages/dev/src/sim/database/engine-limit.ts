@@ -2,10 +2,10 @@
  * Keeps track of the statements whose behavior on a real server the database engine did not reproduce.
  *
  * Invariants:
- *   H1. A failure that follows an invented outcome, or one that the seed does not determine, is not
- *       reported as a violation.
- *   H2. An invented error does not count while Holdfast hides it by trying again. The committed
- *       history is then the one that PostgreSQL gives if the first attempt starts later.
+ *   invented-outcomes-are-not-violations: A failure that follows an invented outcome, or one that the seed does not
+ *     determine, is not reported as a violation.
+ *   hidden-errors-do-not-count: An invented error does not count while Holdfast hides it by trying again. The committed
+ *     history is then the one that PostgreSQL gives if the first attempt starts later.
  */
 import type { TelemetryEvent } from 'holdfast/internal'
 
@@ -37,10 +37,10 @@ export function mergeLimits(limits: readonly EngineLimit[]): readonly EngineLimi
 /** The limits that one run has met. */
 export class EngineLimits {
   list: readonly EngineLimit[] = []
-  /** The invented errors that Holdfast may still hide, by the trace of their request (H2). */
+  /** The invented errors that Holdfast may still hide, by the trace of their request (hidden-errors-do-not-count). */
   readonly #hidden = new Map<string, EngineLimit>()
 
-  /** True if a failure from now on may be impossible on a real server (H1). */
+  /** True if a failure from now on may be impossible on a real server (invented-outcomes-are-not-violations). */
   get isUnreliable(): boolean {
     return this.list[0]?.isUnreliable === true
   }
@@ -53,7 +53,7 @@ export class EngineLimits {
     this.list = mergeLimits([...this.list, limit])
   }
 
-  /** Adds the limit only if the request with this trace ID fails (H2). */
+  /** Adds the limit only if the request with this trace ID fails (hidden-errors-do-not-count). */
   addIfRequestFails(traceId: string, limit: EngineLimit): void {
     this.#hidden.set(traceId, limit)
   }

@@ -12,7 +12,7 @@ function entry(
   return { what, resource, holder, token }
 }
 
-test('F1: a write with an old fencing token is reported once a newer one has been granted', () => {
+test('old-token-is-never-accepted: a write with an old fencing token is reported once a newer one has been granted', () => {
   const history = [
     entry('granted', 'a', 1n),
     entry('accepted', 'a', 1n),
@@ -28,20 +28,20 @@ test('F1: a write with an old fencing token is reported once a newer one has bee
   ])
 })
 
-test('F1: an old fencing token that is rejected or used on another resource is not a violation', () => {
+test('old-token-is-never-accepted: an old fencing token that is rejected or used on another resource is not a violation', () => {
   const newer = [entry('granted', 'a', 1n), entry('accepted', 'b', 2n)]
 
   assert.deepEqual(checkFencing([...newer, entry('refused', 'a', 1n)]), [])
   assert.deepEqual(checkFencing([...newer, entry('accepted', 'a', 1n, 'other')]), [])
 })
 
-test('F1: a rejected fencing token does not count toward the highest one', () => {
+test('old-token-is-never-accepted: a rejected fencing token does not count toward the highest one', () => {
   const history = [entry('granted', 'a', 1n), entry('refused', 'b', 9n), entry('accepted', 'a', 1n)]
 
   assert.deepEqual(checkFencing(history), [])
 })
 
-test('F2: two holders with the same fencing token are reported', () => {
+test('fencing-token-is-never-shared: two holders with the same fencing token are reported', () => {
   const findings = checkFencing([entry('granted', 'a', 7n), entry('accepted', 'b', 7n)])
 
   assert.deepEqual(findings, [
@@ -49,7 +49,7 @@ test('F2: two holders with the same fencing token are reported', () => {
   ])
 })
 
-test('F1: a store that compares fencing tokens passes, and one that does not fails', () => {
+test('old-token-is-never-accepted: a store that compares fencing tokens passes, and one that does not fails', () => {
   const attempts = fc.array(fc.integer({ min: 1, max: 9 }), { maxLength: 40 })
   fc.assert(
     fc.property(attempts, (tokens) => {

@@ -6,9 +6,9 @@
  * The store protects the data by recording the highest fencing token and rejecting lower ones.
  *
  * Invariants, for every resource:
- *   F1. old-token: no write is accepted with a fencing token below the highest one previously
- *       granted or accepted.
- *   F2. shared-token: two holders never use the same fencing token.
+ *   old-token-is-never-accepted: old-token: no write is accepted with a fencing token below the highest one previously
+ *     granted or accepted.
+ *   fencing-token-is-never-shared: shared-token: two holders never use the same fencing token.
  *
  * A rejected fencing token does not count toward the highest one.
  *

@@ -7,11 +7,11 @@
  * migrations start from a snapshot that has only Holdfast's tables.
  *
  * Invariants:
- *   L1. Every seed starts from identical state. Memory snapshots are used only if two restores of
- *       the first one give the same results. Otherwise the instances use slower snapshots that do
- *       not depend on PGlite's internals.
- *   L2. PostgreSQL runs only inside a `DatabaseContext`. Otherwise it could set a real timer that
- *       fires during a later run.
+ *   seeds-start-from-identical-state: Every seed starts from identical state. Memory snapshots are used only if two
+ *     restores of the first one give the same results. Otherwise the instances use slower snapshots that do not depend
+ *     on PGlite's internals.
+ *   postgres-runs-inside-a-context: PostgreSQL runs only inside a `DatabaseContext`. Otherwise it could set a real
+ *     timer that fires during a later run.
  */
 import {
   type Rows,

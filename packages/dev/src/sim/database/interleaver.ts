@@ -19,19 +19,19 @@
  * backend.
  *
  * Invariants:
- *   E1. A transaction that has written is suspended at most once, unless it waits for a lock or has
- *       been idle for `IDLE_US`.
- *   E2. PostgreSQL could produce every interleaving. A REPEATABLE READ transaction resumes with its
- *       original snapshot (`mvcc-snapshots.ts`). A transaction that is SERIALIZABLE or unsafe to
- *       replay (a write with a subquery, or a routine that reads) is suspended in only two cases.
- *       If it is idle, no other transaction may write until it resumes. If it waits for a lock,
- *       every result since the unsafe statement must be the same on replay.
- *   E3. `now()` is constant within a transaction, however often it is suspended.
- *   E4. A transaction that PostgreSQL cannot prepare (unsatisfied deferred constraints, temporary
- *       tables, DDL) continues unaffected and keeps the backend until it ends.
- *   E5. Transactions that E2 keeps apart can still overlap at COMMIT: a transaction holds its
- *       locks, and its writes stay invisible, until the commit is durable. Two transactions that
- *       each write only if the other has not can therefore both write.
+ *   writers-are-suspended-once: A transaction that has written is suspended at most once, unless it waits for a lock or
+ *     has been idle for `IDLE_US`.
+ *   interleavings-are-realistic: PostgreSQL could produce every interleaving. A REPEATABLE READ transaction resumes
+ *     with its original snapshot (`mvcc-snapshots.ts`). A transaction that is SERIALIZABLE or unsafe to replay (a write
+ *     with a subquery, or a routine that reads) is suspended in only two cases. If it is idle, no other transaction may
+ *     write until it resumes. If it waits for a lock, every result since the unsafe statement must be the same on
+ *     replay.
+ *   now-is-constant-per-transaction: `now()` is constant within a transaction, however often it is suspended.
+ *   unpreparable-transactions-keep-the-backend: A transaction that PostgreSQL cannot prepare (unsatisfied deferred
+ *     constraints, temporary tables, DDL) continues unaffected and keeps the backend until it ends.
+ *   commits-can-overlap: Transactions that `interleavings-are-realistic` keeps apart can still overlap at COMMIT: a
+ *     transaction holds its locks, and its writes stay invisible, until the commit is durable. Two transactions that
+ *     each write only if the other has not can therefore both write.
  */
 import { INBOX_TABLE } from 'holdfast/internal'
 import { type AttemptOutcome, attemptAutocommit, type Engine } from './engine.ts'
@@ -256,7 +256,10 @@ export class Interleaver implements Engine {
     return this.#routines.readsIndirectly(text)
   }
 
-  /** A transaction that is unsafe to replay would keep other writers waiting until its commit starts (E5). */
+  /**
+   * A transaction that is unsafe to replay would keep other writers waiting until its commit starts
+   * (commits-can-overlap).
+   */
   onCommitHeld(transaction: TransactionState): void {
     if (this.#owner === transaction) this.#startCommit(transaction)
   }
@@ -329,7 +332,7 @@ export class Interleaver implements Engine {
     transaction.state = 'suspended'
   }
 
-  /** Records a transaction's first write, after which others may have to wait for it (E1). */
+  /** Records a transaction's first write, after which others may have to wait for it (writers-are-suspended-once). */
   #onFirstWrite(transaction: TransactionState): void {
     transaction.hasWritten = true
     transaction.sequenceValues = readSequenceValues(this.#runAsSuperuser)
@@ -442,7 +445,7 @@ export class Interleaver implements Engine {
   }
 
   /**
-   * Starts a commit that takes time, during which others run without seeing its writes (E5).
+   * Starts a commit that takes time, during which others run without seeing its writes (commits-can-overlap).
    * Returns false if the commit is immediate.
    */
   #startCommit(transaction: TransactionState): boolean {
@@ -481,7 +484,7 @@ export class Interleaver implements Engine {
 
   /**
    * Prepares the transaction so that PostgreSQL keeps its locks. Returns false if PostgreSQL
-   * rejects that (E4).
+   * rejects that (unpreparable-transactions-keep-the-backend).
    */
   #prepare(owner: TransactionState): boolean {
     owner.yieldsAfterWrite = false

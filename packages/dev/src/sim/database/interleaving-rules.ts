@@ -37,8 +37,8 @@ export class InterleavingRules {
     // A transaction that keeps the backend would block commits in progress, and may need their
     // locks.
     if (keepsBackend && transaction.canYield && this.#prepared.committing.length > 0) return true
-    // A new snapshot needs the pin (P1 in `mvcc-snapshots.ts`). A pin created now would be too
-    // recent to preserve the snapshot across the commits in progress.
+    // A new snapshot needs the pin (vacuum-spares-suspended-transactions in `mvcc-snapshots.ts`). A pin created now
+    // would be too recent to preserve the snapshot across the commits in progress.
     const needsPin = !this.#snapshots.isPinned && (isRepeatableRead || transaction.isRepeatableRead)
     if (needsPin && this.#prepared.committing.length > 0) return true
     if (this.unsafeSuspended !== undefined && this.unsafeSuspended !== transaction)

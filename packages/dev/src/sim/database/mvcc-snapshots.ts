@@ -7,11 +7,10 @@
  * transaction sees its original data and gets 40001 if it updates a row that has changed since.
  *
  * Invariants:
- *   P1. Vacuum removes nothing that a suspended transaction may still read. An empty prepared
- *       transaction (the pin), older than all saved snapshots, stays open while any of them is
- *       needed.
- *   P2. A transaction that was in progress when a snapshot was taken is invisible in it, whatever
- *       its outcome.
+ *   vacuum-spares-suspended-transactions: Vacuum removes nothing that a suspended transaction may still read. An empty
+ *     prepared transaction (the pin), older than all saved snapshots, stays open while any of them is needed.
+ *   in-progress-writes-stay-invisible: A transaction that was in progress when a snapshot was taken is invisible in it,
+ *     whatever its outcome.
  *
  * Source: ExportSnapshot and ImportSnapshot in PostgreSQL's snapmgr.c.
  */

@@ -7,11 +7,11 @@
  * function cannot be replaced. The backend receives those itself, because it runs every LISTEN.
  *
  * Invariants:
- *   F1. Notifications, LISTEN and UNLISTEN take effect at commit, even if the sender never learns
- *       of it. A rollback discards them, also to a savepoint.
- *   F2. A session receives notifications in the order of their commits, and equal ones of one
- *       transaction only once.
- *   F3. A session that has ended receives nothing. Nothing is kept for later.
+ *   notifications-take-effect-at-commit: Notifications, LISTEN and UNLISTEN take effect at commit, even if the sender
+ *     never learns of it. A rollback discards them, also to a savepoint.
+ *   notifications-follow-commit-order: A session receives notifications in the order of their commits, and equal ones
+ *     of one transaction only once.
+ *   ended-session-receives-nothing: A session that has ended receives nothing. Nothing is kept for later.
  */
 import type { Scheduler } from '../kernel/scheduler.ts'
 import type { Notification, Query, Subscription, WireResult } from './postgres.ts'
@@ -84,7 +84,8 @@ export class Notifications {
     const { channels, inFlight = [] } = this.#listeners.get(session) ?? {}
     if (channels?.has(notification.channel) !== true) return
     inFlight.push(notification)
-    // Events of the same instant run in a seeded order, so each takes the oldest one (F2).
+    // Events of the same instant run in a seeded order, so each takes the oldest one
+    // (notifications-follow-commit-order).
     const run = (): void => {
       const oldest = inFlight.shift()
       if (oldest !== undefined) session.onNotification?.(oldest)
@@ -93,7 +94,7 @@ export class Notifications {
     this.#scheduler.at({ afterUs: this.#latencyUs, actor: session.client, label, run })
   }
 
-  /** Ends the subscriptions of a session (F3). */
+  /** Ends the subscriptions of a session (ended-session-receives-nothing). */
   end(session: Session): void {
     this.#listeners.get(session)?.inFlight.splice(0)
     this.#listeners.delete(session)

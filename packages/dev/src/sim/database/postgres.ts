@@ -2,14 +2,14 @@
  * The interface to a synchronous, in-memory PostgreSQL.
  *
  * Invariants for implementations:
- *   G1. Values have the same types as in `pg`, and a failed statement's error has its SQLSTATE in
- *       `code`.
- *   G2. Time comes from the global `Date`, `performance` and timers, looked up at each use, so the
- *       database follows the simulated clock. Randomness comes only from `seed`.
- *   G3. After `restore`, the database behaves exactly as it did when the snapshot was taken.
- *   G4. A statement that must wait for a lock first sets a timer of `LOCK_WAIT_MS`. With only one
- *       session, the lock could never be released, so the code that observes the timer calls
- *       `cancel`.
+ *   simulated-values-match-pg: Values have the same types as in `pg`, and a failed statement's error has its SQLSTATE
+ *     in `code`.
+ *   database-follows-simulated-clock: Time comes from the global `Date`, `performance` and timers, looked up at each
+ *     use, so the database follows the simulated clock. Randomness comes only from `seed`.
+ *   restored-database-behaves-identically: After `restore`, the database behaves exactly as it did when the snapshot
+ *     was taken.
+ *   lock-wait-sets-a-timer: A statement that must wait for a lock first sets a timer of `LOCK_WAIT_MS`. With only one
+ *     session, the lock could never be released, so the code that observes the timer calls `cancel`.
  */
 import type { Rows, RowMode } from 'holdfast/internal'
 

@@ -3,10 +3,10 @@
  * so their writes stay invisible and their locks stay held.
  *
  * Invariants:
- *   K1. A prepared transaction is either committed, or rolled back so that it can be replayed on
- *       resume.
- *   K2. The prepared transactions of a session that has ended are rolled back as soon as no
- *       transaction is open.
+ *   prepared-transaction-commits-or-replays: A prepared transaction is either committed, or rolled back so that it can
+ *     be replayed on resume.
+ *   ended-sessions-are-rolled-back: The prepared transactions of a session that has ended are rolled back as soon as no
+ *     transaction is open.
  */
 import type { QueryRunner } from './execute.ts'
 import type { TransactionState } from './transaction-state.ts'

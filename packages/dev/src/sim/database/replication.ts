@@ -3,12 +3,12 @@
  * synchronous standby. PGlite has neither, so the statements that ask about them are rewritten.
  *
  * Invariants:
- *   R1. While a synchronous standby is disconnected, a commit takes effect locally, but its response
- *       is withheld. As in PostgreSQL, this does not apply if the transaction wrote no WAL or turned
- *       `synchronous_commit` off.
- *   R2. Such a commit is visible to other sessions at once. PostgreSQL allows that after a canceled
- *       wait or a restart, so this is the worst case.
- *   R3. Each promotion starts a new timeline.
+ *   missing-standby-withholds-response: While a synchronous standby is disconnected, a commit takes effect locally, but
+ *     its response is withheld. As in PostgreSQL, this does not apply if the transaction wrote no WAL or turned
+ *     `synchronous_commit` off.
+ *   unconfirmed-commit-is-visible: Such a commit is visible to other sessions at once. PostgreSQL allows that after a
+ *     canceled wait or a restart, so this is the worst case.
+ *   promotion-starts-a-timeline: Each promotion starts a new timeline.
  */
 import {
   CONFIRM_QUORUM,
@@ -82,7 +82,9 @@ export class Replication {
     if (waits && !this.#isStandbyConnected) this.#unreplicated.add(session)
   }
 
-  /** Sends a response, unless it reports a commit that the standby does not have (R1). */
+  /**
+   * Sends a response, unless it reports a commit that the standby does not have (missing-standby-withholds-response).
+   */
   respond(session: Session, reply: Reply): void {
     if (!this.#unreplicated.delete(session) || this.#isStandbyConnected) return reply.send()
     const random = randomFor(this.#seed, `cancel standby wait ${this.#name}`, this.#waits++)

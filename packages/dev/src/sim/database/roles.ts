@@ -2,8 +2,9 @@
  * Lets sessions run as ordinary roles, so that privileges and row-level security apply to them.
  *
  * Invariants:
- *   U1. A connection whose user is an ordinary role of the database has only that role's privileges.
- *   U2. The simulator's own statements succeed whichever role the current session has.
+ *   roles-limit-privileges: A connection whose user is an ordinary role of the database has only that role's
+ *     privileges.
+ *   simulator-statements-ignore-roles: The simulator's own statements succeed whichever role the current session has.
  */
 import { execute, type QueryRunner } from './execute.ts'
 
@@ -69,7 +70,7 @@ export class RoleCatalog {
     )
   }
 
-  /** Returns how a connection of this user runs (U1). */
+  /** Returns how a connection of this user runs (roles-limit-privileges). */
   findLogin(user: string): Login {
     const { superusers, others, has_row_security: hasRowSecurity } = this.#row ?? {}
     if (Array.isArray(others) && others.includes(user)) return 'role'
@@ -111,7 +112,7 @@ export const CHANGES_ROLE: RegExp =
 const IDENTITY_SQL = `select session_user::text as login, current_setting('role') as role`
 const SET_IDENTITY_SQL = `select set_config('session_authorization', $1, $3), set_config('role', $2, $3)`
 
-/** Returns a runner whose statements run as the superuser (U2). */
+/** Returns a runner whose statements run as the superuser (simulator-statements-ignore-roles). */
 export function createSuperuserRunner(
   run: QueryRunner,
   backend: { readonly usesRoles: () => boolean; readonly isInTransaction: () => boolean },

@@ -3,9 +3,10 @@
  * statement would otherwise get different values.
  *
  * Invariants:
- *   Q1. A sequence value is issued twice only to a replay of the statement that first received it.
- *   Q2. Only sequences that the transaction may update are changed, because any error would abort
- *       it.
+ *   only-replays-reuse-sequence-values: A sequence value is issued twice only to a replay of the statement that first
+ *     received it.
+ *   only-updatable-sequences-change: Only sequences that the transaction may update are changed, because any error
+ *     would abort it.
  */
 import type { QueryRunner } from './execute.ts'
 import type { SequenceValues } from './transaction-state.ts'
@@ -28,7 +29,7 @@ export function readSequenceValues(run: QueryRunner): SequenceValues {
 
 /**
  * Runs `action` with the sequences rewound to `values`. Afterward, no sequence is behind its
- * previous position (Q1).
+ * previous position (only-replays-reuse-sequence-values).
  */
 export function withSequenceValues<T>(
   run: QueryRunner,

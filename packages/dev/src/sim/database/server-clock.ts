@@ -8,7 +8,8 @@
  * slightly.
  *
  * Invariants:
- *   K1. Within one statement, the clock does not advance during the first `FREE_CLOCK_READS` reads.
+ *   first-clock-reads-are-free: Within one statement, the clock does not advance during the first `FREE_CLOCK_READS`
+ *     reads.
  */
 import type { Timers, World } from 'holdfast/internal'
 import { never, type ExecutionContext } from '../kernel/current-process.ts'

@@ -54,7 +54,7 @@ export function chooseLatencyUs(seed: number, name: string): number {
 
 /**
  * Returns how long the statement with this ordinal takes to become durable, in microseconds. It
- * applies only to commits that are not immediate (E5 in `interleaver.ts`).
+ * applies only to commits that are not immediate (commits-can-overlap in `interleaver.ts`).
  */
 export function chooseCommitUs(seed: number, name: string, ordinal: number): number {
   const { min, max } = COMMIT_US

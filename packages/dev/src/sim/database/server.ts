@@ -5,13 +5,13 @@
  * deployment, or several, whose transactions are interleaved by `interleaver.ts`.
  *
  * Invariants:
- *   D1. Connections are granted in FIFO order. The client bounds its wait for a connection.
- *       `blocked-statements.ts` bounds a statement's wait for the backend, after which the
- *       connection is lost.
- *   D2. When a process crashes, its transaction is rolled back. A statement that was already sent
- *       may still take effect, even a COMMIT.
- *   D3. A connection can be lost before a statement, which then has no effect, or after it has
- *       taken effect. The client cannot tell which (HF_DB_COMMIT_UNKNOWN for a commit).
+ *   connections-are-granted-in-order: Connections are granted in FIFO order. The client bounds its wait for a
+ *     connection. `blocked-statements.ts` bounds a statement's wait for the backend, after which the connection is
+ *     lost.
+ *   crash-rolls-back-the-transaction: When a process crashes, its transaction is rolled back. A statement that was
+ *     already sent may still take effect, even a COMMIT.
+ *   lost-connection-hides-the-outcome: A connection can be lost before a statement, which then has no effect, or after
+ *     it has taken effect. The client cannot tell which (HF_DB_COMMIT_UNKNOWN for a commit).
  */
 import { type ConnectionPool, currentContext, HoldfastError, sleep } from 'holdfast/internal'
 import { never, runAs } from '../kernel/current-process.ts'

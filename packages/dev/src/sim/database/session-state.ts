@@ -6,8 +6,9 @@
  * held by a prepared transaction, so PostgreSQL denies them to other sessions.
  *
  * Invariants:
- *   W1. No statement sees a setting that another session has SET.
- *   W2. No session can acquire another session's lock until it is unlocked or that session ends.
+ *   settings-stay-in-their-session: No statement sees a setting that another session has SET.
+ *   session-locks-are-exclusive: No session can acquire another session's lock until it is unlocked or that session
+ *     ends.
  *
  * Limitations: a lock that was acquired twice is released by a single unlock. Temporary tables are
  * shared by all sessions.

@@ -2,9 +2,9 @@
  * One connection to a simulated database server.
  *
  * Invariants:
- *   S1. A session's statements take effect in the order in which they were sent.
- *   S2. After a session ends, none of its statements take effect, except possibly the one in flight
- *       (which `terminate` returns to the server) and those pipelined with it.
+ *   session-statements-keep-order: A session's statements take effect in the order in which they were sent.
+ *   ended-session-runs-nothing-new: After a session ends, none of its statements take effect, except possibly the one
+ *     in flight (which `terminate` returns to the server) and those pipelined with it.
  */
 import type { Rows, RowMode, Connection, currentContext } from 'holdfast/internal'
 import { never } from '../kernel/current-process.ts'

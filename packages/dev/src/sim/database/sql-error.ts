@@ -6,7 +6,8 @@
  * PostgreSQL in place of the statement, so the transaction really aborts.
  *
  * Invariants:
- *   Q1. A read gets only errors that reads can get. Transaction control statements get none.
+ *   injected-errors-fit-the-statement: A read gets only errors that reads can get. Transaction control statements get
+ *     none.
  */
 import { isError } from 'holdfast/internal'
 

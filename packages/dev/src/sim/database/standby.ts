@@ -6,10 +6,10 @@
  * (`replication.ts`). At failover, the snapshot is restored.
  *
  * Invariants:
- *   A1. Only the latest commits are lost: those made within the replication lag.
- *   A2. Every connection breaks, and its in-flight statements have no effect.
- *   A3. A database has at most one failover in progress, and the run does not finish until it
- *       completes.
+ *   only-latest-commits-are-lost: Only the latest commits are lost: those made within the replication lag.
+ *   failover-breaks-every-connection: Every connection breaks, and its in-flight statements have no effect.
+ *   one-failover-at-a-time: A database has at most one failover in progress, and the run does not finish until it
+ *     completes.
  */
 import { type Duration, durationMs, HoldfastError } from 'holdfast/internal'
 import type { Scheduler } from '../kernel/scheduler.ts'

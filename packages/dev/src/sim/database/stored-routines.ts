@@ -6,9 +6,10 @@
  * change.
  *
  * Invariants:
- *   C1. In a database without user-defined routines, a SELECT that takes no locks changes nothing.
- *   C2. A routine that reads no table, such as `new.updated_at = now()`, behaves the same
- *       regardless of other transactions' writes.
+ *   plain-select-changes-nothing: In a database without user-defined routines, a SELECT that takes no locks changes
+ *     nothing.
+ *   tableless-routines-are-independent: A routine that reads no table, such as `new.updated_at = now()`, behaves the
+ *     same regardless of other transactions' writes.
  */
 import type { QueryRunner } from './execute.ts'
 import { classifyStatement } from './classify-statement.ts'

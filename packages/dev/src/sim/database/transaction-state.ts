@@ -3,11 +3,11 @@
  * it.
  *
  * Invariants:
- *   N1. Replaying `log` in order, against the data that was committed at suspension, reproduces the
- *       transaction. A statement that cannot guarantee this sets `keepsBackend`.
- *   N2. After other commits, a replay either has the same effect or returns a different result. The
- *       exception is a transaction that `isUnsafeToReplay`, whose later reads are therefore logged
- *       and compared too.
+ *   log-reproduces-the-transaction: Replaying `log` in order, against the data that was committed at suspension,
+ *     reproduces the transaction. A statement that cannot guarantee this sets `keepsBackend`.
+ *   diverging-replay-is-detected: After other commits, a replay either has the same effect or returns a different
+ *     result. The exception is a transaction that `isUnsafeToReplay`, whose later reads are therefore logged and
+ *     compared too.
  */
 import { type Rows, fnv1aString } from 'holdfast/internal'
 import type { Postgres, Query, WireResult } from './postgres.ts'

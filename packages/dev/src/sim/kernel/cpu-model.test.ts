@@ -4,7 +4,7 @@ import { Incarnation, Process } from './process.ts'
 import { Scheduler } from './scheduler.ts'
 import { Trace } from './trace.ts'
 
-test('C2: two handlers that start at the same time use the CPU one after the other', async () => {
+test('cpu-work-runs-in-order: two handlers that start at the same time use the CPU one after the other', async () => {
   const scheduler = new Scheduler(1, new Trace({ keepSteps: false }))
   const host = {
     seed: 1,

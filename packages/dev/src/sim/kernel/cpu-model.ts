@@ -8,8 +8,8 @@
  * event loop.
  *
  * Invariants:
- *   C1. Work with no cost takes no time and does not change a run.
- *   C2. A process does one piece of work at a time, and queued work runs in order.
+ *   free-work-takes-no-time: Work with no cost takes no time and does not change a run.
+ *   cpu-work-runs-in-order: A process does one piece of work at a time, and queued work runs in order.
  */
 import { durationMs, type Duration, type Handler, type Service } from 'holdfast/internal'
 

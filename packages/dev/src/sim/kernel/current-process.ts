@@ -7,9 +7,9 @@
  * every `await`.
  *
  * Invariants:
- *   A1. Simulated code runs inside `runAs`, from its first line to its last continuation.
- *   A2. Outside `runAs` there is no execution context, and the patched globals behave like the real
- *       ones.
+ *   simulated-code-has-a-context: Simulated code runs inside `runAs`, from its first line to its last continuation.
+ *   globals-are-real-outside-simulation: Outside `runAs` there is no execution context, and the patched globals behave
+ *     like the real ones.
  */
 import { join } from 'node:path'
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'

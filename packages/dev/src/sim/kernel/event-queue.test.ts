@@ -12,7 +12,7 @@ interface Entry {
   heapIndex: number
 }
 
-test('Q1: entries are popped by time, then by tie-breaker, then in insertion order', () => {
+test('event-order-is-total: entries are popped by time, then by tie-breaker, then in insertion order', () => {
   const { queue, entries } = createFilledQueue()
 
   const popped = entries.map(() => queue.pop())
@@ -21,7 +21,7 @@ test('Q1: entries are popped by time, then by tie-breaker, then in insertion ord
   assert.equal(queue.pop(), undefined)
 })
 
-test('Q2: removed entries are not popped, and the others keep their order', () => {
+test('removal-preserves-order: removed entries are not popped, and the others keep their order', () => {
   const { queue, entries } = createFilledQueue()
   const removed = new Set(entries.filter(({ sequence }) => sequence % 3 !== 0))
 

@@ -2,9 +2,9 @@
  * The scheduler's event queue: a binary heap ordered by time.
  *
  * Invariants:
- *   Q1. `pop` returns the earliest entry. Entries with the same time are ordered by tie-breaker and
- *       then by insertion order. The order is total, so the seed determines it.
- *   Q2. `remove` removes one entry without changing the order of the others.
+ *   event-order-is-total: `pop` returns the earliest entry. Entries with the same time are ordered by tie-breaker and
+ *     then by insertion order. The order is total, so the seed determines it.
+ *   removal-preserves-order: `remove` removes one entry without changing the order of the others.
  */
 
 /** The fields that determine an entry's position in the queue. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { randomFor, RandomStream } from './prng.ts'
 
-test('R1: a decision depends on its seed, name and ordinal, but not on earlier decisions', () => {
+test('randomness-depends-only-on-arguments: a decision depends on its seed, name and ordinal, but not on earlier decisions', () => {
   const first = randomFor(7, 'loss orders>payments', 4)
   for (let ordinal = 0; ordinal < 100; ordinal += 1) randomFor(7, 'something else', ordinal)
 

@@ -7,9 +7,9 @@
  * code draws from a sequence, and each incarnation of a process has its own.
  *
  * Invariants:
- *   R1. `randomFor` and `RandomStream` depend only on their arguments, not on a clock or shared
- *       counter.
- *   R2. Different names produce unrelated decisions.
+ *   randomness-depends-only-on-arguments: `randomFor` and `RandomStream` depend only on their arguments, not on a clock
+ *     or shared counter.
+ *   names-give-unrelated-decisions: Different names produce unrelated decisions.
  *
  * Based on counter-based random numbers (Salmon et al., SC 2011). The mixer is the MurmurHash3
  * finalizer, and the stream is sfc32 from PractRand.

@@ -6,12 +6,12 @@
  * dropped. Its pending operations never settle, so its `finally` blocks do not run either.
  *
  * Invariants:
- *   P1. After `crash`, no code of the incarnation resumes from an `await`.
- *   P2. At most one incarnation of a process is alive.
- *   P3. The wall clock is off by `offsetMs`, both clocks run fast by `driftPpm`, and the monotonic
- *       clock restarts with each incarnation. Clocks do not drift during skipped time, because a real
- *       machine corrects its clock long before days of drift add up.
- *   P4. Work that occupies the CPU is lost when its incarnation crashes.
+ *   crashed-code-never-resumes: After `crash`, no code of the incarnation resumes from an `await`.
+ *   one-live-incarnation: At most one incarnation of a process is alive.
+ *   process-clocks-skew-and-drift: The wall clock is off by `offsetMs`, both clocks run fast by `driftPpm`, and the
+ *     monotonic clock restarts with each incarnation. Clocks do not drift during skipped time, because a real machine
+ *     corrects its clock long before days of drift add up.
+ *   crash-loses-cpu-work: Work that occupies the CPU is lost when its incarnation crashes.
  */
 import {
   currentContext,
@@ -359,7 +359,7 @@ function createClock(scheduler: Scheduler, error: ClockError): Clock {
   }
 }
 
-/** A timer that may be skipped to is affected by drift for at most this long (P3). */
+/** A timer that may be skipped to is affected by drift for at most this long (process-clocks-skew-and-drift). */
 const DRIFT_MS_MAX = 3_600_000
 
 /** Returns how much simulated time passes while a drifting clock measures `delayMs`. */

@@ -6,16 +6,15 @@
  * further work is in the queue.
  *
  * Invariants:
- *   V1. Time never moves backward, and an event never runs early.
- *   V2. The events of a crashed process are dropped, so none of its continuations ever run.
- *   V3. Events are ordered by time, then by a tie-breaker derived from the seed and the event's
- *       label, and then in the order in which they were scheduled (as Node.js orders timers that
- *       are due at the same time).
- *   V4. Events for a process whose CPU is busy wait in a FIFO run queue until the CPU is free.
- *   V5. Events deferred by a process pause run when the pause ends, in the order in which they were
- *       due.
- *   V6. At most `EVENTS_PER_INSTANT_MAX` events run at one instant. Otherwise, code that polls with
- *       `setImmediate` for something that takes time would loop forever.
+ *   simulated-time-is-monotonic: Time never moves backward, and an event never runs early.
+ *   crash-drops-pending-events: The events of a crashed process are dropped, so none of its continuations ever run.
+ *   seed-breaks-ties: Events are ordered by time, then by a tie-breaker derived from the seed and the event's label,
+ *     and then in the order in which they were scheduled (as Node.js orders timers that are due at the same time).
+ *   busy-cpu-queues-events: Events for a process whose CPU is busy wait in a FIFO run queue until the CPU is free.
+ *   pause-preserves-event-order: Events deferred by a process pause run when the pause ends, in the order in which they
+ *     were due.
+ *   events-per-instant-are-bounded: At most `EVENTS_PER_INSTANT_MAX` events run at one instant. Otherwise, code that
+ *     polls with `setImmediate` for something that takes time would loop forever.
  */
 import { HoldfastError } from 'holdfast/internal'
 import { type ExecutionContext, runAs } from './current-process.ts'
@@ -68,8 +67,8 @@ export interface PendingEvent {
 const TIE_BREAKER = { deferred: -3, endsWork: -2, head: -1 }
 
 /**
- * The maximum number of events at one instant (V6). No correct program needs this many, and they
- * take about a second of real time.
+ * The maximum number of events at one instant (events-per-instant-are-bounded). No correct program needs this many, and
+ * they take about a second of real time.
  */
 const EVENTS_PER_INSTANT_MAX = 50_000
 
@@ -289,7 +288,7 @@ export class Scheduler {
   }
 }
 
-/** Fails the process that is preventing virtual time from advancing (V6). */
+/** Fails the process that is preventing virtual time from advancing (events-per-instant-are-bounded). */
 function failStalledProcess({ actor }: ScheduledEvent): void {
   const detail = `the process yielded ${EVENTS_PER_INSTANT_MAX} times in a row, for example with setImmediate, so virtual time cannot advance`
   actor?.onUncaughtError(

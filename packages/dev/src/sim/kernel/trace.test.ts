@@ -10,7 +10,7 @@ function hashOf(...lines: readonly Line[]): string {
   return trace.hash
 }
 
-test('L1: the hash covers every field, the order of lines, and fractions of a microsecond', () => {
+test('equal-traces-have-equal-hashes: the hash covers every field, the order of lines, and fractions of a microsecond', () => {
   const line: Line = [1_000.25, 'orders#1', 'sql', 'commit -> 0']
   const others: readonly (readonly Line[])[] = [
     [[1_000.5, 'orders#1', 'sql', 'commit -> 0']],
@@ -28,7 +28,7 @@ test('L1: the hash covers every field, the order of lines, and fractions of a mi
   assert.equal(new Set([hashOf(line), ...others.map((lines) => hashOf(...lines))]).size, 10)
 })
 
-test('L2: a very long trace keeps its start, its end and every fault', () => {
+test('long-traces-are-truncated: a very long trace keeps its start, its end and every fault', () => {
   const trace = new Trace({ keepSteps: true })
   const addMany = (from: number, to: number): void => {
     for (let atUs = from; atUs < to; atUs += 1) trace.add(atUs, 'orders', 'event', 'retry')

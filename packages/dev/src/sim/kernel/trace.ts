@@ -5,9 +5,10 @@
  * not kept.
  *
  * Invariants:
- *   L1. Traces with the same lines have the same hash. The hash also depends on their order.
- *   L2. A trace longer than `LINES_MAX` keeps its first `LINES_MAX / 2` and at least its last
- *       `LINES_MAX / 4` lines. Between them, it keeps only the faults and a truncation marker.
+ *   equal-traces-have-equal-hashes: Traces with the same lines have the same hash. The hash also depends on their
+ *     order.
+ *   long-traces-are-truncated: A trace longer than `LINES_MAX` keeps its first `LINES_MAX / 2` and at least its last
+ *     `LINES_MAX / 4` lines. Between them, it keeps only the faults and a truncation marker.
  */
 import { fnv1aStep, fnv1aString, FNV_OFFSET_BASIS, type TelemetryEvent } from 'holdfast/internal'
 import { mix, TWO_TO_32 } from './prng.ts'
@@ -142,7 +143,7 @@ export class Trace {
 
 /**
  * Removes entries from the middle, because a long run has its cause at the start and its effect at
- * the end (L2).
+ * the end (long-traces-are-truncated).
  */
 function truncate(steps: TraceStep[]): void {
   const { from, lines, faultsMax } = TRUNCATION

@@ -6,14 +6,14 @@
  * `transport: 'http'` does not.
  *
  * Invariants:
- *   B1. A reliable broker stores each acknowledged message until a consumer completes it, and
- *       delivers in order.
- *   B2. Messages that a process held when it crashed are redelivered.
- *   B3. Each loss, duplicate or reordering is a fault. It is named after its edge, is determined by
- *       the seed, and never fires in the recovery phase.
- *   B4. Monitors observe deliveries from the broker just as they observe network requests.
- *   B5. A rebalance is also a fault. It takes a queue from a consumer that is handling a message, and
- *       ignores its acknowledgment. The next consumer starts a few messages earlier, in order.
+ *   reliable-broker-keeps-messages: A reliable broker stores each acknowledged message until a consumer completes it,
+ *     and delivers in order.
+ *   crash-redelivers-held-messages: Messages that a process held when it crashed are redelivered.
+ *   broker-anomalies-are-faults: Each loss, duplicate or reordering is a fault. It is named after its edge, is
+ *     determined by the seed, and never fires in the recovery phase.
+ *   monitors-see-broker-deliveries: Monitors observe deliveries from the broker just as they observe network requests.
+ *   rebalance-is-a-fault: A rebalance is also a fault. It takes a queue from a consumer that is handling a message, and
+ *     ignores its acknowledgment. The next consumer starts a few messages earlier, in order.
  *
  * Processes reach the broker over a separate network, which adds latency but never loses messages.
  */
@@ -236,7 +236,7 @@ export class SimulatedBroker {
     this.#afterLatency(`take ${store.name}`, arrive, waiter.incarnation)
   }
 
-  /** Replaces the held message with a copy, which its previous holder cannot acknowledge (B5). */
+  /** Replaces the held message with a copy, which its previous holder cannot acknowledge (rebalance-is-a-fault). */
   #maybeRebalance(store: PartitionQueue, held: StoredMessage): void {
     const { edge, messages } = store
     if (this.#mode !== 'faulty') return

@@ -5,7 +5,7 @@ import { corruptResponse } from './corruption.ts'
 
 const fraction = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
-test('B1: a corrupted body is never valid JSON, for all three kinds of corruption', () => {
+test('corrupted-body-is-never-json: a corrupted body is never valid JSON, for all three kinds of corruption', () => {
   fc.assert(
     fc.property(fc.jsonValue(), fraction, (value, random) => {
       const body = new TextEncoder().encode(JSON.stringify(value))
@@ -17,7 +17,7 @@ test('B1: a corrupted body is never valid JSON, for all three kinds of corruptio
   )
 })
 
-test('B1: a response without a body is replaced by a 502 from a proxy', () => {
+test('corrupted-body-is-never-json: a response without a body is replaced by a 502 from a proxy', () => {
   fc.assert(
     fc.property(fraction, (random) => {
       const { status } = corruptResponse(

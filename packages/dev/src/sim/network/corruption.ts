@@ -7,8 +7,8 @@
  * simulated, because every system would fail under it.
  *
  * Invariants:
- *   B1. A corrupted body is never valid JSON. A response without a body is replaced by a proxy's
- *       error page.
+ *   corrupted-body-is-never-json: A corrupted body is never valid JSON. A response without a body is replaced by a
+ *     proxy's error page.
  */
 import type { WireResponse } from 'holdfast/internal'
 

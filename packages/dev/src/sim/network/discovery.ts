@@ -6,9 +6,9 @@
  * processes therefore resolve endpoints with the same code that runs in production.
  *
  * Invariants:
- *   D1. A lookup returns every instance unless a fault is injected.
- *   D2. Only services with several instances are looked up. A service with one instance has a
- *       static address.
+ *   lookup-returns-every-instance: A lookup returns every instance unless a fault is injected.
+ *   single-instance-has-static-address: Only services with several instances are looked up. A service with one instance
+ *     has a static address.
  */
 import type { LookupResult, Lookup } from 'holdfast/internal'
 import { never } from '../kernel/current-process.ts'

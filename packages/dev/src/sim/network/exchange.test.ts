@@ -20,7 +20,7 @@ function hangingServer(aborted: string[]): ProcessMain {
   }
 }
 
-test('X4: no duplicate of a request is served after its connection was refused', async () => {
+test('refused-request-is-never-served: no duplicate of a request is served after its connection was refused', async () => {
   const [responses, served]: [string[], string[]] = [[], []]
   const plan = ['duplicate:a>b#0', 'connection-refused:a>b#0']
   const world = smallWorld(
@@ -33,7 +33,7 @@ test('X4: no duplicate of a request is served after its connection was refused',
   assert.deepEqual([responses, served], [['HF_CALL_NOT_SENT'], []])
 })
 
-test('X4: a request is not reported as not sent after a duplicate was served', async () => {
+test('refused-request-is-never-served: a request is not reported as not sent after a duplicate was served', async () => {
   const [responses, served]: [string[], string[]] = [[], []]
   const plan = ['duplicate:a>b#0', 'delay:a>b#0']
   const world = smallWorld(
@@ -48,7 +48,7 @@ test('X4: a request is not reported as not sent after a duplicate was served', a
   assert.deepEqual([responses, served], [['HF_CONNECTION_LOST'], ['b#1 /']])
 })
 
-test('X3: a server that receives a request after the caller aborted also sees the abort', async () => {
+test('abort-reaches-every-handler: a server that receives a request after the caller aborted also sees the abort', async () => {
   const aborted: string[] = []
   const world = smallWorld(
     { a: singleRequestClient([], 100), b: hangingServer(aborted) },
@@ -60,7 +60,7 @@ test('X3: a server that receives a request after the caller aborted also sees th
   assert.deepEqual(aborted, ['b#1'])
 })
 
-test('X3: an abort during a partition reaches the server after the link heals', async () => {
+test('abort-reaches-every-handler: an abort during a partition reaches the server after the link heals', async () => {
   const aborted: string[] = []
   const world = smallWorld({ a: singleRequestClient([], 300), b: hangingServer(aborted) })
 
@@ -73,7 +73,7 @@ test('X3: an abort during a partition reaches the server after the link heals', 
   assert.deepEqual(aborted, ['b#1'])
 })
 
-test('X5: header names arrive in lowercase, as they do in Node.js', async () => {
+test('header-names-arrive-in-lowercase: header names arrive in lowercase, as they do in Node.js', async () => {
   const seen: unknown[] = []
   const world = smallWorld({
     a: async ({ world: { network } }) => {

@@ -8,14 +8,15 @@
  * them changes every run.
  *
  * Invariants:
- *   X1. The caller's promise settles at most once, and never after its incarnation has crashed.
- *   X2. A lost request or response produces no error. The caller finds out only through its own
- *       abort signal.
- *   X3. When the caller aborts, every handler of the request is notified one latency later, or
- *       after the link heals. This includes handlers that receive the request after the abort.
- *   X4. A request whose connection was refused is never served. A request that was served, even as
- *       a duplicate, is never reported as not sent.
- *   X5. Header names arrive in lowercase in both directions.
+ *   exchange-settles-at-most-once: The caller's promise settles at most once, and never after its incarnation has
+ *     crashed.
+ *   lost-messages-raise-no-error: A lost request or response produces no error. The caller finds out only through its
+ *     own abort signal.
+ *   abort-reaches-every-handler: When the caller aborts, every handler of the request is notified one latency later, or
+ *     after the link heals. This includes handlers that receive the request after the abort.
+ *   refused-request-is-never-served: A request whose connection was refused is never served. A request that was served,
+ *     even as a duplicate, is never reported as not sent.
+ *   header-names-arrive-in-lowercase: Header names arrive in lowercase in both directions.
  */
 import {
   header,

@@ -6,8 +6,8 @@
  * fail independently. A cut link drops messages without notifying the sender.
  *
  * Invariants:
- *   L1. Every link fault ends when it expires or when `heal` is called.
- *   L2. Two faults of the same kind on one link last until the later one expires.
+ *   link-faults-end: Every link fault ends when it expires or when `heal` is called.
+ *   overlapping-link-faults-merge: Two faults of the same kind on one link last until the later one expires.
  */
 import type { Process } from '../kernel/process.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'

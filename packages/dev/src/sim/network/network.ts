@@ -2,13 +2,14 @@
  * The simulated network, which tracks listening ports, link faults and in-flight requests.
  *
  * Invariants:
- *   N1. A message is dropped if its link is cut when it leaves or when it arrives.
- *   N2. A process that is down refuses connections (HF_CALL_NOT_SENT). A process that crashes while
- *       handling a request either resets the connection or never responds (HF_CONNECTION_LOST).
- *   N3. Processes share no memory: headers and bodies are copied when they are sent.
- *   N4. A name shared by several processes resolves to one of them, chosen by the seed for each
- *       request.
- *   N5. If nothing listens on port 80 or 443 of a process, its first public port serves them.
+ *   cut-link-drops-messages: A message is dropped if its link is cut when it leaves or when it arrives.
+ *   down-process-refuses-connections: A process that is down refuses connections (HF_CALL_NOT_SENT). A process that
+ *     crashes while handling a request either resets the connection or never responds (HF_CONNECTION_LOST).
+ *   processes-share-no-memory: Processes share no memory: headers and bodies are copied when they are sent.
+ *   seed-resolves-shared-names: A name shared by several processes resolves to one of them, chosen by the seed for each
+ *     request.
+ *   first-port-serves-default-ports: If nothing listens on port 80 or 443 of a process, its first public port serves
+ *     them.
  */
 import {
   HoldfastError,
@@ -124,7 +125,7 @@ export class SimulatedNetwork implements ExchangeNetwork {
     )
   }
 
-  /** Returns the live listener at `host:port`, if there is one (N5). */
+  /** Returns the live listener at `host:port`, if there is one (first-port-serves-default-ports). */
   findOpenPort(address: string): OpenPort | undefined {
     const openPort = this.#ports.get(address)
     if (openPort !== undefined) return openPort.owner.isDead ? undefined : openPort

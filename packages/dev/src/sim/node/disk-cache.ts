@@ -2,10 +2,11 @@
  * Keeps what is slow to compute, such as a migrated database, from one process to the next.
  *
  * Invariants:
- *   K1. A run is the same with and without an entry, because a key has everything that its value
- *       depends on.
- *   K2. An entry that cannot be read or written only costs time. Entries are written atomically.
- *   K3. The folder has at most `BYTES_MAX`. The least recently used entries are removed first.
+ *   disk-cache-changes-no-run: A run is the same with and without an entry, because a key has everything that its value
+ *     depends on.
+ *   disk-cache-failure-costs-time: An entry that cannot be read or written only costs time. Entries are written
+ *     atomically.
+ *   disk-cache-is-bounded: The folder has at most `BYTES_MAX`. The least recently used entries are removed first.
  */
 import { hash } from 'node:crypto'
 import fs from 'node:fs'
@@ -79,7 +80,7 @@ function attempt<Result>(
   try {
     return runOutsideSimulation(() => work(path, current))
   } catch {
-    // K2
+    // See `disk-cache-failure-costs-time`.
     return undefined
   }
 }

@@ -8,9 +8,9 @@
  * timer, and recovery starts again.
  *
  * Invariants:
- *   U1. A run is determined by the seed, the system and the options. Equal runs have equal hashes.
- *   U2. A run terminates, because each phase is bounded (`run/recovery/recovery.ts`).
- *   U3. A run stops at its first violation, so the trace ends at the failure.
+ *   seed-determines-the-run: A run is determined by the seed, the system and the options. Equal runs have equal hashes.
+ *   every-run-terminates: A run terminates, because each phase is bounded (`run/recovery/recovery.ts`).
+ *   first-violation-stops-the-run: A run stops at its first violation, so the trace ends at the failure.
  */
 import {
   durationMs,

@@ -2,9 +2,9 @@
  * Runs a system with many seeds, one after another, and reports the violations.
  *
  * Invariants:
- *   Z1. A Node.js process runs one simulation at a time, because the databases and globals are
- *       shared.
- *   Z2. All globals are restored when a simulation ends.
+ *   one-simulation-per-process: A Node.js process runs one simulation at a time, because the databases and globals are
+ *     shared.
+ *   simulation-restores-globals: All globals are restored when a simulation ends.
  */
 import { checkReplacements, HoldfastError, isHoldfastError, type System } from 'holdfast/internal'
 import { assertPlatformRuns } from '../../platform/index.ts'
@@ -83,7 +83,10 @@ async function runExclusively<T>(work: () => Promise<T>): Promise<T> {
   return simulation
 }
 
-/** Runs `work` with the globals patched, once no other simulation is running (Z1, Z2). */
+/**
+ * Runs `work` with the globals patched, once no other simulation is running (one-simulation-per-process,
+ * simulation-restores-globals).
+ */
 export async function withSimulatedGlobals<T>(work: () => Promise<T>): Promise<T> {
   const run = async (): Promise<T> => {
     const restores = [

@@ -2,7 +2,8 @@
  * Combines the results of many seeds into one, in seed order.
  *
  * Invariants:
- *   Y1. The summary depends only on the ordered results, not on how many processes produced them.
+ *   summary-ignores-process-count: The summary depends only on the ordered results, not on how many processes produced
+ *     them.
  */
 import { fnv1aString } from 'holdfast/internal'
 import { mergeLimits } from '../database/engine-limit.ts'

@@ -9,9 +9,10 @@
  * A second warm-up does the same for the databases on which programs run a worker.
  *
  * Invariants:
- *   H1. The statements depend only on the framework, not on the user's system or on earlier seeds.
- *       Otherwise the same seed could behave differently in two processes.
- *   H2. The list contains no application statements, because the warm-up service sends none.
+ *   warmup-depends-only-on-framework: The statements depend only on the framework, not on the user's system or on
+ *     earlier seeds. Otherwise the same seed could behave differently in two processes.
+ *   warmup-has-no-application-statements: The list contains no application statements, because the warm-up service
+ *     sends none.
  */
 import { job, schedule, workflow } from 'holdfast'
 import {

@@ -39,7 +39,7 @@ async function startCalling(fail: WireHandler): Promise<(tenant: string) => Prom
 }
 
 for (const [name, fail] of Object.entries(FAILURES)) {
-  test(`A1: a tenant whose calls end in ${name} opens only its own circuit`, async () => {
+  test(`accounts-have-own-breakers: a tenant whose calls end in ${name} opens only its own circuit`, async () => {
     const callFor = await startCalling(fail)
 
     for (let n = 0; n < 30; n += 1) await callFor('mallory')
@@ -47,7 +47,7 @@ for (const [name, fail] of Object.entries(FAILURES)) {
     assert.deepEqual([await callFor('mallory'), await callFor('acme')], ['HF_CIRCUIT_OPEN', 'ok'])
   })
 
-  test(`A2: the shared circuit opens if one call each of many tenants ends in ${name}`, async () => {
+  test(`shared-breaker-needs-several-accounts: the shared circuit opens if one call each of many tenants ends in ${name}`, async () => {
     const callFor = await startCalling(fail)
 
     for (let n = 0; n < 30; n += 1) await callFor(`tenant-${n}`)

@@ -6,10 +6,11 @@
  * account would not be enough, because few accounts make enough calls to open one during an outage.
  *
  * Invariants:
- *   A1. An account's failures count toward its own breaker, which its calls pass before the shared one.
- *   A2. They count toward the shared breaker only if the calls of `FAILING_ACCOUNTS_MIN` accounts have
- *       failed within the breaker's window.
- *   A3. Only the `ACCOUNTS_MAX` accounts that failed last have a breaker.
+ *   accounts-have-own-breakers: An account's failures count toward its own breaker, which its calls pass before the
+ *     shared one.
+ *   shared-breaker-needs-several-accounts: They count toward the shared breaker only if the calls of
+ *     `FAILING_ACCOUNTS_MIN` accounts have failed within the breaker's window.
+ *   account-breakers-are-bounded: Only the `ACCOUNTS_MAX` accounts that failed last have a breaker.
  */
 import { BREAKER_WINDOW_MS } from '../../core/model/limits.ts'
 import type { BreakerPolicy } from '../model/policy.ts'
@@ -39,7 +40,10 @@ export class AccountBreakers {
       .length
   }
 
-  /** Notes that a call of the account has failed, and returns true if that is evidence of an outage (A2). */
+  /**
+   * Notes that a call of the account has failed, and returns true if that is evidence of an outage
+   * (shared-breaker-needs-several-accounts).
+   */
   noteFailure(account: string, nowMs: number): boolean {
     const breaker = this.get(account) ?? this.#create()
     this.#accounts.delete(account)

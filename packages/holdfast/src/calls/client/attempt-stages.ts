@@ -3,10 +3,10 @@
  * and endpoint selection. Each releases what it acquired, however the attempt ends.
  *
  * Invariants:
- *   L1. Every permit, slot and endpoint selection is released exactly once, even if an inner stage
- *       throws.
- *   L2. An attempt that is rejected here has the class `local`. It was not sent and does not count
- *       against the upstream.
+ *   permits-are-released-once: Every permit, slot and endpoint selection is released exactly once, even if an inner
+ *     stage throws.
+ *   local-rejections-are-not-sent: An attempt that is rejected here has the class `local`. It was not sent and does not
+ *     count against the upstream.
  */
 import { NO_ENDPOINT } from '../../core/queue/classify-error.ts'
 import { assert } from '../../core/base/errors/assert.ts'

@@ -5,12 +5,12 @@
  * module only carries out those decisions: it sends, sleeps, aborts and completes the call.
  *
  * Invariants:
- *   A1. A call ends exactly once. Its timers and listeners are then removed, and its remaining
- *       attempts are aborted.
- *   A2. Once an attempt may have had an effect, the call's outcome cannot be `failed`.
- *   A3. A call that is not retried returns the failure of one of its attempts. If a retry by an
- *       outer caller would be useless, the failure has the retry hint `never`.
- *   A4. Canceling a call ends it immediately, even during backoff.
+ *   call-ends-exactly-once: A call ends exactly once. Its timers and listeners are then removed, and its remaining
+ *     attempts are aborted.
+ *   uncertain-call-is-never-failed: Once an attempt may have had an effect, the call's outcome cannot be `failed`.
+ *   call-returns-an-attempt-failure: A call that is not retried returns the failure of one of its attempts. If a retry
+ *     by an outer caller would be useless, the failure has the retry hint `never`.
+ *   cancellation-ends-call-immediately: Canceling a call ends it immediately, even during backoff.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import type { RetryHint } from '../../core/base/errors/error.ts'
@@ -298,7 +298,7 @@ export function attemptDeadlineStage(runtime: EdgeRuntime): Interceptor {
     onRequest: (call) => {
       const remainingMs = Math.max(0, call.attemptUntilMs - call.nowMs)
       // The local timeout must equal the one that is sent. Rounding down never extends the deadline
-      // (D1 in `core/base/time/deadline.ts`).
+      // (derived-deadline-is-never-later in `core/base/time/deadline.ts`).
       call.attemptMs = Math.floor(remainingMs)
       if (call.attemptMs >= 1) return undefined
       return createFailure(runtime, call, 'HF_DEADLINE_EXPIRED', {

@@ -7,16 +7,15 @@
  * callee.
  *
  * Invariants:
- *   T1. A failure that the callee attributes to the input is never counted.
- *   T2. Any other 500, or a response that violates the contract, is counted once per public client.
- *       Further ones are ignored until that client has caused none for a minute. A callee that is
- *       really broken fails for many clients, so it is still detected. All events of one
- *       subscription count as one client.
- *   T3. T2 also applies to a timeout if the client's own deadline limited the attempt. Such a
- *       timeout is not counted at all if the attempt had less than a second and less than a quarter
- *       of the edge's deadline.
- *   T4. Refused and broken connections, and timeouts under the system's own deadlines, are not
- *       reclassified.
+ *   input-failures-never-count: A failure that the callee attributes to the input is never counted.
+ *   failures-count-once-per-client: Any other 500, or a response that violates the contract, is counted once per public
+ *     client. Further ones are ignored until that client has caused none for a minute. A callee that is really broken
+ *     fails for many clients, so it is still detected. All events of one subscription count as one client.
+ *   client-deadlines-count-once: `failures-count-once-per-client` also applies to a timeout if the client's own
+ *     deadline limited the attempt. Such a timeout is not counted at all if the attempt had less than a second and less
+ *     than a quarter of the edge's deadline.
+ *   connection-failures-always-count: Refused and broken connections, and timeouts under the system's own deadlines,
+ *     are not reclassified.
  */
 import type { Code } from '../../core/base/errors/code.ts'
 import type { OutcomeClass } from '../../core/http/status.ts'
@@ -31,7 +30,7 @@ export const CLIENTS_MAX = 1_000
 
 /**
  * If a client's deadline limited an attempt, its timeout can be counted only if the attempt had at
- * least `ms` milliseconds or this share of the edge's deadline (T3).
+ * least `ms` milliseconds or this share of the edge's deadline (client-deadlines-count-once).
  */
 const MEANINGFUL = { ms: 1_000, shareOfDeadline: 0.25 } as const
 

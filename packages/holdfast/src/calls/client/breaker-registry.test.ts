@@ -14,7 +14,7 @@ const shardFailure = problem(500, { code: 'HF_HANDLER_FAILED', effect: 'none' })
 
 const shardOf = ({ account }: { readonly account: string }): string => account.slice(0, 2)
 
-test('R1: while one shard is down, all calls to the other shard succeed', async () => {
+test('breaker-keys-are-independent: while one shard is down, all calls to the other shard succeed', async () => {
   const sharded = edge(payments, {
     only: 'all',
     deadline: '1s',
@@ -40,7 +40,7 @@ test('R1: while one shard is down, all calls to the other shard succeed', async 
   assert.equal(codes.filter((each) => each === 'HF_CIRCUIT_OPEN').length, 40)
 })
 
-test('R2: the least recently used breaker is evicted when there are too many keys', () => {
+test('breaker-keys-are-bounded: the least recently used breaker is evicted when there are too many keys', () => {
   const timesMs = { openMs: 1_000, openMsMax: 1_000, halfOpenMsMax: 10_000 }
   const policy = { callsMin: 1, failureRate: 0.5, failureOrSlowRate: 0.8, ...timesMs }
   const breakers = new BreakerRegistry({ ...policy, keyBy: (input: string) => input })

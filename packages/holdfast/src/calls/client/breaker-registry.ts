@@ -7,9 +7,9 @@
  * part of the input selects the shard, so the edge declares it.
  *
  * Invariants:
- *   R1. Calls with one key do not affect the breaker of another key.
- *   R2. There are at most `BREAKER_KEYS_MAX` breakers. The least recently used one is evicted, and
- *       starts closed if its key is used again.
+ *   breaker-keys-are-independent: Calls with one key do not affect the breaker of another key.
+ *   breaker-keys-are-bounded: There are at most `BREAKER_KEYS_MAX` breakers. The least recently used one is evicted,
+ *     and starts closed if its key is used again.
  */
 import type { BreakerPolicy } from '../model/policy.ts'
 import { type BreakerListener, CircuitBreaker } from '../policy/circuit-breaker.ts'

@@ -7,16 +7,17 @@
  * aborted only when the last waiter has left.
  *
  * Invariants:
- *   F1. A hit does not use the retry budget, the circuit breaker or the bulkhead. It counts as 0
- *       attempts.
- *   F2. A waiter that leaves does not affect the others. When the last one leaves, the request is
- *       aborted.
- *   F3. Cached values are frozen, so one caller cannot change what another receives.
- *   F4. A stale response, marked as degraded, can replace a failure, but never a business error or
- *       a caller error. A caller that can be served a stale response gets it before its deadline.
- *   F5. Two inputs that the callee can distinguish have different keys, or are not cached.
- *   F6. A caller never gets a response that is older than its position token, nor an error that
- *       another caller's token caused. A linearizable query is never cached.
+ *   cache-hits-use-no-attempt: A hit does not use the retry budget, the circuit breaker or the bulkhead. It counts as 0
+ *     attempts.
+ *   waiters-leave-independently: A waiter that leaves does not affect the others. When the last one leaves, the request
+ *     is aborted.
+ *   cached-values-are-frozen: Cached values are frozen, so one caller cannot change what another receives.
+ *   stale-replaces-only-failures: A stale response, marked as degraded, can replace a failure, but never a business
+ *     error or a caller error. A caller that can be served a stale response gets it before its deadline.
+ *   distinct-inputs-have-distinct-keys: Two inputs that the callee can distinguish have different keys, or are not
+ *     cached.
+ *   cache-respects-position-tokens: A caller never gets a response that is older than its position token, nor an error
+ *     that another caller's token caused. A linearizable query is never cached.
  *
  * Each cache belongs to one operation of one caller, so the key is the input as it is sent, the
  * principal if the callee receives it, and the result of `varyBy`. That covers anything else that the
@@ -129,7 +130,10 @@ class CachingClient {
     }
   }
 
-  /** Waits for another caller's request, and sends its own if that result does not apply (F6). */
+  /**
+   * Waits for another caller's request, and sends its own if that result does not apply
+   * (cache-respects-position-tokens).
+   */
   async #join(
     call: CallContext,
     request: InFlightRequest,
@@ -297,7 +301,7 @@ type OkResult = Extract<CallResult, { kind: 'ok' }>
 /** Frozen values that are known to contain no `Date`. */
 const dateFreeValues = new WeakSet<object>()
 
-/** Freezing does not protect a `Date`, so each caller gets its own copies (F3). */
+/** Freezing does not protect a `Date`, so each caller gets its own copies (cached-values-are-frozen). */
 function withOwnDates(value: unknown): unknown {
   if (types.isDate(value)) return toDate(value.getTime())
   if (!(Array.isArray(value) || isPlainObject(value)) || dateFreeValues.has(value)) return value

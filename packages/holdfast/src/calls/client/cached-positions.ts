@@ -5,10 +5,12 @@
  * between the two. The lower bound is the token that the request carried.
  *
  * Invariants:
- *   V1. A response serves only a caller whose position its request carried, or an earlier one.
- *   V2. A position counts as carried only if the response confirms it, so a forged one has no effect.
- *   V3. Only a read-your-writes query advances its caller. Otherwise each response would make its
- *       caller miss all older entries, including itself.
+ *   cached-response-covers-caller-position: A response serves only a caller whose position its request carried, or an
+ *     earlier one.
+ *   only-confirmed-positions-count: A position counts as carried only if the response confirms it, so a forged one has
+ *     no effect.
+ *   only-consistent-reads-advance-callers: Only a read-your-writes query advances its caller. Otherwise each response
+ *     would make its caller miss all older entries, including itself.
  */
 import type { EdgeOperation } from '../model/edge.ts'
 import { includes, type Position, type PositionToken } from '../positions/token.ts'
@@ -22,7 +24,10 @@ export interface ExchangedPositions {
   readonly receipts?: readonly string[] | undefined
 }
 
-/** True if the response includes everything that the token `required` stands for (V1). */
+/**
+ * True if the response includes everything that the token `required` stands for
+ * (cached-response-covers-caller-position).
+ */
 export function isRecentEnough(
   { target }: EdgeOperation,
   { sent, received }: ExchangedPositions,
@@ -37,8 +42,9 @@ export function isRecentEnough(
 }
 
 /**
- * Returns the positions that a caller with the token `own` takes from a response (V3). They name every
- * service that was read, because a cache further up depends on that.
+ * Returns the positions that a caller with the token `own` takes from a response
+ * (only-consistent-reads-advance-callers). They name every service that was read, because a cache further up depends on
+ * that.
  */
 export function positionsForCaller(
   reference: EdgeOperation,
@@ -56,7 +62,10 @@ export function positionsForCaller(
   )
 }
 
-/** Returns the position that was sent if the response confirms it, or else the earliest one (V2). */
+/**
+ * Returns the position that was sent if the response confirms it, or else the earliest one
+ * (only-confirmed-positions-count).
+ */
 function lowerBoundOf(reported: Position, sent: Position | undefined): Position {
   if (sent !== undefined && includes(reported, sent)) return sent
   return reported.kind === 'wal' ? { ...reported, lsn: 0n } : reported

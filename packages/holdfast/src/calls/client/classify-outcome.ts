@@ -3,9 +3,9 @@
  * circuit breaker and the load balancer all act on.
  *
  * Invariants:
- *   O1. A failure with the effect `unknown` never has a class that is always safe to retry.
- *   O2. The code says which side failed, and the effect says whether the callee acted. Messages are
- *       never parsed.
+ *   unknown-effect-is-never-safe: A failure with the effect `unknown` never has a class that is always safe to retry.
+ *   messages-are-never-parsed: The code says which side failed, and the effect says whether the callee acted. Messages
+ *     are never parsed.
  */
 import { catalog } from '../../core/base/errors/catalog.ts'
 import type { Code, Effect } from '../../core/base/errors/code.ts'

@@ -12,9 +12,9 @@
  * values.
  *
  * Invariants:
- *   C1. No stage runs after the deadline, and no stage waits longer than the remaining time.
- *   C2. All attempts of a call have the same input, idempotency key and call ID.
- *   C3. The outcome is `failed` only if the callee definitely did not act.
+ *   stages-respect-the-deadline: No stage runs after the deadline, and no stage waits longer than the remaining time.
+ *   call-attempts-are-identical: All attempts of a call have the same input, idempotency key and call ID.
+ *   failed-means-no-effect: The outcome is `failed` only if the callee definitely did not act.
  *
  * The order follows resilience4j, .NET's standard resilience handler and Finagle, which agree on
  * it.

@@ -1,6 +1,6 @@
 /**
  * Tests that a response built from a degraded response is marked as degraded, through the whole
- * call chain (Q4).
+ * call chain (degradation-propagates).
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -54,7 +54,7 @@ test('a response built from a degraded response is marked as degraded, but its r
 const worstOf = (...all: readonly Degradation[]): Degradation | undefined =>
   all.reduce<Degradation | undefined>(worseDegradation, undefined)
 
-test('G1: the worst of several degradations is reported', () => {
+test('worst-degradation-is-reported: the worst of several degradations is reported', () => {
   assert.equal(
     worstOf(staleDegradation(7_000), staleDegradation(12_001), staleDegradation(900)),
     'stale;age=13',

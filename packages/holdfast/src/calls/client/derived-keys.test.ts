@@ -24,7 +24,7 @@ test('only a key that Holdfast derives is marked as generated', () => {
   assert.deepEqual(marks, [{ isKeyGenerated: true, isKeyTransient: false }, {}])
 })
 
-test("K7: a derived key is transient only if the handler's key is", () => {
+test("transience-follows-the-handler: a derived key is transient only if the handler's key is", () => {
   const marks = ([undefined, 'generated', 'webhook', 'transient'] as const).map((origin) => {
     const keys = new IdempotencyKeyDeriver({ scope: 'call:shop.buy', id: '1', origin })
     return internalOptionsOf(keys.withKey(pay, {}, {})).isKeyTransient
@@ -33,7 +33,7 @@ test("K7: a derived key is transient only if the handler's key is", () => {
   assert.deepEqual(marks, [false, false, false, true])
 })
 
-test('K5: calls for different principals keep their own keys in any order', () => {
+test('named-principals-get-distinct-keys: calls for different principals keep their own keys in any order', () => {
   const [ada, ben] = [{ principal: { id: 'ada' } }, { principal: { id: 'ben' } }]
 
   assert.deepEqual(run(ada, ben), run(ben, ada).toReversed())

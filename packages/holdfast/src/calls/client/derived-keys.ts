@@ -7,20 +7,22 @@
  * earlier in the run.
  *
  * Invariants:
- *   K1. A repeated run produces the same keys for the same requests, in any order.
- *   K2. No two calls of a command in one run have the same key, so two identical orders remain two
- *       orders.
- *   K3. The nth call of a compensation gets the key of the nth call of its command with that input.
- *       A compensation's handler runs under the original's claim, so this also holds between the
- *       prepare phases of the two.
- *   K4. A run on behalf of another principal does not repeat a call's effect. If users share the
- *       handler's key, they must share the keys of the commands that it calls.
- *   K5. Calls that name different principals never share a key. The callee does not scope a
- *       generated key by principal.
- *   K6. The callee stores the key, so the key of an input with a guessable secret is a slow hash.
- *   K7. A key is transient only if the handler's own key is, because a repeated run repeats the call.
- *   K8. A run that can resume from a checkpoint cannot count its identical requests, so the second
- *       one needs an explicit key.
+ *   repeated-runs-derive-same-keys: A repeated run produces the same keys for the same requests, in any order.
+ *   identical-calls-get-distinct-keys: No two calls of a command in one run have the same key, so two identical orders
+ *     remain two orders.
+ *   compensation-gets-its-command-key: The nth call of a compensation gets the key of the nth call of its command with
+ *     that input. A compensation's handler runs under the original's claim, so this also holds between the prepare
+ *     phases of the two.
+ *   shared-keys-stay-shared-downstream: A run on behalf of another principal does not repeat a call's effect. If users
+ *     share the handler's key, they must share the keys of the commands that it calls.
+ *   named-principals-get-distinct-keys: Calls that name different principals never share a key. The callee does not
+ *     scope a generated key by principal.
+ *   secret-inputs-get-slow-hashes: The callee stores the key, so the key of an input with a guessable secret is a slow
+ *     hash.
+ *   transience-follows-the-handler: A key is transient only if the handler's own key is, because a repeated run repeats
+ *     the call.
+ *   resumable-runs-need-explicit-keys: A run that can resume from a checkpoint cannot count its identical requests, so
+ *     the second one needs an explicit key.
  *
  * Rejected: using only the call's sequence number, which changes when concurrent calls are
  * reordered.
@@ -87,7 +89,7 @@ export class IdempotencyKeyDeriver {
     return withInternalOptions({ ...options, idempotencyKey }, internal)
   }
 
-  /** @throws HF_DECLARATION_INVALID if the call would break K4. */
+  /** @throws HF_DECLARATION_INVALID if the call would break `shared-keys-stay-shared-downstream`. */
   #assertSharedAsWidely({ target, operation }: Omit<EdgeOperation, 'policy'>): void {
     const { sharedBy } = this.#claim
     if (sharedBy === undefined || operation.kind !== 'command') return

@@ -6,12 +6,11 @@
  * differently, because the thrown error is the only evidence of what the function did.
  *
  * Invariants:
- *   W1. An attempt ends within its timeout, whatever the function does. A function that ignores its
- *       signal keeps its slot until it returns, so the bulkhead limits the functions that are
- *       actually running.
- *   W2. A thrown error has the effect `unknown`, unless it is a `HoldfastError` with another effect
- *       or `classifyError` classifies it.
- *   W3. The return value is validated against the contract like any other response.
+ *   function-attempts-time-out: An attempt ends within its timeout, whatever the function does. A function that ignores
+ *     its signal keeps its slot until it returns, so the bulkhead limits the functions that are actually running.
+ *   thrown-errors-have-unknown-effect: A thrown error has the effect `unknown`, unless it is a `HoldfastError` with
+ *     another effect or `classifyError` classifies it.
+ *   return-values-are-validated: The return value is validated against the contract like any other response.
  */
 import { Deadline } from '../../core/base/time/deadline.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'

@@ -3,8 +3,9 @@
  * failure.
  *
  * Invariants:
- *   W1. The caller never receives a value that the contract does not describe.
- *   W2. A status code alone implies only the effect that `protocol/status.ts` assigns to it.
+ *   parsed-responses-match-the-contract: The caller never receives a value that the contract does not describe.
+ *   status-implies-only-assigned-effect: A status code alone implies only the effect that `protocol/status.ts` assigns
+ *     to it.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'

@@ -58,7 +58,7 @@ test("Retry-After can be a date, which is measured against the callee's clock", 
   assert.equal('error' in outcome && outcome.error.retryAfterMs, 3_000)
 })
 
-test('W2: a call that cannot wait fails immediately with no effect and says when to retry', async () => {
+test('unwaitable-call-is-not-sent: a call that cannot wait fails immediately with no effect and says when to retry', async () => {
   const { world, call } = await startScripted(throttled, authorized)
   await world.run(call.outcome(pay.balance, account))
   const heldAtMs = world.clock.monotonicMs()
@@ -72,7 +72,7 @@ test('W2: a call that cannot wait fails immediately with no effect and says when
   assert.equal(world.network.sent.length, 1)
 })
 
-test('W1: neither a 503 nor an idempotency key in use holds other calls', async () => {
+test('only-429-holds-the-edge: neither a 503 nor an idempotency key in use holds other calls', async () => {
   const shed = problem(
     503,
     { code: 'HF_OVERLOADED', effect: 'none' },
@@ -118,7 +118,7 @@ test('the bulkhead queue size limits the waiting calls, and a canceled call free
   assert.equal(world.timersPending, 0)
 })
 
-test("W3: an attempt's timeout starts when the hold ends", async () => {
+test("timeout-starts-after-the-hold: an attempt's timeout starts when the hold ends", async () => {
   const { world, call } = await startScripted(throttled, balanceResponse)
   const retryingEdge = edge(payments, {
     only: 'all',

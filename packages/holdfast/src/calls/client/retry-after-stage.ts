@@ -3,10 +3,11 @@
  * that time has passed.
  *
  * Invariants:
- *   W1. Only a 429 holds the edge, because an exceeded quota affects every call. A 503 applies to
- *       one instance, and an idempotency key that is in use affects only requests with that key.
- *   W2. A call that cannot wait is not sent, and its error says when to retry.
- *   W3. An attempt's timeout starts when the hold ends, and never extends past the call's deadline.
+ *   only-429-holds-the-edge: Only a 429 holds the edge, because an exceeded quota affects every call. A 503 applies to
+ *     one instance, and an idempotency key that is in use affects only requests with that key.
+ *   unwaitable-call-is-not-sent: A call that cannot wait is not sent, and its error says when to retry.
+ *   timeout-starts-after-the-hold: An attempt's timeout starts when the hold ends, and never extends past the call's
+ *     deadline.
  */
 import { sleep } from '../../core/base/world/wait.ts'
 import {

@@ -129,7 +129,7 @@ const behaviors = fc.array(
   { maxLength: 8 },
 )
 
-test('P1, P2: response hooks run in reverse order for exactly the stages that let the call continue', async () => {
+test('client-stages-unwind-in-reverse, ended-call-only-unwinds: response hooks run in reverse order for exactly the stages that let the call continue', async () => {
   await fc.assert(
     fc.asyncProperty(behaviors, async (before) => {
       const seen: string[] = []
@@ -156,7 +156,7 @@ test('P1, P2: response hooks run in reverse order for exactly the stages that le
   )
 })
 
-test('P3: response hooks share one clock reading, which is refreshed after a wait', async () => {
+test('clock-is-read-once: response hooks share one clock reading, which is refreshed after a wait', async () => {
   let nowMs = 0
   const world = { clock: { monotonicMs: () => (nowMs += 1) } }
   const times: number[] = []

@@ -7,10 +7,10 @@
  * of the network's. Nested `async` functions would allocate a promise and a frame per stage.
  *
  * Invariants:
- *   P1. `onResponse` runs once for each stage that let the call continue, in reverse order, even if
- *       a stage throws.
- *   P2. After a stage has ended the call, only `onResponse` hooks run.
- *   P3. The clock is read once at the start of the response phase, and again after each wait.
+ *   client-stages-unwind-in-reverse: `onResponse` runs once for each stage that let the call continue, in reverse
+ *     order, even if a stage throws.
+ *   ended-call-only-unwinds: After a stage has ended the call, only `onResponse` hooks run.
+ *   clock-is-read-once: The clock is read once at the start of the response phase, and again after each wait.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import type {

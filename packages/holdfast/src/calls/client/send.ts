@@ -2,8 +2,8 @@
  * The client stages that build the request of an attempt, send it, and classify network failures.
  *
  * Invariants:
- *   X1. An attempt leaves no timer behind.
- *   X2. A timeout has the outcome `failed` only if the network reports that nothing was sent.
+ *   attempt-leaves-no-timer: An attempt leaves no timer behind.
+ *   only-not-sent-timeouts-fail: A timeout has the outcome `failed` only if the network reports that nothing was sent.
  */
 import { encodePrincipal } from '../../core/runtime/principal.ts'
 import { assert } from '../../core/base/errors/assert.ts'

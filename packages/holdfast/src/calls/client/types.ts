@@ -159,7 +159,7 @@ export interface EncodedRequest {
 
 /** What the redirects of one attempt mean for its result. */
 export interface Redirects {
-  /** True if a command received a 301, 302 or 303 (R3 in `external/redirect.ts`). */
+  /** True if a command received a 301, 302 or 303 (redirected-command-may-have-run in `external/redirect.ts`). */
   readonly mayHaveActed: boolean
   /** Why the last response, a redirect, was not followed. */
   readonly notFollowed?: string

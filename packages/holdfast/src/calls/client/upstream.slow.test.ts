@@ -4,7 +4,7 @@ import { pay } from '../../../../../test/support/payments.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { Upstream } from './upstream.ts'
 
-test('N2: a process uses a stable subset of at most 100 instances of a large service', () => {
+test('endpoints-follow-the-resolver: a process uses a stable subset of at most 100 instances of a large service', () => {
   const world = new ManualWorld()
   const random = (): number => world.random.float()
   const upstream = new Upstream(pay.authorize.policy.edge, world.clock)

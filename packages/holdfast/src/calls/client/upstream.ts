@@ -6,10 +6,10 @@
  * operations, and a retry budget for each operation would multiply the retries.
  *
  * Invariants:
- *   N1. Once all calls have ended, no permit is held: `inFlight`, `waiting` and every `pending` are
- *       0.
- *   N2. The endpoints are those that `resolve` last returned, or a subset of them
- *       (`subsetting.ts`). An endpoint that stays in the set keeps its statistics.
+ *   idle-upstream-holds-no-permit: Once all calls have ended, no permit is held: `inFlight`, `waiting` and every
+ *     `pending` are 0.
+ *   endpoints-follow-the-resolver: The endpoints are those that `resolve` last returned, or a subset of them
+ *     (`subsetting.ts`). An endpoint that stays in the set keeps its statistics.
  */
 import type { EdgePolicy } from '../model/policy.ts'
 import { type Endpoint, LoadBalancer } from '../policy/balancer.ts'
@@ -129,7 +129,7 @@ export class Upstream {
     this.#outlierDetector.record({ id, verdict, beganMs, nowMs: this.#clock.monotonicMs() }, random)
   }
 
-  /** Returns the number of permits currently held (N1). */
+  /** Returns the number of permits currently held (idle-upstream-holds-no-permit). */
   permits(): number {
     const pending = this.#balancer.endpoints().map((endpoint) => endpoint.pending())
     const localPermits = this.bulkhead.inFlight() + this.retryAfterHold.waiting()

@@ -53,7 +53,7 @@ function script<T>(...steps: readonly (T | Error)[]): { next: () => T; count: ()
   return { next, count: () => count }
 }
 
-test('F1: a wrapped function has the stages of a remote call in the same order, except the network stages', () => {
+test('wrapped-functions-use-client-stages: a wrapped function has the stages of a remote call in the same order, except the network stages', () => {
   const stages = buildFunctionStages({ run: () => 1, classifyError: () => undefined })
 
   const shared = stages.slice(0, -1)
@@ -154,7 +154,7 @@ test('`classifyError` determines the outcome and the retries of a thrown error',
   }
 })
 
-test('W1: a function that ignores its signal times out at the deadline and keeps its slot until it returns', async () => {
+test('function-attempts-time-out: a function that ignores its signal times out at the deadline and keeps its slot until it returns', async () => {
   const world = new ManualWorld()
   let running = 0
   let peak = 0
@@ -215,7 +215,7 @@ test("canceling a call ends it immediately and aborts the function's signal", as
   assert.equal(getEventListeners(controller.signal, 'abort').length, 0)
 })
 
-test('W3: the return value is validated, and a declared business error is a refusal', async () => {
+test('return-values-are-validated: the return value is validated, and a declared business error is a refusal', async () => {
   const world = new ManualWorld()
   const outputs = script<unknown>({ id: 7 }, { id: 'ch1' })
   const client = wrapFunctions(
@@ -303,7 +303,7 @@ test("a nested call inherits the deadline of the function's attempt", async () =
   assert.ok(inherited !== undefined && inherited <= 400, `${inherited} ms`)
 })
 
-test('F3: wrapping throws for a hedged or unknown operation', () => {
+test('unenforceable-policy-throws: wrapping throws for a hedged or unknown operation', () => {
   const world = new ManualWorld()
   const hedged = createEdge({ ops: { rate: { hedge: true } } })
 

@@ -5,11 +5,12 @@
  * order. The function replaces the network stages, and can use a driver, an SDK or `fetch`.
  *
  * Invariants:
- *   F1. The stages before the function are `clientStages` without the network stages. None is
- *       added, moved or changed.
- *   F2. All functions of one edge share its retry budget and bulkhead, as its operations do.
- *   F3. A policy that cannot be enforced for a function throws. Hedging, for example, needs a
- *       second endpoint.
+ *   wrapped-functions-use-client-stages: The stages before the function are `clientStages` without the network stages.
+ *     None is added, moved or changed.
+ *   functions-share-their-edge-limits: All functions of one edge share its retry budget and bulkhead, as its operations
+ *     do.
+ *   unenforceable-policy-throws: A policy that cannot be enforced for a function throws. Hedging, for example, needs a
+ *     second endpoint.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -201,7 +202,7 @@ const network: Network = { send: failOnNetworkUse, listen: failOnNetworkUse }
 function failOnNetworkUse(): never {
   assert(
     false,
-    'F1: the stages of a wrapped function must not resolve endpoints or use the network',
+    'wrapped-functions-use-client-stages: the stages of a wrapped function must not resolve endpoints or use the network',
   )
 }
 

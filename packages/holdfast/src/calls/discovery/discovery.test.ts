@@ -30,7 +30,7 @@ test('resolve returns endpoints immediately after start, and picks up an address
   assert.equal(world.timersPending, 0)
 })
 
-test('W1: a timer that fires slightly early does not stop the lookups', async () => {
+test('resolve-never-waits: a timer that fires slightly early does not stop the lookups', async () => {
   const exact = new ManualWorld()
   let lookupCount = 0
   const lookup: Lookup = async () => {
@@ -64,7 +64,7 @@ test('an unresponsive resolver does not prevent the process from starting', asyn
   assert.equal(world.timersPending, 0)
 })
 
-test('W3: stopping during a lookup leaves no timer behind', async () => {
+test('stopped-discovery-leaves-no-timer: stopping during a lookup leaves no timer behind', async () => {
   const { world, discovery } = createDiscovery(() => new Promise(() => {}))
   const started = discovery.start()
 
@@ -75,7 +75,7 @@ test('W3: stopping during a lookup leaves no timer behind', async () => {
   assert.equal(world.timersPending, 0)
 })
 
-test('W2: fifty calls to an unreachable address trigger one lookup', async () => {
+test('one-lookup-per-name: fifty calls to an unreachable address trigger one lookup', async () => {
   let lookupCount = 0
   const { world, discovery } = createDiscovery(async () => {
     lookupCount += 1
@@ -91,7 +91,7 @@ test('W2: fifty calls to an unreachable address trigger one lookup', async () =>
   discovery.stop()
 })
 
-test('W1: resolve returns the same array until the endpoints change', async () => {
+test('resolve-never-waits: resolve returns the same array until the endpoints change', async () => {
   const { world, discovery } = createDiscovery(async () => ({ origins: [...A.origins] }))
   await world.run(discovery.start())
   const before = discovery.resolve('payments')
@@ -102,7 +102,7 @@ test('W1: resolve returns the same array until the endpoints change', async () =
   discovery.stop()
 })
 
-test('W3: no lookup starts after stop', async () => {
+test('stopped-discovery-leaves-no-timer: no lookup starts after stop', async () => {
   let lookupCount = 0
   const { world, discovery } = createDiscovery(async () => {
     lookupCount += 1

@@ -6,10 +6,10 @@
  * therefore use the cached endpoints. The process waits only for the first lookup, at startup.
  *
  * Invariants:
- *   W1. `resolve` never waits, and returns the same array until the endpoints change.
- *   W2. At most one lookup per name is in flight, and every lookup has a timeout.
- *   W3. After `stop`, no lookup starts and no timer remains, including the timeout of a lookup in
- *       flight.
+ *   resolve-never-waits: `resolve` never waits, and returns the same array until the endpoints change.
+ *   one-lookup-per-name: At most one lookup per name is in flight, and every lookup has a timeout.
+ *   stopped-discovery-leaves-no-timer: After `stop`, no lookup starts and no timer remains, including the timeout of a
+ *     lookup in flight.
  *
  * `EndpointCache` decides when to refresh. This module performs the I/O.
  */

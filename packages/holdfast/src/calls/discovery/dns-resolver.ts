@@ -2,9 +2,9 @@
  * Service discovery through DNS address records and SRV records.
  *
  * Invariants:
- *   L1. Every result is a usable origin. Records that are not usable are omitted.
- *   L2. Only the SRV records with the lowest priority value are used. Weights are ignored, because
- *       the edge's load balancer measures each endpoint's latency.
+ *   results-are-usable-origins: Every result is a usable origin. Records that are not usable are omitted.
+ *   lowest-srv-priority-wins: Only the SRV records with the lowest priority value are used. Weights are ignored,
+ *     because the edge's load balancer measures each endpoint's latency.
  *
  * Source: RFC 2782 for SRV. Rejected: `dns.lookup`, which reports no TTL and runs in the
  * four-thread pool that it shares with file system operations.

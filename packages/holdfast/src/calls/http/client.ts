@@ -8,13 +8,13 @@
  * if there is no connection. A request that fails before that call was not sent.
  *
  * Invariants:
- *   H1. A failure is HF_CALL_NOT_SENT only if `onRequestStart` was not called. Otherwise it is
- *       HF_CONNECTION_LOST.
- *   H2. Each origin has at most 64 connections and 1,024 requests. An external one has that many
- *       for each distinct deadline of its edges. Further requests are rejected,
- *       not queued. A request waits for a connection only within its deadline and its edge's
- *       concurrency limit.
- *   H3. An aborted request rejects immediately. If it had not started, it is never sent.
+ *   not-sent-means-never-started: A failure is HF_CALL_NOT_SENT only if `onRequestStart` was not called. Otherwise it
+ *     is HF_CONNECTION_LOST.
+ *   origin-connections-are-bounded: Each origin has at most 64 connections and 1,024 requests. An external one has that
+ *     many for each distinct deadline of its edges. Further requests are rejected, not queued. A request waits for a
+ *     connection only within its deadline and its edge's concurrency limit.
+ *   aborted-request-rejects-immediately: An aborted request rejects immediately. If it had not started, it is never
+ *     sent.
  *
  * Rejected: `fetch` and undici's `request`, which hide when writing starts; undici's retries and
  * cache, which would run below the edge's policies; and HTTP/2, where a lost stream gives less

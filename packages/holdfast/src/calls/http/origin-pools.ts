@@ -6,9 +6,9 @@
  * evicts an idle pool, which can be reopened if it is needed again.
  *
  * Invariants:
- *   O1. At most `ORIGINS_MAX` pools are cached.
- *   O2. A pool with calls in flight is never evicted. If all pools are busy, a call to a new origin
- *       is rejected.
+ *   origin-pools-are-bounded: At most `ORIGINS_MAX` pools are cached.
+ *   busy-pools-are-never-evicted: A pool with calls in flight is never evicted. If all pools are busy, a call to a new
+ *     origin is rejected.
  */
 
 /**

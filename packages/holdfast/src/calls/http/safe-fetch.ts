@@ -2,10 +2,11 @@
  * A `fetch` for URLs that users supply (docs/build/customer-urls.md).
  *
  * Invariants:
- *   F1. Every connection goes to an address that was checked. The check is part of connecting, so neither a
- *       redirect nor a DNS record that changes can pass it.
- *   F2. No proxy is used, because it would resolve the name again.
- *   F3. The time limit covers redirects and the body, and the size limit counts decompressed bytes.
+ *   only-checked-addresses-are-connected: Every connection goes to an address that was checked. The check is part of
+ *     connecting, so neither a redirect nor a DNS record that changes can pass it.
+ *   safe-fetch-uses-no-proxy: No proxy is used, because it would resolve the name again.
+ *   limits-cover-the-whole-fetch: The time limit covers redirects and the body, and the size limit counts decompressed
+ *     bytes.
  *
  * Source: OWASP's Server-Side Request Forgery Prevention Cheat Sheet.
  */

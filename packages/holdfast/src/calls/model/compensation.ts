@@ -2,9 +2,9 @@
  * Declares that one command of a contract undoes another (docs/build/compensation.md).
  *
  * Invariants:
- *   C3. A compensation names a command of the same contract that has an idempotency key and is not
- *       itself a compensation.
- *   C4. A command has at most one compensation.
+ *   compensation-names-a-keyed-command: A compensation names a command of the same contract that has an idempotency key
+ *     and is not itself a compensation.
+ *   one-compensation-per-command: A command has at most one compensation.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 
@@ -47,7 +47,10 @@ export interface CommandIsCompensatedTwice {
   readonly '~rule': 'CommandIsCompensatedTwice'
 }
 
-/** For each invalid compensation among `Ops`, the rule that it breaks (C3, C4). */
+/**
+ * For each invalid compensation among `Ops`, the rule that it breaks (compensation-names-a-keyed-command,
+ * one-compensation-per-command).
+ */
 export type CompensationRules<Ops> = {
   readonly [K in keyof Ops]: Ops[K] extends Compensation<infer Name>
     ? Ops extends { readonly [N in Name]: { readonly kind: 'command'; readonly keyed: true } }
@@ -67,7 +70,8 @@ type Declared =
 /**
  * Returns the command that the compensation `name` undoes.
  *
- * @throws HF_DECLARATION_INVALID if the compensation breaks C3 or C4.
+ * @throws HF_DECLARATION_INVALID if the compensation breaks `compensation-names-a-keyed-command` or
+ * `one-compensation-per-command`.
  */
 export function findCompensated<Op extends Declared>(
   contractName: string,

@@ -6,10 +6,10 @@
  * freshness. A caller's requirements, such as deadlines and retries, are declared on its edge.
  *
  * Invariants:
- *   C1. A contract imports no server code. Its only functions are `idempotencyKey`, `orderingKey`,
- *       `upcast` and a webhook's verifier, which are pure, and those of a `topic`.
- *   C2. Names are unique within a contract and match /^[a-z][A-Za-z0-9]*$/, because they appear in
- *       URLs, table rows and metrics.
+ *   contracts-import-no-server-code: A contract imports no server code. Its only functions are `idempotencyKey`,
+ *     `orderingKey`, `upcast` and a webhook's verifier, which are pure, and those of a `topic`.
+ *   contract-names-are-unique: Names are unique within a contract and match /^[a-z][A-Za-z0-9]*$/, because they appear
+ *     in URLs, table rows and metrics.
  */
 import { type Duration, durationMs } from '../../core/base/time/duration.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'

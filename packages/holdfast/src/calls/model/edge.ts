@@ -6,11 +6,13 @@
  * not compile. The type named in the compiler error is the rule that was broken.
  *
  * Invariants:
- *   G1. Every edge has a deadline.
- *   G2. Only queries and commands with an idempotency key are attempted more than once.
- *   G3. Every accepted option is enforced. An option that this version cannot enforce is rejected.
- *   G4. An edge has only the operations that `only` lists, in its type and in its value. The
- *       list is required unless the contract has just one operation.
+ *   every-edge-has-a-deadline: Every edge has a deadline.
+ *   only-idempotent-operations-are-retried: Only queries and commands with an idempotency key are attempted more than
+ *     once.
+ *   accepted-options-are-enforced: Every accepted option is enforced. An option that this version cannot enforce is
+ *     rejected.
+ *   edges-have-only-listed-operations: An edge has only the operations that `only` lists, in its type and in its value.
+ *     The list is required unless the contract has just one operation.
  */
 import type { Duration } from '../../core/base/time/duration.ts'
 import type { Command, Contract, HandlerInput, HandlerOutput, Query } from './contract.ts'
@@ -140,8 +142,8 @@ export type Callable<C extends Contract> = OfKind<C, 'command' | 'query'>
 type IsUnion<T, All = T> = T extends unknown ? ([All] extends [T] ? false : true) : never
 
 /**
- * The options of an edge. They must include a `deadline`, or a `preset` that sets one (G1), and
- * `only` if the contract has several operations (G4).
+ * The options of an edge. They must include a `deadline`, or a `preset` that sets one (every-edge-has-a-deadline), and
+ * `only` if the contract has several operations (edges-have-only-listed-operations).
  */
 export type EdgeOptions<
   C extends Contract,
@@ -264,7 +266,9 @@ function isOperation(value: unknown): value is EdgeOperation {
   return typeof value === 'object' && value !== null && 'policy' in value
 }
 
-/** The valid options. Any other option is rejected, so that none is silently ignored (G3). */
+/**
+ * The valid options. Any other option is rejected, so that none is silently ignored (accepted-options-are-enforced).
+ */
 const EDGE_OPTIONS: readonly string[] = [
   'only',
   'deadline',
@@ -336,7 +340,7 @@ export function edge<C extends Contract, Only extends keyof Callable<C> = keyof 
   return declaredEdge
 }
 
-/** Rejects a timeout that no call would ever reach (G3). */
+/** Rejects a timeout that no call would ever reach (accepted-options-are-enforced). */
 function assertFirstAttemptTimeoutApplies(
   target: string,
   timeoutMs: number | undefined,
@@ -353,7 +357,10 @@ function assertFirstAttemptTimeoutApplies(
   )
 }
 
-/** Returns the names of the operations that `only` selects, in the order of the contract (G4). */
+/**
+ * Returns the names of the operations that `only` selects, in the order of the contract
+ * (edges-have-only-listed-operations).
+ */
 function selectOperations(contract: Contract, only: unknown): readonly string[] {
   const { name, operations } = contract['~contract']
   const callable = Object.keys(operations).filter((each) => operations[each]?.kind !== 'event')

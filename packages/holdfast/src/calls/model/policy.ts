@@ -5,11 +5,11 @@
  * the three cannot disagree.
  *
  * Invariants:
- *   P1. Every number is in the unit that its name states, and is passed unchanged to a component in
- *       `policy/`.
- *   P2. A value that is not listed in `declared` is the default.
- *   P3. All operations of an edge share one `edge` object. That object is the key for their retry
- *       budget, bulkhead and endpoints.
+ *   policy-numbers-pass-unchanged: Every number is in the unit that its name states, and is passed unchanged to a
+ *     component in `policy/`.
+ *   undeclared-values-are-defaults: A value that is not listed in `declared` is the default.
+ *   operations-share-one-edge-object: All operations of an edge share one `edge` object. That object is the key for
+ *     their retry budget, bulkhead and endpoints.
  *
  * The defaults follow Linkerd, Finagle and Envoy where those agree. The module headers in `policy/`
  * give the reason for each.

@@ -184,7 +184,7 @@ test('classes are shed in order, and critical-plus is still served at four times
   }
 })
 
-test('M1: nothing is rejected at half of capacity', () => {
+test('admit-ratio-is-bounded: nothing is rejected at half of capacity', () => {
   assert.equal(measureSteadyLoad(0.5).rejected, 0)
 })
 
@@ -212,7 +212,7 @@ test('goodput recovers within two seconds after load steps to five times capacit
   assert.ok(Math.min(...after) >= 0.8 * 700, after.join(' '))
 })
 
-test('M4: twenty minutes at twice capacity do not increase the delay', () => {
+test('shedding-freezes-the-target: twenty minutes at twice capacity do not increase the delay', () => {
   const { latencies } = measure({
     perMs: () => 0.4,
     workMs: 5,
@@ -230,7 +230,7 @@ test('M4: twenty minutes at twice capacity do not increase the delay', () => {
   assert.ok(median(1_140_000) <= 1.2 * median(60_000), `${median(1_140_000)}`)
 })
 
-test('M4: a slow service gets a target of twice its median latency, updated only while nothing is shed', () => {
+test('shedding-freezes-the-target: a slow service gets a target of twice its median latency, updated only while nothing is shed', () => {
   const admission = new AdmissionController(0)
   const arrive = (nowMs: number, oldestWaitMs: number): boolean =>
     admission.tryAdmit({ level: 0, nowMs, oldestWaitMs }, () => 0.5)
@@ -265,7 +265,7 @@ function admitRatioAfter(remainingMs: number, shortestMs: number): number {
   return admission.admitRatio()
 }
 
-test('M5: nothing is shed while the delay is small relative to the shortest caller deadline', () => {
+test('small-delay-is-not-overload: nothing is shed while the delay is small relative to the shortest caller deadline', () => {
   assert.equal(admitRatioAfter(3_000, 3_000), 1)
   assert.equal(admitRatioAfter(3_000, 600), 1)
   assert.ok(admitRatioAfter(3_000, 200) < 1)
@@ -317,7 +317,7 @@ test('the admit ratio recovers from its minimum within four seconds of light tra
   assert.equal(admission.admitRatio(), 1)
 })
 
-test('M1 to M3: the admit ratio stays within bounds and higher levels are admitted first', () => {
+test('the admit ratio stays within bounds and higher levels are admitted first', () => {
   const window = fc.record({
     levels: fc.array(fc.nat({ max: 511 }), { minLength: 20, maxLength: 60 }),
     oldestWaitMs: fc.nat({ max: 200 }),
@@ -347,7 +347,7 @@ test('M1 to M3: the admit ratio stays within bounds and higher levels are admitt
   )
 })
 
-test('M3: the admitted fraction matches the admit ratio, even within a single busy level', () => {
+test('admitted-fraction-follows-ratio: the admitted fraction matches the admit ratio, even within a single busy level', () => {
   const { rejected, goodPerSecond } = measureSteadyLoad(2)
 
   // Of 2,000 arrivals, 947 can be served if each rejection costs 0.05 ms.

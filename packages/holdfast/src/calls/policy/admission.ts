@@ -10,16 +10,15 @@
  * are admitted or rejected together. Otherwise every multi-call task would lose some of its calls.
  *
  * Invariants:
- *   M1. 0.01 ≤ admit ratio ≤ 1, and the ratio is 1 until the delay exceeds the target.
- *   M2. At any time, a level is fully admitted only if every higher level is.
- *   M3. If a window's traffic resembles that of earlier windows, the admitted fraction is close to
- *       the admit ratio.
- *   M4. Service times update the target only while nothing is shed. Overload also increases service
- *       times, and would otherwise make the target drift upward.
- *   M5. A delay below a tenth of the shortest caller deadline in the last window is not overload.
- *       Overload only shortens the remaining deadlines, so it cannot raise the target through this
- *       rule.
- *   M6. Memory is fixed: 512 levels, 64 delays per source, and one latency histogram.
+ *   admit-ratio-is-bounded: 0.01 ≤ admit ratio ≤ 1, and the ratio is 1 until the delay exceeds the target.
+ *   higher-levels-are-admitted-first: At any time, a level is fully admitted only if every higher level is.
+ *   admitted-fraction-follows-ratio: If a window's traffic resembles that of earlier windows, the admitted fraction is
+ *     close to the admit ratio.
+ *   shedding-freezes-the-target: Service times update the target only while nothing is shed. Overload also increases
+ *     service times, and would otherwise make the target drift upward.
+ *   small-delay-is-not-overload: A delay below a tenth of the shortest caller deadline in the last window is not
+ *     overload. Overload only shortens the remaining deadlines, so it cannot raise the target through this rule.
+ *   admission-memory-is-fixed: Memory is fixed: 512 levels, 64 delays per source, and one latency histogram.
  *
  * A rejection guarantees that nothing was executed. It is cheap, but not free. Admission control
  * does not replace deadlines: requests admitted before the overload was detected must still be

@@ -62,7 +62,7 @@ test('a success settles the call, and only a first-attempt success deposits a to
   assert.ok(Math.abs(budget.retriesLeft(0) - 0.1) < 1e-9)
 })
 
-test('A1 and A7: the call stops after three rejected attempts and reports the last failure', () => {
+test('sent-attempts-are-bounded, last-possible-effect-is-reported: the call stops after three rejected attempts and reports the last failure', () => {
   const { sent, end } = play(createPolicy(), ['rejected', 'rejected', 'rejected', 'ok'])
 
   assert.equal(sent, 3)
@@ -71,7 +71,7 @@ test('A1 and A7: the call stops after three rejected attempts and reports the la
   assert.equal(expectSettled(end).mayHaveEffect, false)
 })
 
-test('A2: a non-idempotent call is retried only after an attempt that had no effect', () => {
+test('possible-effect-stops-unsafe-retries: a non-idempotent call is retried only after an attempt that had no effect', () => {
   const once = createPolicy({ isIdempotent: false })
   for (const outcomeClass of ['ambiguous', 'invalid', 'failed', 'client', 'local'] as const)
     assert.equal(play(once, [outcomeClass, 'ok']).sent, 1, outcomeClass)
@@ -79,7 +79,7 @@ test('A2: a non-idempotent call is retried only after an attempt that had no eff
     assert.equal(play(once, [outcomeClass, 'ok']).sent, 2, outcomeClass)
 })
 
-test('A3: a timeout is retried once, and a second timeout ends the call even if attempts remain', () => {
+test('two-unknown-effects-stop-retries: a timeout is retried once, and a second timeout ends the call even if attempts remain', () => {
   const policy = createPolicy({ attemptsMax: 5 })
 
   assert.equal(play(policy, ['ambiguous', 'ambiguous', 'ok']).sent, 2)
@@ -95,7 +95,7 @@ test('refusals, server failures, client errors and cancellations are final', () 
   }
 })
 
-test('A4: the first retry of an attempt that was never sent is free, and all others use the budget', () => {
+test('extra-attempts-are-charged: the first retry of an attempt that was never sent is free, and all others use the budget', () => {
   const budget = new RetryBudget({ retriesMax: 1, refillIntervalMs: NEVER }, 0)
 
   assert.equal(play(createPolicy({ budget }), ['not-sent', 'not-sent', 'not-sent']).sent, 3)
@@ -113,7 +113,7 @@ test('a shed attempt does not deposit a token', () => {
   assert.equal(budget.retriesLeft(0), 1)
 })
 
-test('A7: an empty budget settles the call without waiting and reports the failed attempt', () => {
+test('last-possible-effect-is-reported: an empty budget settles the call without waiting and reports the failed attempt', () => {
   const budget = new RetryBudget({ retriesMax: 0 }, 0)
 
   const { sent, end } = play(createPolicy({ budget }), ['ambiguous', 'ok'])
@@ -128,7 +128,7 @@ test('A7: an empty budget settles the call without waiting and reports the faile
   })
 })
 
-test('A7: the reported failure is one that may have had an effect, and local failures rank last', () => {
+test('last-possible-effect-is-reported: the reported failure is one that may have had an effect, and local failures rank last', () => {
   assert.equal(
     expectSettled(play(createPolicy(), ['ambiguous', 'rejected', 'not-sent']).end).attempt,
     1,
@@ -137,7 +137,7 @@ test('A7: the reported failure is one that may have had an effect, and local fai
   assert.equal(expectSettled(play(createPolicy(), ['local']).end).attempt, 1)
 })
 
-test('A5: Retry-After is honored with jitter, and the call fails if it extends past the deadline', () => {
+test('attempts-respect-delay-and-deadline: Retry-After is honored with jitter, and the call fails if it extends past the deadline', () => {
   const attempts = new AttemptScheduler(createPolicy(), 5_000)
   attempts.begin(0)
   const outcome = { attempt: 1, class: 'rejected', retryAfterMs: 2_000 } as const
@@ -190,7 +190,7 @@ test('the first attempt reserves time for a second one if a timeout can be retri
   assert.equal(firstTimeoutMs({ isIdempotent: false }), 1_000)
 })
 
-test('A8: a do-not-retry hint from a dependency is honored and propagated', () => {
+test('exhausted-retries-set-the-hint: a do-not-retry hint from a dependency is honored and propagated', () => {
   const { sent, end } = play(createPolicy(), [{ class: 'rejected', retryHint: 'never' }, 'ok'])
 
   assert.equal(sent, 1)
@@ -201,7 +201,7 @@ function suppressesRetries(policy: AttemptsPolicy, outcomes: readonly OutcomeCla
   return expectSettled(play(policy, outcomes).end).suppressesRetries
 }
 
-test('A8: an edge that cannot retry does not suppress retries by its caller, and neither does a success', () => {
+test('exhausted-retries-set-the-hint: an edge that cannot retry does not suppress retries by its caller, and neither does a success', () => {
   assert.equal(suppressesRetries(createPolicy({ attemptsMax: 1 }), ['rejected']), false)
   assert.equal(suppressesRetries(createPolicy({ isIdempotent: false }), ['ambiguous']), false)
   assert.equal(suppressesRetries(createPolicy(), ['rejected', 'ok']), false)
@@ -230,12 +230,12 @@ function leafCalls(propagatesHint: boolean): number {
   return calls
 }
 
-test('A8: with three hops of three attempts, a failing leaf is called 3 times instead of 27', () => {
+test('exhausted-retries-set-the-hint: with three hops of three attempts, a failing leaf is called 3 times instead of 27', () => {
   assert.equal(leafCalls(true), 3)
   assert.equal(leafCalls(false), 27)
 })
 
-test('A6: canceling during a wait prevents further attempts', () => {
+test('settled-call-sends-nothing: canceling during a wait prevents further attempts', () => {
   const attempts = new AttemptScheduler(createPolicy(), 1_000)
   attempts.begin(0)
   assert.equal(attempts.onAttemptEnd({ attempt: 1, class: 'ambiguous' }, 0, middle).step, 'wait')
@@ -280,7 +280,7 @@ test('a hedge that one budget cannot afford is not charged to the other', () => 
   assert.equal(hedge.isAffordable(), true)
 })
 
-test('A6: the faster of two attempts wins, and the slower one is ignored', () => {
+test('settled-call-sends-nothing: the faster of two attempts wins, and the slower one is ignored', () => {
   const { attempts } = createHedgedCall()
   attempts.begin(0)
   attempts.onHedgeTimer(50)
@@ -357,7 +357,7 @@ interface ScheduledStep {
   readonly run: () => AttemptStep
 }
 
-test('A1 to A6: no sequence of outcomes, hedges, waits and cancellations exceeds the limits', () => {
+test('no sequence of outcomes, hedges, waits and cancellations exceeds the limits', () => {
   fc.assert(
     fc.property(call, (scenario) => {
       const { attemptsMax, isIdempotent, retriesMax, results, cancelMs } = scenario

@@ -7,17 +7,20 @@
  * performs the returned step.
  *
  * Invariants:
- *   A1. At most `attemptsMax` attempts are sent, counting both retries and hedges.
- *   A2. Unless `isIdempotent` is set, nothing is sent after an attempt that may have had an effect.
- *   A3. If it is set, nothing is sent after two attempts with an unknown effect have failed.
- *   A4. Every attempt after the first is charged to the budget, except the retry of the first
- *       `not-sent` attempt, which never reached the callee.
- *   A5. No attempt starts before a `Retry-After` has elapsed, or at or after the deadline.
- *   A6. Nothing is sent after `settle` or `cancel`, regardless of later events.
- *   A7. A failed call reports the failure of one of its attempts, never "budget exhausted". If
- *       several attempts failed, it reports the last one that may have had an effect.
- *   A8. The do-not-retry hint propagates to callers. It is set if a response carried it, or if this
- *       edge allows retries but ran out of attempts, of budget or (after a retry) of time.
+ *   sent-attempts-are-bounded: At most `attemptsMax` attempts are sent, counting both retries and hedges.
+ *   possible-effect-stops-unsafe-retries: Unless `isIdempotent` is set, nothing is sent after an attempt that may have
+ *     had an effect.
+ *   two-unknown-effects-stop-retries: If it is set, nothing is sent after two attempts with an unknown effect have
+ *     failed.
+ *   extra-attempts-are-charged: Every attempt after the first is charged to the budget, except the retry of the first
+ *     `not-sent` attempt, which never reached the callee.
+ *   attempts-respect-delay-and-deadline: No attempt starts before a `Retry-After` has elapsed, or at or after the
+ *     deadline.
+ *   settled-call-sends-nothing: Nothing is sent after `settle` or `cancel`, regardless of later events.
+ *   last-possible-effect-is-reported: A failed call reports the failure of one of its attempts, never "budget
+ *     exhausted". If several attempts failed, it reports the last one that may have had an effect.
+ *   exhausted-retries-set-the-hint: The do-not-retry hint propagates to callers. It is set if a response carried it, or
+ *     if this edge allows retries but ran out of attempts, of budget or (after a retry) of time.
  *
  * The budget is charged before the backoff, so that a call does not wait only to find the budget
  * empty.
@@ -164,7 +167,7 @@ export class AttemptScheduler {
   #notBeforeMs = Number.NEGATIVE_INFINITY
   #hasFreeRetry = true
   #suppressesRetries = false
-  /** The attempt to report if the call fails, and how informative its outcome is (A7). */
+  /** The attempt to report if the call fails, and how informative its outcome is (last-possible-effect-is-reported). */
   #reportedAttempt = 1
   #reportedWeight = -1
 
@@ -284,7 +287,7 @@ export class AttemptScheduler {
     return Math.max(requestedMs, backoffMs({ retry: this.#sent, roll: random() }))
   }
 
-  /** Uses the call's one free retry if the attempt was never sent (A4). */
+  /** Uses the call's one free retry if the attempt was never sent (extra-attempts-are-charged). */
   #tryFreeRetry({ class: outcomeClass }: AttemptOutcome): boolean {
     const isFree = outcomeClass === 'not-sent' && this.#hasFreeRetry
     if (isFree) this.#hasFreeRetry = false

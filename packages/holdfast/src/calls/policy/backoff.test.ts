@@ -6,7 +6,7 @@ import { backoffMs, jitterRetryAfterMs } from './backoff.ts'
 
 const roll = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
-test('J1: the delay is never negative and stays below a limit that doubles up to one second', () => {
+test('backoff-delay-is-bounded: the delay is never negative and stays below a limit that doubles up to one second', () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 60 }), roll, (retry, sample) => {
       const delayMs = backoffMs({ retry, roll: sample })

@@ -6,7 +6,7 @@
  * 259 for ±20% jitter around the limit.
  *
  * Invariants:
- *   J1. 0 ≤ delay < min(BACKOFF_CAP_MS, BACKOFF_BASE_MS · 2^(retry − 1)).
+ *   backoff-delay-is-bounded: 0 ≤ delay < min(BACKOFF_CAP_MS, BACKOFF_BASE_MS · 2^(retry − 1)).
  *
  * Source: AWS Architecture Blog, "Exponential Backoff and Jitter" (2015).
  */

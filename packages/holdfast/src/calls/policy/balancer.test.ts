@@ -33,7 +33,7 @@ function recordSuccess(
 
 const unit = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
-test('P1: the more expensive of two endpoints is never picked', () => {
+test('cheaper-of-two-is-picked: the more expensive of two endpoints is never picked', () => {
   const latency = fc.double({ min: 1, max: 1_000, noNaN: true })
   fc.assert(
     fc.property(latency, latency, fc.nat({ max: 5 }), unit, unit, (one, other, pending, a, b) => {
@@ -51,7 +51,7 @@ test('P1: the more expensive of two endpoints is never picked', () => {
   )
 })
 
-test('P1: all pairs of distinct endpoints are equally likely', () => {
+test('cheaper-of-two-is-picked: all pairs of distinct endpoints are equally likely', () => {
   const balancer = createBalancer(5)
   const draw = seededRandom(2)
   for (const id of names(5)) recordSuccess(balancer, id, 1 + Number(id), 0)
@@ -73,7 +73,7 @@ test('the latency estimate rises immediately and decays with its time constant',
   assert.ok(Math.abs(findEndpoint(balancer, '0').cost(10_002) - 500 / Math.E) < 2)
 })
 
-test('P2: the cost decays while there are no new samples', () => {
+test('idle-cost-decays: the cost decays while there are no new samples', () => {
   fc.assert(
     fc.property(
       fc.double({ min: 1, max: 5_000, noNaN: true }),
@@ -89,7 +89,7 @@ test('P2: the cost decays while there are no new samples', () => {
   )
 })
 
-test('P3: an unknown endpoint gets one call at a time', () => {
+test('unknown-endpoint-gets-one-call: an unknown endpoint gets one call at a time', () => {
   const balancer = createBalancer(2)
   recordSuccess(balancer, '0', 50, 0)
   const picks = Array.from({ length: 20 }, () => {
@@ -101,7 +101,7 @@ test('P3: an unknown endpoint gets one call at a time', () => {
   assert.equal(picks.filter((id) => id === '1').length, 1)
 })
 
-test('P4: a new endpoint receives less than an equal share of calls in its first second', () => {
+test('new-endpoints-start-slowly: a new endpoint receives less than an equal share of calls in its first second', () => {
   const queueing = new QueueSimulator(4)
   const balancer = createBalancer(4)
   let picks = 0
@@ -133,7 +133,7 @@ test('P4: a new endpoint receives less than an equal share of calls in its first
   assert.ok(warm > 0.1 && warm < 0.4, `${warm} after slow start`)
 })
 
-test('P5: during its Retry-After, an endpoint is picked only if there is no alternative', () => {
+test('held-endpoints-are-picked-last: during its Retry-After, an endpoint is picked only if there is no alternative', () => {
   const balancer = createBalancer(2)
   const endpoint = findEndpoint(balancer, '0')
   endpoint.begin()
@@ -152,7 +152,7 @@ test('P5: during its Retry-After, an endpoint is picked only if there is no alte
   assert.equal(balancer.pick(60_000, () => 0)?.id, '0')
 })
 
-test('P7: a single failure counts only its duration, and a second consecutive failure incurs the penalty', () => {
+test('first-failure-penalty-is-bounded: a single failure counts only its duration, and a second consecutive failure incurs the penalty', () => {
   const balancer = createBalancer(2)
   for (const id of names(2)) recordSuccess(balancer, id, 10, 0)
   const endpoint = findEndpoint(balancer, '0')
@@ -171,7 +171,7 @@ test('P7: a single failure counts only its duration, and a second consecutive fa
   assert.equal(endpoint.cost(0), 5_000)
 })
 
-test('P6: an endpoint is picked even if none is allowed, unless there are no endpoints', () => {
+test('some-endpoint-is-always-picked: an endpoint is picked even if none is allowed, unless there are no endpoints', () => {
   assert.ok(
     createBalancer(3).pick(
       0,
@@ -312,14 +312,14 @@ test('a replica that fails fast receives no traffic, but attracts extra traffic 
   assert.ok((unpenalized[11] ?? 0) > 0.15, `${unpenalized[11]}`)
 })
 
-test('P2: a penalized endpoint regains its traffic within three time constants of recovering', () => {
+test('idle-cost-decays: a penalized endpoint regains its traffic within three time constants of recovering', () => {
   const ratios = failingEndpointRatios(5_000, 40_000)
 
   assert.ok((ratios[3] ?? 1) < 0.001, `${ratios[3]}`)
   assert.ok((ratios[7] ?? 0) > 0.08, `${ratios[7]}`)
 })
 
-test('P8: trials go to each endpoint in turn, and stay with one only while it succeeds', () => {
+test('trials-go-to-last-success: trials go to each endpoint in turn, and stay with one only while it succeeds', () => {
   const balancer = new LoadBalancer()
   balancer.update(['a', 'b', 'c'], 0)
   const verdicts = [

@@ -12,22 +12,22 @@
  * instances, the one that failed would sit idle for seconds while the other took twice the load.
  *
  * Invariants:
- *   P1. The balancer compares two distinct endpoints and picks the cheaper one, except during slow
- *       start (P4).
- *   P2. The cost decays while there are no samples, so a penalized endpoint is eventually tried
- *       again. After two time constants (20 s) without a sample, its latency is unknown.
- *   P3. An endpoint with unknown latency gets one call at a time until its first response.
- *   P4. The fraction of its picks that a new endpoint accepts grows from 10% to 100% over
- *       `slowStartMs`.
- *   P5. During its `Retry-After`, an endpoint is picked only if the alternatives are worse or
- *       missing.
- *   P6. If any endpoint exists, one is picked even if none is allowed, because not sending is
- *       certain to fail.
- *   P7. A failure that follows a success raises the latency estimate to at most the duration of
- *       that call.
- *   P8. A circuit breaker's trial goes to the endpoint that succeeded last, among those whose latest
- *       call succeeded. Without one, trials go to each endpoint in turn. The cost would be the wrong
- *       guide, because it favors endpoints that have not been heard from (P2).
+ *   cheaper-of-two-is-picked: The balancer compares two distinct endpoints and picks the cheaper one, except during
+ *     slow start (new-endpoints-start-slowly).
+ *   idle-cost-decays: The cost decays while there are no samples, so a penalized endpoint is eventually tried again.
+ *     After two time constants (20 s) without a sample, its latency is unknown.
+ *   unknown-endpoint-gets-one-call: An endpoint with unknown latency gets one call at a time until its first response.
+ *   new-endpoints-start-slowly: The fraction of its picks that a new endpoint accepts grows from 10% to 100% over
+ *     `slowStartMs`.
+ *   held-endpoints-are-picked-last: During its `Retry-After`, an endpoint is picked only if the alternatives are worse
+ *     or missing.
+ *   some-endpoint-is-always-picked: If any endpoint exists, one is picked even if none is allowed, because not sending
+ *     is certain to fail.
+ *   first-failure-penalty-is-bounded: A failure that follows a success raises the latency estimate to at most the
+ *     duration of that call.
+ *   trials-go-to-last-success: A circuit breaker's trial goes to the endpoint that succeeded last, among those whose
+ *     latest call succeeded. Without one, trials go to each endpoint in turn. The cost would be the wrong guide,
+ *     because it favors endpoints that have not been heard from (idle-cost-decays).
  *
  * Source: Mitzenmacher, "The Power of Two Choices" (2001), and the peak EWMA of Finagle and
  * Linkerd.
@@ -136,7 +136,7 @@ export class Endpoint {
     return !this.#hasFailed && nowMs >= this.#avoidUntilMs
   }
 
-  /** Returns true if a call is more likely to succeed here than at the other endpoint (P8). */
+  /** Returns true if a call is more likely to succeed here than at the other endpoint (trials-go-to-last-success). */
   isBetterForTrial(other: Endpoint): boolean {
     if (this.#hasSucceeded !== other.#hasSucceeded) return this.#hasSucceeded
     if (this.#hasSucceeded) return this.#endedAtMs > other.#endedAtMs
@@ -219,7 +219,10 @@ export class LoadBalancer {
     )
   }
 
-  /** Returns the endpoint for a circuit breaker's trial (P8), or `undefined` if there are no endpoints. */
+  /**
+   * Returns the endpoint for a circuit breaker's trial (trials-go-to-last-success), or `undefined` if there are no
+   * endpoints.
+   */
   pickForTrial(): Endpoint | undefined {
     let best: Endpoint | undefined
     for (const each of this.#endpoints)

@@ -15,7 +15,7 @@ const step = fc.record({
   which: fc.nat(),
 })
 
-test('H1 to H4: any sequence of entering, leaving and abandoning keeps the count correct and wastes no slot', () => {
+test('any sequence of entering, leaving and abandoning keeps the count correct and wastes no slot', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 3, queueMax: 4, waitMsMax: 50 })
@@ -51,7 +51,7 @@ test('H1 to H4: any sequence of entering, leaving and abandoning keeps the count
   )
 })
 
-test('H3: an expired waiter frees its queue position even if no slot was released', () => {
+test('departed-waiters-get-no-slot: an expired waiter frees its queue position even if no slot was released', () => {
   const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 1, queueMax: 1 })
   bulkhead.tryEnter()
   bulkhead.tryQueue({ untilMs: 10 }, { nowMs: 0, remainingMs: 100 })
@@ -60,7 +60,7 @@ test('H3: an expired waiter frees its queue position even if no slot was release
   assert.equal(bulkhead.tryQueue({ untilMs: 20 }, { nowMs: 10, remainingMs: 100 }), 10)
 })
 
-test('H3: abandoned and expired waiters do not keep a live waiter out of the queue', () => {
+test('departed-waiters-get-no-slot: abandoned and expired waiters do not keep a live waiter out of the queue', () => {
   const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 1, queueMax: 2 })
   bulkhead.tryEnter()
   const [aborted, expired, alive] = [{ untilMs: 1 }, { untilMs: 2 }, { untilMs: 3 }]
@@ -76,7 +76,7 @@ test('H3: abandoned and expired waiters do not keep a live waiter out of the que
   assert.equal(bulkhead.inFlight(), 0)
 })
 
-test('H1: releasing a slot twice throws', () => {
+test('bulkhead-slots-are-bounded: releasing a slot twice throws', () => {
   const bulkhead = new Bulkhead<Waiter>()
   bulkhead.tryEnter()
   bulkhead.leave(0)
@@ -84,7 +84,7 @@ test('H1: releasing a slot twice throws', () => {
   assert.throws(() => bulkhead.leave(0), /no slot is in use/)
 })
 
-test('H4: a call waits for at most a tenth of its remaining time', () => {
+test('bulkhead-wait-is-bounded: a call waits for at most a tenth of its remaining time', () => {
   const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 1 })
   bulkhead.tryEnter()
 

@@ -7,10 +7,11 @@
  * `lifoAfterMs`, the newest is served first, because that call still has time to use the response.
  *
  * Invariants:
- *   H1. 0 ≤ inFlight ≤ inFlightMax, and each acquired slot is released by exactly one `leave`.
- *   H2. A slot is free only if no waiter could still use it.
- *   H3. An abandoned or expired waiter neither counts toward the queue limit nor receives a slot.
- *   H4. A call waits for at most min(waitMsMax, a tenth of its remaining time).
+ *   bulkhead-slots-are-bounded: 0 ≤ inFlight ≤ inFlightMax, and each acquired slot is released by exactly one `leave`.
+ *   waiters-get-free-slots: A slot is free only if no waiter could still use it.
+ *   departed-waiters-get-no-slot: An abandoned or expired waiter neither counts toward the queue limit nor receives a
+ *     slot.
+ *   bulkhead-wait-is-bounded: A call waits for at most min(waitMsMax, a tenth of its remaining time).
  *
  * Call `leave` when the response has been read or the socket has closed, not when the caller stops
  * waiting. Otherwise a callee that ignores cancellation receives more calls than the limit (opossum

@@ -27,7 +27,7 @@ function fill(cache: ResponseCache<number>, value: number, nowMs: number, key = 
   cache.recordResponse(expectLead(lookup(cache, nowMs, key)), value, nowMs, middle)
 }
 
-test('C1: a thousand concurrent misses send one request and share its response', () => {
+test('misses-share-one-request: a thousand concurrent misses send one request and share its response', () => {
   const cache = createCache()
   const decisions = Array.from({ length: 1_000 }, () => lookup(cache, 0))
 
@@ -39,7 +39,7 @@ test('C1: a thousand concurrent misses send one request and share its response',
   assert.deepEqual(lookup(cache, 10), { decision: 'serve', value: 7, isStale: false })
 })
 
-test('C1: a stale response is served to all callers while one of them refreshes it', () => {
+test('misses-share-one-request: a stale response is served to all callers while one of them refreshes it', () => {
   const cache = createCache()
   fill(cache, 7, 0)
 
@@ -49,7 +49,7 @@ test('C1: a stale response is served to all callers while one of them refreshes 
   assert.equal(decisions.filter((each) => 'value' in each && each.value === 7).length, 50)
 })
 
-test('C2: a shared request is canceled only when its last waiter leaves', () => {
+test('last-waiter-cancels-the-request: a shared request is canceled only when its last waiter leaves', () => {
   const cache = createCache()
   const request = expectLead(lookup(cache, 0))
   const joined = cache.lookup({ key: 'a', nowMs: 0, untilMs: 2_000 })
@@ -62,7 +62,7 @@ test('C2: a shared request is canceled only when its last waiter leaves', () => 
   assert.equal(lookup(cache, 1).decision, 'lead')
 })
 
-test('C2: a refresh continues when a caller that joined it leaves', () => {
+test('last-waiter-cancels-the-request: a refresh continues when a caller that joined it leaves', () => {
   const cache = createCache()
   fill(cache, 7, 0)
   const refresh = expectLead(lookup(cache, 5_000))
@@ -74,7 +74,7 @@ test('C2: a refresh continues when a caller that joined it leaves', () => {
   assert.deepEqual(lookup(cache, 12_001), { decision: 'serve', value: 8, isStale: false })
 })
 
-test('C3: a failure is not cached and does not replace an entry', () => {
+test('only-current-response-is-cached: a failure is not cached and does not replace an entry', () => {
   const cache = createCache()
   fill(cache, 7, 0)
   cache.recordFailure(expectLead(lookup(cache, 2_000)))
@@ -85,7 +85,7 @@ test('C3: a failure is not cached and does not replace an entry', () => {
   assert.equal(lookup(cache, 20_001, 'b').decision, 'lead')
 })
 
-test('C3: the response to a canceled request is discarded', () => {
+test('only-current-response-is-cached: the response to a canceled request is discarded', () => {
   const cache = createCache()
   const canceled = expectLead(lookup(cache, 0))
   cache.leave(canceled)
@@ -96,7 +96,7 @@ test('C3: the response to a canceled request is discarded', () => {
   assert.deepEqual(lookup(cache, 3), { decision: 'serve', value: 8, isStale: false })
 })
 
-test('C4: fresh, stale-while-revalidate and stale-if-error responses stay within their age limits', () => {
+test('entry-age-is-bounded: fresh, stale-while-revalidate and stale-if-error responses stay within their age limits', () => {
   const roll = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
   fc.assert(
     fc.property(roll, fc.nat({ max: 80_000 }), (sample, ageMs) => {
@@ -114,7 +114,7 @@ test('C4: fresh, stale-while-revalidate and stale-if-error responses stay within
   )
 })
 
-test('C4: after the origin fails, the stale response is served for staleIfErrorMs and no longer', () => {
+test('entry-age-is-bounded: after the origin fails, the stale response is served for staleIfErrorMs and no longer', () => {
   const cache = createCache()
   fill(cache, 7, 0)
   let served = 0
@@ -127,7 +127,7 @@ test('C4: after the origin fails, the stale response is served for staleIfErrorM
   assert.equal(served, 121)
 })
 
-test('C5: the least recently used entry is evicted', () => {
+test('cache-entries-are-bounded: the least recently used entry is evicted', () => {
   const cache = createCache(2)
   fill(cache, 1, 0, 'a')
   fill(cache, 2, 1, 'b')
@@ -140,7 +140,7 @@ test('C5: the least recently used entry is evicted', () => {
   assert.equal(cache.sizes().entries, 2)
 })
 
-test('C5: a request above the in-flight limit bypasses the cache', () => {
+test('cache-entries-are-bounded: a request above the in-flight limit bypasses the cache', () => {
   const cache = createCache(2)
   lookup(cache, 0, 'a')
   lookup(cache, 0, 'b')
@@ -156,7 +156,7 @@ test('tenants with different keys do not share entries', () => {
   assert.equal(lookup(cache, 1, 'tenant 2 balance').decision, 'lead')
 })
 
-test('C1, C3 and C5: any sequence of events keeps one request per key and respects both limits', () => {
+test('misses-share-one-request, only-current-response-is-cached, cache-entries-are-bounded: any sequence of events keeps one request per key and respects both limits', () => {
   const step = fc.record({
     key: fc.constantFrom('a', 'b', 'c', 'd'),
     action: fc.constantFrom('ask', 'ask', 'fill', 'fail', 'leave'),

@@ -7,16 +7,15 @@
  * not affect the others. The request is canceled when its last waiter leaves.
  *
  * Invariants:
- *   C1. Each key has at most one shared request in flight, and every miss joins it.
- *   C2. A request is canceled only when its last waiter leaves. A background refresh is never
- *       canceled.
- *   C3. Only `recordResponse` for the current request changes an entry. Failures and late responses
- *       never do.
- *   C4. An entry is fresh for less than maxAgeMs · 1.1. After that, it is served during a refresh
- *       for at most `staleWhileRevalidateMs`, and in place of an error for at most
- *       `staleIfErrorMs`.
- *   C5. There are at most `entriesMax` entries and as many shared requests. The least recently used
- *       entry is evicted, and requests above the limit bypass the cache.
+ *   misses-share-one-request: Each key has at most one shared request in flight, and every miss joins it.
+ *   last-waiter-cancels-the-request: A request is canceled only when its last waiter leaves. A background refresh is
+ *     never canceled.
+ *   only-current-response-is-cached: Only `recordResponse` for the current request changes an entry. Failures and late
+ *     responses never do.
+ *   entry-age-is-bounded: An entry is fresh for less than maxAgeMs · 1.1. After that, it is served during a refresh for
+ *     at most `staleWhileRevalidateMs`, and in place of an error for at most `staleIfErrorMs`.
+ *   cache-entries-are-bounded: There are at most `entriesMax` entries and as many shared requests. The least recently
+ *     used entry is evicted, and requests above the limit bypass the cache.
  *
  * The key must include everything that the response depends on: edge, operation, canonical input
  * and identity. A key without the tenant leaks one tenant's response to another. Store only

@@ -27,7 +27,7 @@ function openBreaker(): CircuitBreaker {
   return breaker
 }
 
-test('K1: a result from an earlier generation is ignored in every state', () => {
+test('results-count-in-their-generation: a result from an earlier generation is ignored in every state', () => {
   const breaker = new CircuitBreaker({ openMs: 1_000 })
   const early = Array.from({ length: 30 }, () => acquire(breaker, 0))
   recordCalls(breaker, 20, 'failure', 0)
@@ -49,7 +49,7 @@ test('K1: a result from an earlier generation is ignored in every state', () => 
   assert.equal(breaker.state(1_004), 'closed')
 })
 
-test('K2: the circuit opens at the twentieth call if half have failed, and not earlier', () => {
+test('opening-needs-enough-failures: the circuit opens at the twentieth call if half have failed, and not earlier', () => {
   const breaker = new CircuitBreaker()
   recordCalls(breaker, 10, 'success', 0)
   recordCalls(breaker, 9, 'failure', 0)
@@ -68,14 +68,14 @@ function stateAfter(slow: number, failed: number): string {
   return breaker.state(0)
 }
 
-test('K2: the circuit opens when slow responses and failures together reach 80%', () => {
+test('opening-needs-enough-failures: the circuit opens when slow responses and failures together reach 80%', () => {
   assert.equal(stateAfter(15, 0), 'closed')
   assert.equal(stateAfter(16, 0), 'open')
   assert.equal(stateAfter(8, 8), 'open')
   assert.equal(stateAfter(7, 8), 'closed')
 })
 
-test('K2: failures from an hour ago do not count, even without traffic in between', () => {
+test('opening-needs-enough-failures: failures from an hour ago do not count, even without traffic in between', () => {
   const breaker = new CircuitBreaker()
   recordCalls(breaker, 19, 'failure', 0)
 
@@ -84,7 +84,7 @@ test('K2: failures from an hour ago do not count, even without traffic in betwee
   assert.equal(breaker.state(3_600_000), 'closed')
 })
 
-test('K3: ignored results neither open the circuit nor dilute the failure rate', () => {
+test('ignored-results-change-nothing: ignored results neither open the circuit nor dilute the failure rate', () => {
   const breaker = new CircuitBreaker()
   recordCalls(breaker, 1_000, 'ignored', 0)
   recordCalls(breaker, 19, 'failure', 0)
@@ -95,7 +95,7 @@ test('K3: ignored results neither open the circuit nor dilute the failure rate',
   assert.equal(breaker.state(0), 'open')
 })
 
-test('K3: an ignored half-open call frees its permit for the next call', () => {
+test('ignored-results-change-nothing: an ignored half-open call frees its permit for the next call', () => {
   const breaker = openBreaker()
   recordCalls(breaker, 3, 'ignored', 1_000)
 
@@ -104,7 +104,7 @@ test('K3: an ignored half-open call frees its permit for the next call', () => {
   assert.equal(breaker.state(1_000), 'closed')
 })
 
-test('K4: a half-open circuit admits one call, then five, and then closes', () => {
+test('half-open-admits-fixed-trials: a half-open circuit admits one call, then five, and then closes', () => {
   const breaker = openBreaker()
   const admit = (nowMs: number): BreakerPermit[] =>
     Array.from({ length: 1_000 }, () => breaker.tryAcquire(nowMs, middle)).filter(
@@ -121,7 +121,7 @@ test('K4: a half-open circuit admits one call, then five, and then closes', () =
   assert.equal(admit(1_002).length, 1_000)
 })
 
-test('K4: a failed probe doubles the open period, and three of five calls must fail in the second round', () => {
+test('half-open-admits-fixed-trials: a failed probe doubles the open period, and three of five calls must fail in the second round', () => {
   const breaker = openBreaker()
   assert.equal(breaker.retryAfterMs(0), 1_000)
   recordCalls(breaker, 1, 'failure', 1_000)
@@ -135,7 +135,7 @@ test('K4: a failed probe doubles the open period, and three of five calls must f
   assert.equal(breaker.retryAfterMs(3_000), 4_000)
 })
 
-test('K5: closing the circuit resets the open period', () => {
+test('open-period-backs-off: closing the circuit resets the open period', () => {
   const breaker = openBreaker()
   recordCalls(breaker, 1, 'failure', 1_000)
   recordCalls(breaker, 6, 'success', 3_000)
@@ -145,7 +145,7 @@ test('K5: closing the circuit resets the open period', () => {
   assert.equal(breaker.retryAfterMs(3_000), 1_000)
 })
 
-test('K5: the open period starts at 500 ms and doubles up to 30 s, with 20% jitter', () => {
+test('open-period-backs-off: the open period starts at 500 ms and doubles up to 30 s, with 20% jitter', () => {
   fc.assert(
     fc.property(
       fc.array(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })),
@@ -167,7 +167,7 @@ test('K5: the open period starts at 500 ms and doubles up to 30 s, with 20% jitt
   )
 })
 
-test('K6: permits that are never returned block a half-open circuit for at most ten seconds', () => {
+test('unreturned-permit-is-a-failure: permits that are never returned block a half-open circuit for at most ten seconds', () => {
   const breaker = openBreaker()
   const lost = acquire(breaker, 1_000)
   assert.equal(breaker.tryAcquire(10_999, middle), undefined)
@@ -180,7 +180,7 @@ test('K6: permits that are never returned block a half-open circuit for at most 
   assert.equal(breaker.state(11_001), 'open')
 })
 
-test('K6: the circuit closes if one of five permits is lost and the other calls succeed', () => {
+test('unreturned-permit-is-a-failure: the circuit closes if one of five permits is lost and the other calls succeed', () => {
   const breaker = openBreaker()
   recordCalls(breaker, 1, 'success', 1_000)
   acquire(breaker, 1_000)
@@ -198,7 +198,7 @@ const step = fc.record({
   which: fc.nat(),
 })
 
-test('K1 to K6: a half-open circuit admits at most five calls, and no sequence blocks calls forever', () => {
+test('a half-open circuit admits at most five calls, and no sequence blocks calls forever', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const breaker = new CircuitBreaker()

@@ -9,16 +9,17 @@
  * callee's current health.
  *
  * Invariants:
- *   K1. A result counts only in the generation that issued its permit. Every state change starts a
- *       new generation, so nothing counts twice.
- *   K2. The circuit opens only if the last ten seconds have at least `callsMin` results, of which
- *       `failureRate` failed, or `failureOrSlowRate` failed or were slow.
- *   K3. An `ignored` result (4xx, 429, cancellation or local rejection) does not affect the state.
- *   K4. A half-open circuit admits exactly 1 call, then exactly 5. Other calls are rejected, not
- *       queued.
- *   K5. The circuit stays open for min(openMsMax, openMs · 2^n) ± 20%, where n is the number of
- *       earlier openings since it last closed.
- *   K6. A permit that is not returned within `halfOpenMsMax` counts as a failure.
+ *   results-count-in-their-generation: A result counts only in the generation that issued its permit. Every state
+ *     change starts a new generation, so nothing counts twice.
+ *   opening-needs-enough-failures: The circuit opens only if the last ten seconds have at least `callsMin` results, of
+ *     which `failureRate` failed, or `failureOrSlowRate` failed or were slow.
+ *   ignored-results-change-nothing: An `ignored` result (4xx, 429, cancellation or local rejection) does not affect the
+ *     state.
+ *   half-open-admits-fixed-trials: A half-open circuit admits exactly 1 call, then exactly 5. Other calls are rejected,
+ *     not queued.
+ *   open-period-backs-off: The circuit stays open for min(openMsMax, openMs · 2^n) ± 20%, where n is the number of
+ *     earlier openings since it last closed.
+ *   unreturned-permit-is-a-failure: A permit that is not returned within `halfOpenMsMax` counts as a failure.
  *
  * Use one breaker per edge, operation and shard class, never one per system. A circuit that opens
  * because one shard is down turns a partial failure into a total one. Outlier detection handles

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DelayWindow } from './delay-window.ts'
 
-test('W1: many short delays at one source do not hide a few long delays at another', () => {
+test('largest-median-delay-counts: many short delays at one source do not hide a few long delays at another', () => {
   const delays = new DelayWindow()
   assert.equal(delays.medianMs(), 0)
 
@@ -12,7 +12,7 @@ test('W1: many short delays at one source do not hide a few long delays at anoth
   assert.equal(delays.medianMs(), 80)
 })
 
-test('W1: only the last 64 delays of the current window count', () => {
+test('largest-median-delay-counts: only the last 64 delays of the current window count', () => {
   const delays = new DelayWindow()
   for (let work = 0; work < 64; work += 1) delays.record('queue', 500)
   for (let work = 0; work < 40; work += 1) delays.record('queue', 5)

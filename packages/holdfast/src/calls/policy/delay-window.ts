@@ -5,9 +5,9 @@
  * ten that waited for a database connection.
  *
  * Invariants:
- *   W1. The result is the largest of the sources' medians over their last 64 delays, or 0 without
- *       samples.
- *   W2. Memory is fixed: 64 numbers per source.
+ *   largest-median-delay-counts: The result is the largest of the sources' medians over their last 64 delays, or 0
+ *     without samples.
+ *   delay-window-memory-is-fixed: Memory is fixed: 64 numbers per source.
  *
  * Rejected alternative: including the wait for a dependency's bulkhead. The bulkhead already
  * rejects calls to that dependency, and admission control would also reject requests that do not

@@ -24,7 +24,7 @@ const history = fc.array(
   { maxLength: 60 },
 )
 
-test('L1 to L3: only the head is evicted, for an equally or more important request with much more time', () => {
+test('only the head is evicted, for an equally or more important request with much more time', () => {
   fc.assert(
     fc.property(history, (moves) => {
       const dropHead = new DropHeadQueue<NamedWaiter>()

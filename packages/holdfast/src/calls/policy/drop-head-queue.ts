@@ -8,11 +8,11 @@
  * work after every stall.
  *
  * Invariants:
- *   L1. An evicted waiter is the oldest, is no more important than the new request, and has less
- *       than `REMAINING_RATIO` of the new request's remaining time.
- *   L2. `findEvictable` does not modify the queue. The caller decides, and removes the waiter.
- *   L3. A waiter that has left is never returned. The queue holds exactly the waiters that joined
- *       and have not left.
+ *   only-oldest-waiter-is-evicted: An evicted waiter is the oldest, is no more important than the new request, and has
+ *     less than `REMAINING_RATIO` of the new request's remaining time.
+ *   finding-evicts-nothing: `findEvictable` does not modify the queue. The caller decides, and removes the waiter.
+ *   queue-holds-only-current-waiters: A waiter that has left is never returned. The queue holds exactly the waiters
+ *     that joined and have not left.
  *
  * Source: Lakshman, Neidhardt and Ott, "The drop from front strategy" (1996). Consider a model with
  * eight slots, 10 ms jobs, a 200 ms timeout and twice the load it can handle, in which both sides

@@ -18,7 +18,7 @@ function resolveTo(cache: EndpointCache, addresses: readonly string[], nowMs: nu
   cache.recordResult({ addresses }, nowMs, middle)
 }
 
-test('T1: the addresses are kept while the resolver fails or returns nothing for ten minutes', () => {
+test('last-good-list-is-kept: the addresses are kept while the resolver fails or returns nothing for ten minutes', () => {
   const cache = createCache('a', 'b')
 
   for (let nowMs = 10_000; nowMs <= 600_000; nowMs += 10_000) {
@@ -30,14 +30,14 @@ test('T1: the addresses are kept while the resolver fails or returns nothing for
   }
 })
 
-test('T1: the addresses expire after an hour without a successful lookup', () => {
+test('last-good-list-is-kept: the addresses expire after an hour without a successful lookup', () => {
   const cache = createCache('a')
 
   assert.deepEqual(cache.addresses(3_600_000), ['a'])
   assert.deepEqual(cache.addresses(3_600_001), [])
 })
 
-test('T2: a much shorter list is accepted only when it is confirmed five seconds later', () => {
+test('shrunken-list-needs-confirmation: a much shorter list is accepted only when it is confirmed five seconds later', () => {
   const cache = createCache('a', 'b', 'c', 'd')
 
   resolveTo(cache, ['a'], 10_000)
@@ -50,7 +50,7 @@ test('T2: a much shorter list is accepted only when it is confirmed five seconds
   assert.deepEqual(cache.addresses(15_000), ['a'])
 })
 
-test('T2: the confirmation period restarts if the full list reappears in between', () => {
+test('shrunken-list-needs-confirmation: the confirmation period restarts if the full list reappears in between', () => {
   const cache = createCache('a', 'b', 'c', 'd')
 
   resolveTo(cache, ['a'], 10_000)
@@ -77,7 +77,7 @@ test('when results alternate between old and new addresses, the latest result is
   assert.deepEqual(cache.addresses(30_000), ['new'])
 })
 
-test('T3: unreachable addresses trigger at most one lookup per second', () => {
+test('lookups-are-rate-limited: unreachable addresses trigger at most one lookup per second', () => {
   const cache = createCache('a')
   let lookups = 0
 
@@ -93,7 +93,7 @@ test('T3: unreachable addresses trigger at most one lookup per second', () => {
   assert.equal(lookups, 5)
 })
 
-test('T4: the next lookup is due after the TTL, capped at ten seconds, with jitter', () => {
+test('lookups-follow-the-ttl: the next lookup is due after the TTL, capped at ten seconds, with jitter', () => {
   fc.assert(
     fc.property(
       fc.record({

@@ -8,13 +8,13 @@
  * and a much shorter one only after confirmation.
  *
  * Invariants:
- *   T1. While the resolver fails or returns nothing, the last good list is used for up to
- *       `retentionMs`.
- *   T2. A list with fewer than half of the current addresses replaces them only if a similarly
- *       short list is returned again at least `confirmMs` later.
- *   T3. Only one lookup is in flight, and at most one starts per `refreshMsMin`, regardless of how
- *       many calls fail to connect.
- *   T4. Normally the next lookup is due after min(TTL, `refreshMs`) ± 20%.
+ *   last-good-list-is-kept: While the resolver fails or returns nothing, the last good list is used for up to
+ *     `retentionMs`.
+ *   shrunken-list-needs-confirmation: A list with fewer than half of the current addresses replaces them only if a
+ *     similarly short list is returned again at least `confirmMs` later.
+ *   lookups-are-rate-limited: Only one lookup is in flight, and at most one starts per `refreshMsMin`, regardless of
+ *     how many calls fail to connect.
+ *   lookups-follow-the-ttl: Normally the next lookup is due after min(TTL, `refreshMs`) ± 20%.
  *
  * Source: Finagle's StabilizingAddr keeps removed endpoints while they are healthy, and gRPC
  * re-resolves on failure.
@@ -98,7 +98,7 @@ export class EndpointCache {
    * `recordFailure`.
    */
   beginLookup(nowMs: number): void {
-    assert(!this.#isLookupInFlight, 'T3: a lookup is already in flight')
+    assert(!this.#isLookupInFlight, 'lookups-are-rate-limited: a lookup is already in flight')
     this.#isLookupInFlight = true
     this.#lookupStartedAtMs = nowMs
   }

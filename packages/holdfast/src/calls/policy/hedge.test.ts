@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { Hedge } from './hedge.ts'
 import { percentile, seededRandom } from '../../../../../test/support/queue-simulator.ts'
 
-test('G1: in any interval, hedges do not exceed the burst plus 5% of calls', () => {
+test('hedges-follow-calls: in any interval, hedges do not exceed the burst plus 5% of calls', () => {
   const events = fc.array(fc.constantFrom('call', 'call', 'hedge'), { maxLength: 500 })
   fc.assert(
     fc.property(events, fc.nat(), (all, cut) => {
@@ -23,7 +23,7 @@ test('G1: in any interval, hedges do not exceed the burst plus 5% of calls', () 
   )
 })
 
-test('G1 and G3: twenty calls fund one hedge, time adds nothing, and a failed withdrawal is free', () => {
+test('hedges-follow-calls, refused-hedge-costs-nothing: twenty calls fund one hedge, time adds nothing, and a failed withdrawal is free', () => {
   const hedge = new Hedge({ burst: 1 })
   assert.equal(hedge.tryWithdraw(), true)
   for (let call = 0; call < 19; call += 1) hedge.begin(call * 3_600_000)
@@ -40,14 +40,14 @@ function delayAfter(samples: number, durationMs: number): number | undefined {
   return hedge.begin(0)
 }
 
-test('G2: there is no hedge with too few samples or with latencies beyond the histogram range', () => {
+test('hedge-delay-needs-samples: there is no hedge with too few samples or with latencies beyond the histogram range', () => {
   assert.equal(delayAfter(99, 10), undefined)
   assert.ok(Math.abs((delayAfter(100, 10) ?? 0) - 10) < 0.45)
   assert.equal(delayAfter(100, 0.1), 1)
   assert.equal(delayAfter(100, 500_000), undefined)
 })
 
-test('G2: the delay reflects the last 30 s and is recomputed once per second', () => {
+test('hedge-delay-needs-samples: the delay reflects the last 30 s and is recomputed once per second', () => {
   const hedge = new Hedge()
   for (let sample = 0; sample < 100; sample += 1) hedge.record({ durationMs: 10, nowMs: 0 })
   const before = hedge.begin(0)

@@ -13,10 +13,10 @@
  * allows a burst of 10, limits the extra load on a callee that slows down as a whole.
  *
  * Invariants:
- *   G1. In any interval, hedges ≤ burst + ratioMax · calls. Tokens are not refilled over time.
- *   G2. The delay is a percentile of at least `samplesMin` recent latencies, and is at least 1 ms.
- *       There is no hedge with fewer samples, or if the percentile is beyond the histogram's range.
- *   G3. A failed withdrawal costs nothing.
+ *   hedges-follow-calls: In any interval, hedges ≤ burst + ratioMax · calls. Tokens are not refilled over time.
+ *   hedge-delay-needs-samples: The delay is a percentile of at least `samplesMin` recent latencies, and is at least 1
+ *     ms. There is no hedge with fewer samples, or if the percentile is beyond the histogram's range.
+ *   refused-hedge-costs-nothing: A failed withdrawal costs nothing.
  *
  * Record every attempt, including the interrupted loser with its elapsed time. Omitting losers
  * lowers the percentile, which causes more hedges, which lowers it further.

@@ -7,11 +7,11 @@
  * callers.
  *
  * Invariants:
- *   U1. A timeout is too short if it is below the mean latency of recent responses. In a
- *       long-tailed distribution, more than half of all calls finish within the mean, so longer
- *       timeouts alone cannot open the circuit.
- *   U2. Without a response in the last ten seconds, no timeout is too short. A callee that hangs is
- *       therefore detected even if all its callers have short deadlines.
+ *   short-timeouts-are-below-mean: A timeout is too short if it is below the mean latency of recent responses. In a
+ *     long-tailed distribution, more than half of all calls finish within the mean, so longer timeouts alone cannot
+ *     open the circuit.
+ *   silent-callee-counts-every-timeout: Without a response in the last ten seconds, no timeout is too short. A callee
+ *     that hangs is therefore detected even if all its callers have short deadlines.
  *
  * Rejected alternative: a fixed fraction of the edge's deadline. If all callers had less time than
  * that, no timeout would ever count.

@@ -8,7 +8,7 @@ const latencies = fc.array(fc.double({ min: 0.0625, max: 130_000, noNaN: true })
   maxLength: 200,
 })
 
-test('L1: a quantile is never underestimated and is overestimated by at most 4.4%', () => {
+test('quantile-error-is-bounded: a quantile is never underestimated and is overestimated by at most 4.4%', () => {
   fc.assert(
     fc.property(latencies, fc.double({ min: 0, max: 1, noNaN: true }), (durations, fraction) => {
       const latency = new LatencyHistogram()
@@ -24,7 +24,7 @@ test('L1: a quantile is never underestimated and is overestimated by at most 4.4
   )
 })
 
-test('L1: an empty histogram has no quantile, and out-of-range latencies read as the minimum or Infinity', () => {
+test('quantile-error-is-bounded: an empty histogram has no quantile, and out-of-range latencies read as the minimum or Infinity', () => {
   const latency = new LatencyHistogram()
   assert.equal(latency.quantile({ fraction: 0.5, nowMs: 0 }), undefined)
 
@@ -34,7 +34,7 @@ test('L1: an empty histogram has no quantile, and out-of-range latencies read as
   assert.equal(latency.quantile({ fraction: 1, nowMs: 0 }), Number.POSITIVE_INFINITY)
 })
 
-test('L2: a sample expires after 20 to 30 s, even without traffic', () => {
+test('latency-samples-expire: a sample expires after 20 to 30 s, even without traffic', () => {
   fc.assert(
     fc.property(fc.double({ min: 0, max: 100_000, noNaN: true }), (atMs) => {
       const latency = new LatencyHistogram()

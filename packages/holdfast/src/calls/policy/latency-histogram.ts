@@ -5,10 +5,10 @@
  * and at one minute. Samples expire in three slices of ten seconds each.
  *
  * Invariants:
- *   L1. exact ≤ quantile ≤ exact · 2^(1/16) (at most 4.4% too high) for latencies from 1/16 ms to
- *       131 s. Shorter latencies read as 1/16 ms, and longer ones as Infinity.
- *   L2. A sample counts for 20 to 30 s, regardless of traffic.
- *   L3. Memory is fixed: 3 · 338 counters, or 4 KB.
+ *   quantile-error-is-bounded: exact ≤ quantile ≤ exact · 2^(1/16) (at most 4.4% too high) for latencies from 1/16 ms
+ *     to 131 s. Shorter latencies read as 1/16 ms, and longer ones as Infinity.
+ *   latency-samples-expire: A sample counts for 20 to 30 s, regardless of traffic.
+ *   histogram-memory-is-fixed: Memory is fixed: 3 · 338 counters, or 4 KB.
  *
  * Source: the log-linear buckets of HdrHistogram, and Finagle's backup requests (3 × 10 s).
  *

@@ -6,14 +6,14 @@ import { OUTCOME_TRAITS } from './outcome-class.ts'
 
 const entries = Object.entries(OUTCOME_TRAITS)
 
-test('O1: only attempts that had no effect are retried without an idempotency key', () => {
+test('possible-effect-needs-idempotency: only attempts that had no effect are retried without an idempotency key', () => {
   for (const [name, { processed, retry }] of entries) {
     if (retry === 'always') assert.equal(processed, 'no', name)
     if (retry === 'if-idempotent') assert.equal(processed, 'unknown', name)
   }
 })
 
-test('O2: outcomes caused by the caller do not count against the circuit or the endpoint', () => {
+test('caller-outcomes-never-count: outcomes caused by the caller do not count against the circuit or the endpoint', () => {
   for (const name of ['local', 'cancelled', 'client'] as const) {
     assert.equal(OUTCOME_TRAITS[name].circuit, 'ignored')
     assert.notEqual(OUTCOME_TRAITS[name].endpoint, 'failure')

@@ -7,8 +7,10 @@
  * A status code alone determines neither.
  *
  * Invariants:
- *   O1. An attempt that may have had an effect is retried only if the call is idempotent.
- *   O2. Outcomes caused by the caller (`local`, `cancelled`) never count as failures of the callee.
+ *   possible-effect-needs-idempotency: An attempt that may have had an effect is retried only if the call is
+ *     idempotent.
+ *   caller-outcomes-never-count: Outcomes caused by the caller (`local`, `cancelled`) never count as failures of the
+ *     callee.
  *
  * Source: RFC 9110 for status codes, gRPC proposal A6 (transparent retry), and Finagle's nacks.
  *

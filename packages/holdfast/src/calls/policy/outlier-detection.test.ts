@@ -22,7 +22,7 @@ function fail(detector: OutlierDetector, id: string, times: number, nowMs: numbe
   )
 }
 
-test('X1: at most half of the endpoints are ejected, even if all of them fail', () => {
+test('ejections-are-bounded: at most half of the endpoints are ejected, even if all of them fail', () => {
   for (const [count, most] of [
     [1, 0],
     [2, 1],
@@ -35,7 +35,7 @@ test('X1: at most half of the endpoints are ejected, even if all of them fail', 
     for (const id of names(count)) fail(detector, id, 100, 0)
 
     assert.equal(detector.ejectedCount(0), most, `of ${count}`)
-    // X5: the ejections apply only while an endpoint in service works.
+    // panic-makes-all-eligible: the ejections apply only while an endpoint in service works.
     assert.ok(names(count).every((id) => detector.isEligible(id, 0)))
     const last = names(count).at(-1) ?? ''
     detector.record({ id: last, verdict: 'success', beganMs: 0, nowMs: 0 }, () => 0.5)
@@ -43,7 +43,7 @@ test('X1: at most half of the endpoints are ejected, even if all of them fail', 
   }
 })
 
-test('X1 and X3: any sequence of results respects the ejection limit and duration', () => {
+test('ejections-are-bounded, ejection-period-backs-off: any sequence of results respects the ejection limit and duration', () => {
   const result = fc.record({
     which: fc.nat({ max: 4 }),
     isSuccess: fc.boolean(),
@@ -68,7 +68,7 @@ test('X1 and X3: any sequence of results respects the ejection limit and duratio
   )
 })
 
-test('X2: five consecutive failures eject an endpoint, but four followed by a success do not', () => {
+test('ejection-needs-failures: five consecutive failures eject an endpoint, but four followed by a success do not', () => {
   const detector = createDetector(2)
   assert.deepEqual(fail(detector, 'endpoint 0', 4, 0), [false, false, false, false])
   detector.record({ id: 'endpoint 0', verdict: 'success', beganMs: 0, nowMs: 0 }, middle)
@@ -87,7 +87,7 @@ function isEjectedBySuccessRate(gapMs: number): boolean {
   })
 }
 
-test('X2: a success rate below 80% over ten calls in ten seconds ejects, and older calls do not count', () => {
+test('ejection-needs-failures: a success rate below 80% over ten calls in ten seconds ejects, and older calls do not count', () => {
   assert.equal(isEjectedBySuccessRate(100), true)
   assert.equal(isEjectedBySuccessRate(5_000), false)
 })
@@ -111,7 +111,7 @@ function averageEjected(failureRates: readonly number[]): number {
   return out
 }
 
-test('X6: failures common to all endpoints eject none, but a clearly worse endpoint is ejected', () => {
+test('common-failures-eject-nothing: failures common to all endpoints eject none, but a clearly worse endpoint is ejected', () => {
   const uniform = averageEjected([0.3, 0.3, 0.3, 0.3])
   const worse = averageEjected([0.7, 0.1, 0.1, 0.1])
 
@@ -119,7 +119,7 @@ test('X6: failures common to all endpoints eject none, but a clearly worse endpo
   assert.ok(worse > 0.8 && worse < 1.1, `${worse} of four`)
 })
 
-test('X6: an endpoint that returns while all endpoints are failing is not ejected again', () => {
+test('common-failures-eject-nothing: an endpoint that returns while all endpoints are failing is not ejected again', () => {
   const detector = createDetector(2)
   assert.deepEqual(fail(detector, 'endpoint 0', 5, 0).at(-1), true)
   fail(detector, 'endpoint 1', 20, 500)
@@ -128,7 +128,7 @@ test('X6: an endpoint that returns while all endpoints are failing is not ejecte
   assert.ok(detector.isEligible('endpoint 0', 2_000))
 })
 
-test('X2 and X3: an endpoint that fails right after returning is ejected for twice as long, up to 60 s', () => {
+test('ejection-needs-failures, ejection-period-backs-off: an endpoint that fails right after returning is ejected for twice as long, up to 60 s', () => {
   const detector = createDetector(2)
   fail(detector, 'endpoint 0', 5, 0)
   const lengths: number[] = []
@@ -143,7 +143,7 @@ test('X2 and X3: an endpoint that fails right after returning is ejected for twi
   assert.deepEqual(lengths, [1_000, 2_000, 4_000, 8_000, 16_000, 32_000, 60_000, 60_000])
 })
 
-test('X3: the ejection duration resets after a minute without an ejection', () => {
+test('ejection-period-backs-off: the ejection duration resets after a minute without an ejection', () => {
   const detector = createDetector(2)
   fail(detector, 'endpoint 0', 5, 0)
   fail(detector, 'endpoint 0', 1, 1_000)
@@ -155,7 +155,7 @@ test('X3: the ejection duration resets after a minute without an ejection', () =
   assert.equal(detector.isEligible('endpoint 0', 64_001), true)
 })
 
-test('X2: the failures that ejected an endpoint do not count again after its return', () => {
+test('ejection-needs-failures: the failures that ejected an endpoint do not count again after its return', () => {
   const detector = createDetector(2)
   fail(detector, 'endpoint 0', 5, 0)
   for (let good = 0; good < 4; good += 1)
@@ -164,7 +164,7 @@ test('X2: the failures that ejected an endpoint do not count again after its ret
   assert.deepEqual(fail(detector, 'endpoint 0', 1, 1_000), [false])
 })
 
-test('X4: a call that started before the endpoint returned does not eject it again', () => {
+test('calls-before-return-are-ignored: a call that started before the endpoint returned does not eject it again', () => {
   const detector = createDetector(2)
   fail(detector, 'endpoint 0', 5, 0)
 
@@ -174,7 +174,7 @@ test('X4: a call that started before the endpoint returned does not eject it aga
   assert.equal(detector.record({ ...late, beganMs: 1_000 }, middle), true)
 })
 
-test('X5: ejected endpoints are used again when too few healthy ones remain', () => {
+test('panic-makes-all-eligible: ejected endpoints are used again when too few healthy ones remain', () => {
   const detector = createDetector(4)
   fail(detector, 'endpoint 0', 5, 0)
   fail(detector, 'endpoint 1', 5, 0)

@@ -8,20 +8,20 @@
  * some responses are better than none.
  *
  * Invariants:
- *   X1. After an ejection, at most floor(ejectedRatioMax · endpoints) are ejected: none of 1, 1 of
- *       2 or 3, and 2 of 4 or 5.
- *   X2. An endpoint is ejected only if it failed `consecutiveMax` times in a row, had a success
- *       rate below `successMin` over at least `callsMin` calls in the last ten seconds, or failed
- *       its first call after an ejection.
- *   X3. An ejection lasts min(ejectMsMax, ejectMs · 2^n) ± 50%, where n counts earlier ejections.
- *       The count resets once the endpoint has been back for `ejectMsMax`.
- *   X4. A call that started before the endpoint returned is ignored.
- *   X5. While the fraction of endpoints in service is below `panicThreshold`, all endpoints are
- *       eligible. They also are while each one in service has failed `consecutiveMax` times in a
- *       row, because X1 keeps those in service, and an ejected one may have recovered.
- *   X6. Failures common to all endpoints, such as those of a shared dependency, eject none of them.
- *       While the others are also failing, ejection requires more consecutive failures, or more
- *       than twice their failure rate.
+ *   ejections-are-bounded: After an ejection, at most floor(ejectedRatioMax · endpoints) are ejected: none of 1, 1 of 2
+ *     or 3, and 2 of 4 or 5.
+ *   ejection-needs-failures: An endpoint is ejected only if it failed `consecutiveMax` times in a row, had a success
+ *     rate below `successMin` over at least `callsMin` calls in the last ten seconds, or failed its first call after an
+ *     ejection.
+ *   ejection-period-backs-off: An ejection lasts min(ejectMsMax, ejectMs · 2^n) ± 50%, where n counts earlier
+ *     ejections. The count resets once the endpoint has been back for `ejectMsMax`.
+ *   calls-before-return-are-ignored: A call that started before the endpoint returned is ignored.
+ *   panic-makes-all-eligible: While the fraction of endpoints in service is below `panicThreshold`, all endpoints are
+ *     eligible. They also are while each one in service has failed `consecutiveMax` times in a row, because
+ *     `ejections-are-bounded` keeps those in service, and an ejected one may have recovered.
+ *   common-failures-eject-nothing: Failures common to all endpoints, such as those of a shared dependency, eject none
+ *     of them. While the others are also failing, ejection requires more consecutive failures, or more than twice their
+ *     failure rate.
  *
  * Source: Envoy's outlier detection and Linkerd's failure accrual. The limit applies after the
  * ejection, not before it (in Envoy #27066, a limit of 67% ejected all three endpoints).
@@ -67,7 +67,7 @@ export interface EndpointCallResult {
 interface EndpointState {
   readonly counts: SlidingWindow
   consecutiveFailures: number
-  /** The number of recent ejections (n in X3). */
+  /** The number of recent ejections (n in ejection-period-backs-off). */
   ejections: number
   /** When the latest ejection ends or ended. */
   ejectedUntilMs: number

@@ -49,7 +49,7 @@ test('the estimate is close to the actual wait for any number of workers', () =>
   )
 })
 
-test('Q1: the estimate is 0 without queueing, and again ten seconds after the last queueing', () => {
+test('samples-measure-dequeue-gaps: the estimate is 0 without queueing, and again ten seconds after the last queueing', () => {
   const queue = new QueueDelayEstimator()
   const before = queue.expectedMs(50, 0)
 
@@ -64,7 +64,7 @@ test('Q1: the estimate is 0 without queueing, and again ten seconds after the la
   assert.equal(queue.expectedMs(10, 14_031), 0)
 })
 
-test('Q1: idle time does not count toward the dequeue interval', () => {
+test('samples-measure-dequeue-gaps: idle time does not count toward the dequeue interval', () => {
   const queue = new QueueDelayEstimator()
   queue.record({ waitedMs: 0, nowMs: 0 })
 
@@ -73,7 +73,7 @@ test('Q1: idle time does not count toward the dequeue interval', () => {
   assert.equal(queue.expectedMs(1, 5_024), 8)
 })
 
-test('Q5: one long wait is not a queue, and a queue is forgotten after as many requests do not wait', () => {
+test('estimate-needs-a-standing-queue: one long wait is not a queue, and a queue is forgotten after as many requests do not wait', () => {
   const one = new QueueDelayEstimator()
   one.record({ waitedMs: 0, nowMs: 0 })
   one.record({ waitedMs: 650, nowMs: 650 })
@@ -87,13 +87,13 @@ test('Q5: one long wait is not a queue, and a queue is forgotten after as many r
   assert.equal(queue.expectedMs(10, nowMs + 10), 0)
 })
 
-test('Q2: twice as many requests ahead doubles the estimate', () => {
+test('estimate-follows-queue-position: twice as many requests ahead doubles the estimate', () => {
   const { queue, nowMs } = simulateQueue(2, 10, 20)
 
   assert.equal(queue.expectedMs(20, nowMs), 2 * queue.expectedMs(10, nowMs))
 })
 
-test('Q3: requests that abandon the queue do not affect the estimate', () => {
+test('only-dequeued-requests-count: requests that abandon the queue do not affect the estimate', () => {
   const { queue, nowMs } = simulateQueue(2, 10, 200, (request) => request % 2 === 0)
 
   const estimatedMs = queue.expectedMs(20, nowMs)

@@ -6,15 +6,14 @@
  * abandon the queue.
  *
  * Invariants:
- *   Q1. A sample is the time between two dequeues while a request was waiting, so concurrent slow
- *       requests do not count as queueing. Without a sample in the last ten seconds, the estimate
- *       is 0.
- *   Q2. The estimate is proportional to the position in the queue.
- *   Q3. Only dequeued requests are counted. Requests that abandon the queue have no effect.
- *   Q4. Memory is fixed: four numbers.
- *   Q5. There is an estimate only while requests that waited outnumber those that did not by
- *       `SAMPLES_MIN`. Waiting behind one slow transaction is not a queue, and a drained queue is
- *       forgotten after as many requests as it had.
+ *   samples-measure-dequeue-gaps: A sample is the time between two dequeues while a request was waiting, so concurrent
+ *     slow requests do not count as queueing. Without a sample in the last ten seconds, the estimate is 0.
+ *   estimate-follows-queue-position: The estimate is proportional to the position in the queue.
+ *   only-dequeued-requests-count: Only dequeued requests are counted. Requests that abandon the queue have no effect.
+ *   queue-delay-memory-is-fixed: Memory is fixed: four numbers.
+ *   estimate-needs-a-standing-queue: There is an estimate only while requests that waited outnumber those that did not
+ *     by `SAMPLES_MIN`. Waiting behind one slow transaction is not a queue, and a drained queue is forgotten after as
+ *     many requests as it had.
  *
  * Source: Little's law.
  *

@@ -18,7 +18,7 @@ const step = fc.record({
   roll: fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),
 })
 
-test('Z1 to Z4: no call proceeds before every hold has expired or waits past its deadline', () => {
+test('no call proceeds before every hold has expired or waits past its deadline', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
       const hold = new RetryAfterHold({ holdMsMax: HOLD_MS_MAX, waitingMax: WAITING_MAX })
@@ -48,7 +48,7 @@ test('Z1 to Z4: no call proceeds before every hold has expired or waits past its
   )
 })
 
-test('Z1: a Retry-After of one year is capped at holdMsMax', () => {
+test('calls-wait-out-the-hold: a Retry-After of one year is capped at holdMsMax', () => {
   const hold = new RetryAfterHold({ holdMsMax: 30_000, waitingMax: 1 })
 
   hold.hold({ retryAfterMs: 365 * 86_400_000, nowMs: 5 })
@@ -56,7 +56,7 @@ test('Z1: a Retry-After of one year is capped at holdMsMax', () => {
   assert.deepEqual([hold.remainingMs(30_004), hold.remainingMs(30_005)], [1, 0])
 })
 
-test('Z2: a later, shorter Retry-After does not shorten an existing hold', () => {
+test('holds-never-shorten: a later, shorter Retry-After does not shorten an existing hold', () => {
   const hold = new RetryAfterHold({ holdMsMax: 30_000, waitingMax: 1 })
 
   hold.hold({ retryAfterMs: 5_000, nowMs: 0 })

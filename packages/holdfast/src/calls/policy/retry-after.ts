@@ -6,10 +6,10 @@
  * with enough time left wait for the hold to end, and the others fail immediately.
  *
  * Invariants:
- *   Z1. No call proceeds until every `Retry-After`, capped at `holdMsMax`, has elapsed.
- *   Z2. A later, shorter `Retry-After` does not shorten an existing hold.
- *   Z3. A call either finishes waiting before its deadline or is rejected immediately.
- *   Z4. At most `waitingMax` calls wait, and each calls `leave` exactly once.
+ *   calls-wait-out-the-hold: No call proceeds until every `Retry-After`, capped at `holdMsMax`, has elapsed.
+ *   holds-never-shorten: A later, shorter `Retry-After` does not shorten an existing hold.
+ *   hold-fits-deadline-or-rejects: A call either finishes waiting before its deadline or is rejected immediately.
+ *   held-calls-are-bounded: At most `waitingMax` calls wait, and each calls `leave` exactly once.
  *
  * A call must check again after waiting, because the hold may have been extended. Waits have
  * jitter, like retries, so that the calls do not all resume at the same time.
@@ -73,7 +73,7 @@ export class RetryAfterHold {
 
   /** Unregisters a waiting call. */
   leave(): void {
-    assert(this.#waiting > 0, 'Z4: leave() was called, but no call is waiting')
+    assert(this.#waiting > 0, 'held-calls-are-bounded: leave() was called, but no call is waiting')
     this.#waiting -= 1
   }
 }

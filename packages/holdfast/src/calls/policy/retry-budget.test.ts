@@ -9,7 +9,7 @@ const event = fc.oneof(
   { weight: 5, arbitrary: fc.record({ what: fc.constant('retry'), ms: fc.constant(0) }) },
 )
 
-test('B1 and B2: in any interval, retries are limited by the burst, the successes and the timed refill', () => {
+test('balance-is-bounded, retries-follow-successes: in any interval, retries are limited by the burst, the successes and the timed refill', () => {
   fc.assert(
     fc.property(fc.array(event, { maxLength: 300 }), fc.nat(), (events, cut) => {
       let nowMs = 7
@@ -32,7 +32,7 @@ test('B1 and B2: in any interval, retries are limited by the burst, the successe
   )
 })
 
-test('B2: the bound is reached, so the budget is no stricter than documented', () => {
+test('retries-follow-successes: the bound is reached, so the budget is no stricter than documented', () => {
   const budget = new RetryBudget({}, 0)
   let retries = 0
   while (budget.tryWithdraw(0)) retries += 1
@@ -44,7 +44,7 @@ test('B2: the bound is reached, so the budget is no stricter than documented', (
   assert.equal(retries, 110)
 })
 
-test('B3: a failed withdrawal costs nothing', () => {
+test('refused-retry-costs-nothing: a failed withdrawal costs nothing', () => {
   const budget = new RetryBudget({ retriesMax: 1, refillIntervalMs: Number.POSITIVE_INFINITY }, 0)
   budget.tryWithdraw(0)
   for (let success = 0; success < 9; success += 1) budget.deposit()

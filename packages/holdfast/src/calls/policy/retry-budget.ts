@@ -6,10 +6,10 @@
  * amplifying the load.
  *
  * Invariants:
- *   B1. 0 ≤ balance ≤ balanceMax, where balanceMax = retriesMax · callsPerRetry.
- *   B2. In any interval, retries ≤ retriesMax + successes / callsPerRetry + interval /
- *       refillIntervalMs.
- *   B3. A failed withdrawal costs nothing. Only successes and elapsed time add tokens.
+ *   balance-is-bounded: 0 ≤ balance ≤ balanceMax, where balanceMax = retriesMax · callsPerRetry.
+ *   retries-follow-successes: In any interval, retries ≤ retriesMax + successes / callsPerRetry + interval /
+ *     refillIntervalMs.
+ *   refused-retry-costs-nothing: A failed withdrawal costs nothing. Only successes and elapsed time add tokens.
  *
  * Refilling over time is a trade-off. Finagle's reserve of ten retries per second becomes a
  * thousand per second with a hundred clients. Without any refill, however, an empty bucket can be

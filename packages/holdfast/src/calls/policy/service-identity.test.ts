@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { describeInvalidIdentities, ServiceIdentities } from './service-identity.ts'
 
-test('I1: only the exact identity of a name maps to that name', () => {
+test('one-identity-per-service: only the exact identity of a name maps to that name', () => {
   const identities = new ServiceIdentities({
     identity: 'spiffe://shop.test/ns/{service:kebab}/sa/{service:kebab}',
     identities: { ledger: 'spiffe://shop.test/ns/finance/sa/books' },

@@ -2,8 +2,8 @@
  * Maps service names to the identities in their certificates, and back.
  *
  * Invariants:
- *   I1. `nameOf(id)` returns a name only if `idOf(name)` is exactly `id`, so a service has one
- *       identity and nothing is normalized.
+ *   one-identity-per-service: `nameOf(id)` returns a name only if `idOf(name)` is exactly `id`, so a service has one
+ *     identity and nothing is normalized.
  *
  * Rejected: wildcards, such as any namespace. Anyone who could create a namespace could then create
  * the identity of any service.

@@ -8,7 +8,7 @@ const steps = fc.array(
   { maxLength: 200 },
 )
 
-test('S1: an event counts for between (slices - 1) and slices times the slice duration', () => {
+test('events-expire-with-their-slice: an event counts for between (slices - 1) and slices times the slice duration', () => {
   fc.assert(
     fc.property(steps, fc.integer({ min: -5_000, max: 5_000 }), (events, startMs) => {
       const counts = new SlidingWindow({ slices: 4, sliceMs: 100, columns: 3 })
@@ -29,7 +29,7 @@ test('S1: an event counts for between (slices - 1) and slices times the slice du
   )
 })
 
-test('S1: events expire without further traffic', () => {
+test('events-expire-with-their-slice: events expire without further traffic', () => {
   const counts = new SlidingWindow({ slices: 10, sliceMs: 1_000, columns: 1 })
   counts.at(500).add(0)
 
@@ -38,7 +38,7 @@ test('S1: events expire without further traffic', () => {
   assert.equal(counts.at(3_600_000).total(0), 0)
 })
 
-test('S3: a clock that moves backward neither expires nor restores events', () => {
+test('backward-clock-changes-no-count: a clock that moves backward neither expires nor restores events', () => {
   const counts = new SlidingWindow({ slices: 2, sliceMs: 100, columns: 1 })
   counts.at(1_000).add(0)
   counts.at(1_150).add(0)

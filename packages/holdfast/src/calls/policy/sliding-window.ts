@@ -5,10 +5,10 @@
  * survive a long idle period.
  *
  * Invariants:
- *   S1. An event counts while its slice is one of the last `slices`: for more than (slices − 1) ·
- *       sliceMs and at most slices · sliceMs.
- *   S2. Memory is fixed at construction: slices · columns counters.
- *   S3. A clock that stops or moves backward neither expires nor restores events.
+ *   events-expire-with-their-slice: An event counts while its slice is one of the last `slices`: for more than (slices
+ *     − 1) · sliceMs and at most slices · sliceMs.
+ *   sliding-window-memory-is-fixed: Memory is fixed at construction: slices · columns counters.
+ *   backward-clock-changes-no-count: A clock that stops or moves backward neither expires nor restores events.
  *
  * Source: the bucket ring of Linkerd's failure accrual.
  *

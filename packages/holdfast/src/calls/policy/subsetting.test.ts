@@ -12,7 +12,7 @@ const input = fc.record({
   seed: fc.nat(),
 })
 
-test('S1: the subset has up to endpointsMax endpoints, in their original order', () => {
+test('subset-size-is-fixed: the subset has up to endpointsMax endpoints, in their original order', () => {
   fc.assert(
     fc.property(input, ({ size, ...options }) => {
       const all = fleet(size)
@@ -27,7 +27,7 @@ test('S1: the subset has up to endpointsMax endpoints, in their original order',
   )
 })
 
-test('S2: removing one endpoint adds at most one other to the subset', () => {
+test('subset-is-stable: removing one endpoint adds at most one other to the subset', () => {
   fc.assert(
     fc.property(input, fc.nat(), ({ size, ...options }, removed) => {
       const all = fleet(size + 1)

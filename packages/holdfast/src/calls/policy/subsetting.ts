@@ -7,9 +7,9 @@
  * the same load.
  *
  * Invariants:
- *   S1. The subset has min(endpoints, `endpointsMax`) endpoints, in their original order.
- *   S2. The subset depends only on the addresses and the seed. Adding or removing one instance
- *       changes at most one other member.
+ *   subset-size-is-fixed: The subset has min(endpoints, `endpointsMax`) endpoints, in their original order.
+ *   subset-is-stable: The subset depends only on the addresses and the seed. Adding or removing one instance changes at
+ *     most one other member.
  *
  * Source: rendezvous hashing (Thaler and Ravishankar, 1998), as in gRPC proposal A68.
  *

@@ -6,11 +6,11 @@
  * sort by age. Generated clients implement the same rules. ADR 0092 has the rejected alternatives.
  *
  * Invariants:
- *   R1. A receipt leaves a set only if its event was applied, if it has expired, or if the set gets a
- *       placeholder for the same reader that is at least as young.
- *   R2. A placeholder matches no inbox row, so its reader reports stale data until it expires.
- *       A caller that may have written without getting receipts has one for every reader.
- *   R3. A response lists additions and removals, so concurrent responses can arrive in any order.
+ *   receipts-are-never-silently-dropped: A receipt leaves a set only if its event was applied, if it has expired, or if
+ *     the set gets a placeholder for the same reader that is at least as young.
+ *   placeholder-means-stale: A placeholder matches no inbox row, so its reader reports stale data until it expires. A
+ *     caller that may have written without getting receipts has one for every reader.
+ *   receipt-changes-commute: A response lists additions and removals, so concurrent responses can arrive in any order.
  */
 import { hash } from 'node:crypto'
 import { RECEIPT_LIFETIME_MS } from '../../core/jobs/receipts.ts'
@@ -87,7 +87,10 @@ export function isPlaceholder(receipt: string): boolean {
   return receipt === toPlaceholder(receipt)
 }
 
-/** Keeps the youngest receipts, by default as many as one response can add, and replaces the rest (R1). */
+/**
+ * Keeps the youngest receipts, by default as many as one response can add, and replaces the rest
+ * (receipts-are-never-silently-dropped).
+ */
 export function compactReceipts(
   receipts: readonly string[],
   countMax: number = ADDED_MAX,

@@ -3,11 +3,12 @@
  * or a standalone client. Generated clients implement the same rules.
  *
  * Invariants:
- *   N1. A service reports a position only if it supersedes the one that the request carried. The
- *       report therefore replaces that entry, even if it is smaller, as it is after a failover.
- *   N2. If the entry has changed since the request was sent, the later position is kept.
- *   N3. `changes` contains no position that came from the caller. A forged position is therefore
- *       never returned, and cannot reach a cache that other users read.
+ *   reported-position-replaces-the-entry: A service reports a position only if it supersedes the one that the request
+ *     carried. The report therefore replaces that entry, even if it is smaller, as it is after a failover.
+ *   concurrent-reports-keep-later-position: If the entry has changed since the request was sent, the later position is
+ *     kept.
+ *   caller-positions-are-never-echoed: `changes` contains no position that came from the caller. A forged position is
+ *     therefore never returned, and cannot reach a cache that other users read.
  */
 import { ReceiptSet } from './receipts.ts'
 import { EMPTY_TOKEN, type Position, type PositionToken, TOKEN_ENTRIES_MAX } from './token.ts'

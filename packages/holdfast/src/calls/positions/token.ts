@@ -6,8 +6,8 @@
  * is not signed, because it grants nothing: it only makes its own request wait, or fail.
  *
  * Invariants:
- *   K1. A token has at most `TOKEN_ENTRIES_MAX` entries, and its text at most 4,000 characters.
- *   K2. LSNs are compared only within one cluster and timeline.
+ *   token-size-is-bounded: A token has at most `TOKEN_ENTRIES_MAX` entries, and its text at most 4,000 characters.
+ *   lsns-compare-within-one-timeline: LSNs are compared only within one cluster and timeline.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 
@@ -69,7 +69,7 @@ export function formatToken(token: PositionToken): string {
   ).join(',')
 }
 
-/** True if the LSNs of the two positions can be compared (K2). */
+/** True if the LSNs of the two positions can be compared (lsns-compare-within-one-timeline). */
 export function isSameTimeline(one: WalPosition, other: WalPosition): boolean {
   return one.cluster === other.cluster && one.timeline === other.timeline
 }

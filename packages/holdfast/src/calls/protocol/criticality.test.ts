@@ -15,7 +15,7 @@ import {
   readUserPriority,
 } from './criticality.ts'
 
-test('R1, R2: criticality can only be lowered, is validated, and gives one level per trace', () => {
+test('criticality-never-rises, one-priority-level-per-trace: criticality can only be lowered, is validated, and gives one level per trace', () => {
   assert.equal(lowerCriticality('critical', 'sheddable'), 'sheddable')
   assert.equal(lowerCriticality('critical-plus', 'critical'), 'critical')
   assert.equal(lowerCriticality(undefined, 'critical-plus'), 'critical-plus')
@@ -45,7 +45,7 @@ test('outgoing calls inherit the criticality and user priority of the request', 
   assert.equal(shop.network.sent[0]?.headers['holdfast-criticality'], 'sheddable;u=37')
 })
 
-test('R2: all calls for one user share a priority for an hour, and the user name is not sent', async () => {
+test('one-priority-level-per-trace: all calls for one user share a priority for an hour, and the user name is not sent', async () => {
   const { world, call } = await startScripted(json(200, { authId: 'a1' }))
   const sentHeader = async (user: string): Promise<string | undefined> => {
     await world.run(call(pay.authorize, charge, { user }))

@@ -7,11 +7,10 @@
  * is therefore inherited, and an edge or header can lower it but never raise it.
  *
  * Invariants:
- *   R1. The criticality of a call is never higher than that of the work that made it.
- *   R2. All calls of one trace have the same priority level, so they are admitted or shed together.
- *       If each of a task's four calls were admitted independently with probability 1/2, only one
- *       task in 16 would complete. If the caller names a user, all calls for that user have the
- *       same level for an hour.
+ *   criticality-never-rises: The criticality of a call is never higher than that of the work that made it.
+ *   one-priority-level-per-trace: All calls of one trace have the same priority level, so they are admitted or shed
+ *     together. If each of a task's four calls were admitted independently with probability 1/2, only one task in 16
+ *     would complete. If the caller names a user, all calls for that user have the same level for an hour.
  *
  * Based on Google SRE, chapter 21. The levels within a class come from DAGOR (Zhou et al., SoCC
  * 2018).

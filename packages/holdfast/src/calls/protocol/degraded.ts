@@ -3,9 +3,9 @@
  * data.
  *
  * Invariants:
- *   G1. If several degradations apply, the worst is reported. A fallback is worse than stale data,
- *       which was correct at one time.
- *   G2. Any other header value is ignored.
+ *   worst-degradation-is-reported: If several degradations apply, the worst is reported. A fallback is worse than stale
+ *     data, which was correct at one time.
+ *   unknown-degradations-are-ignored: Any other header value is ignored.
  *
  * Based on the `Age` header of RFC 9111, in whole seconds, and on `Warning` code 110, which caches
  * use to mark stale responses.

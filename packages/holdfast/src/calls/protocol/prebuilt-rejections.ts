@@ -5,10 +5,10 @@
  * JSON for each one would cost more than all earlier stages together, and would add no information.
  *
  * Invariants:
- *   F1. A prebuilt rejection has the same bytes as the problem document for the same error, because
- *       one function writes both.
- *   F2. The body contains nothing that is specific to a request. Each response has its own headers
- *       for such values, and the trace ID is in `traceparent`.
+ *   prebuilt-bytes-match-problem-document: A prebuilt rejection has the same bytes as the problem document for the same
+ *     error, because one function writes both.
+ *   prebuilt-body-is-request-independent: The body contains nothing that is specific to a request. Each response has
+ *     its own headers for such values, and the trace ID is in `traceparent`.
  */
 import type { Code } from '../../core/base/errors/code.ts'
 import { HoldfastError, type HoldfastErrorOptions } from '../../core/base/errors/error.ts'

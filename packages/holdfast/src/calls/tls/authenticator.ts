@@ -2,11 +2,12 @@
  * Identifies the peers of TLS connections, and closes the connections that are no longer trusted.
  *
  * Invariants:
- *   A1. A connection is admitted only if OpenSSL verified it in a full handshake, its chain is
- *       trusted by the current CAs, and its SPIFFE ID belongs to this system.
- *   A2. `review` destroys every connection whose peer has expired or lost its CA, and no other.
- *   A3. `review` retires every connection that was made with a previous certificate of ours, so
- *       that it is replaced before the peer stops trusting that certificate.
+ *   only-verified-peers-are-admitted: A connection is admitted only if OpenSSL verified it in a full handshake, its
+ *     chain is trusted by the current CAs, and its SPIFFE ID belongs to this system.
+ *   untrusted-peers-are-disconnected: `review` destroys every connection whose peer has expired or lost its CA, and no
+ *     other.
+ *   old-certificate-connections-are-retired: `review` retires every connection that was made with a previous
+ *     certificate of ours, so that it is replaced before the peer stops trusting that certificate.
  */
 import type { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'

@@ -2,13 +2,12 @@
  * Loads a certificate, its key and the trusted CAs from files, and reloads them when they change.
  *
  * Invariants:
- *   C1. The pair in use was complete, matching, of the expected identity, usable by a client and a
- *       server, and trusted when it was loaded. Anything else leaves the previous pair in use and
- *       is reported.
- *   C2. A change is applied only after two consecutive reads agree. A file that is cut off between
- *       two certificates looks valid, and a certificate and its key are not written at once.
- *   C3. The CAs are reloaded independently of the pair, so a broken pair cannot delay the removal
- *       of a CA.
+ *   only-valid-pairs-are-loaded: The pair in use was complete, matching, of the expected identity, usable by a client
+ *     and a server, and trusted when it was loaded. Anything else leaves the previous pair in use and is reported.
+ *   reload-needs-two-equal-reads: A change is applied only after two consecutive reads agree. A file that is cut off
+ *     between two certificates looks valid, and a certificate and its key are not written at once.
+ *   authorities-reload-independently: The CAs are reloaded independently of the pair, so a broken pair cannot delay the
+ *     removal of a CA.
  *
  * Rejected: `fs.watch`, which misses Kubernetes' symlink swap and changes on network file systems.
  */

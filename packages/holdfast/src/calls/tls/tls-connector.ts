@@ -2,10 +2,10 @@
  * Opens mutual TLS connections to one service.
  *
  * Invariants:
- *   K1. A socket is returned only after the server has proven that it is the callee, so no request
- *       reaches another service that has taken over the address.
- *   K2. The connection uses TLS whatever the scheme of the origin, because service discovery
- *       returns addresses as `http://` origins.
+ *   server-proves-it-is-callee: A socket is returned only after the server has proven that it is the callee, so no
+ *     request reaches another service that has taken over the address.
+ *   tls-ignores-the-scheme: The connection uses TLS whatever the scheme of the origin, because service discovery
+ *     returns addresses as `http://` origins.
  */
 import { isIP } from 'node:net'
 import { connect } from 'node:tls'

@@ -2,11 +2,11 @@
  * The `Network` of one service or client that authenticates with mutual TLS.
  *
  * Invariants:
- *   M1. A request to a service is sent over mutual TLS or not at all. Other requests use ordinary
- *       HTTP or HTTPS, and never present the certificate.
- *   M2. A changed file takes effect within three intervals, and an expired or untrusted peer is
- *       disconnected within one more. A read that hangs does not delay the check for expiry.
- *   M3. Replacing a valid certificate with another valid one fails no request.
+ *   services-require-mutual-tls: A request to a service is sent over mutual TLS or not at all. Other requests use
+ *     ordinary HTTP or HTTPS, and never present the certificate.
+ *   certificate-changes-apply-promptly: A changed file takes effect within three intervals, and an expired or untrusted
+ *     peer is disconnected within one more. A read that hangs does not delay the check for expiry.
+ *   rotation-fails-no-request: Replacing a valid certificate with another valid one fails no request.
  */
 import type { RequestListener, Server } from 'node:http'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -134,7 +134,7 @@ class TlsNetwork implements MutualTlsNetwork {
     const { callee } = request
     if (this.#isClosed) return rejectAsNotSent('the network was closed')
     if (callee !== undefined) return this.#poolOf(callee).send(origin, request)
-    // M1: a wrapper around this network may have copied the request without its callee.
+    // services-require-mutual-tls: a wrapper around this network may have copied the request without its callee.
     if (request.headers[header.caller] !== undefined)
       return rejectAsNotSent('a request to a service must name its `callee`')
     return this.#external.send(origin, request)

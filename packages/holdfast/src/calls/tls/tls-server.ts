@@ -2,11 +2,12 @@
  * An HTTPS server that accepts only clients with an identity of this system.
  *
  * Invariants:
- *   T1. No request of a rejected client is parsed.
- *   T2. A handshake lasts at most `HANDSHAKE_MS_MAX`, however slowly the client sends.
- *   T3. At most `HANDSHAKES_MAX` handshakes are in progress. A further one evicts the oldest of the
- *       address that has the most, so stalled handshakes cannot lock out other clients.
- *   T4. Sessions are never resumed, because resumption skips the verification of the certificate.
+ *   rejected-clients-are-never-parsed: No request of a rejected client is parsed.
+ *   handshake-time-is-bounded: A handshake lasts at most `HANDSHAKE_MS_MAX`, however slowly the client sends.
+ *   handshake-count-is-bounded: At most `HANDSHAKES_MAX` handshakes are in progress. A further one evicts the oldest of
+ *     the address that has the most, so stalled handshakes cannot lock out other clients.
+ *   tls-sessions-are-never-resumed: Sessions are never resumed, because resumption skips the verification of the
+ *     certificate.
  */
 import { constants } from 'node:crypto'
 import type { Server, ServerOptions } from 'node:https'
@@ -29,7 +30,9 @@ export interface HandshakeLimits {
 const HANDSHAKE_MS_MAX = 5_000
 const HANDSHAKES_MAX = 1_024
 
-/** T4: without tickets, a session can be resumed only from a cache, and the server has none. */
+/**
+ * tls-sessions-are-never-resumed: without tickets, a session can be resumed only from a cache, and the server has none.
+ */
 const secureOptions = constants.SSL_OP_NO_TICKET
 
 /** A handshake in progress. */
@@ -87,7 +90,7 @@ export function createTlsServer(
       return
     }
     verifiedPeers.set(socket, peer)
-    // T1: the HTTP parser is attached only now.
+    // rejected-clients-are-never-parsed: the HTTP parser is attached only now.
     for (const listener of httpListeners) Reflect.apply(listener, server, [socket])
   })
   server.prependListener('tlsClientError', (error: NodeJS.ErrnoException, socket: TLSSocket) => {

@@ -62,7 +62,7 @@ test('the result is the same Response object that fetch returned, and its body i
   assert.deepEqual(await response.json(), { rate: 7 })
 })
 
-test('F1: a request is retried only if its method is idempotent or it has an idempotency key', async () => {
+test('fetch-retries-only-repeatable-requests: a request is retried only if its method is idempotent or it has an idempotency key', async () => {
   const key = { 'Idempotency-Key': '"k1"' }
   const requests: readonly [RequestInit, attempts: number][] = [
     [{ method: 'GET' }, 2],
@@ -86,7 +86,7 @@ test('F1: a request is retried only if its method is idempotent or it has an ide
   }
 })
 
-test('F2: a stalled body fails at the deadline, and an oversized body fails at the size limit', async () => {
+test('fetch-reads-the-whole-body: a stalled body fails at the deadline, and an oversized body fails at the size limit', async () => {
   const world = new ManualWorld()
   const { send: long } = scripted(world, [endless], {
     maxResponseBytes: 10_000,
@@ -102,7 +102,7 @@ test('F2: a stalled body fails at the deadline, and an oversized body fails at t
   assert.equal(world.clock.monotonicMs() - startedMs, 1_000)
 })
 
-test('F3: an error status is returned as a response, and Retry-After is respected', async () => {
+test('last-response-is-returned: an error status is returned as a response, and Retry-After is respected', async () => {
   const world = new ManualWorld()
   const { send, requests } = scripted(world, [
     responds(404),
@@ -120,7 +120,7 @@ test('F3: an error status is returned as a response, and Retry-After is respecte
   )
 })
 
-test('F3: if the first response to a write was lost, a later rejection is reported as unknown', async () => {
+test('last-response-is-returned: if the first response to a write was lost, a later rejection is reported as unknown', async () => {
   const world = new ManualWorld()
   const write = { method: 'PUT', body: '{}', headers: { 'if-match': 'v1' } }
   const lost = scripted(world, [fails('ECONNRESET'), responds(412)])
@@ -139,7 +139,7 @@ test('F3: if the first response to a write was lost, a later rejection is report
   assert.equal((await world.run(read.send(RATES_URL))).status, 404)
 })
 
-test('F4: a refused connection counts as not sent only if no redirect could have been followed', async () => {
+test('redirects-make-sending-uncertain: a refused connection counts as not sent only if no redirect could have been followed', async () => {
   for (const [redirect, effect] of [
     ['follow', 'unknown'],
     ['manual', 'none'],
@@ -218,7 +218,7 @@ test('the error message includes the cause of a connection failure, not only "fe
 /** Validates its arguments as strictly as the real `fetch`. */
 const strict: Fetch = async (input, init) => new Response(new Request(input, init).url)
 
-test('F5: an invalid request fails as it does without the wrapper, and never opens the circuit breaker', async () => {
+test('invalid-requests-fail-as-usual: an invalid request fails as it does without the wrapper, and never opens the circuit breaker', async () => {
   const world = new ManualWorld()
   const used = new Request(RATES_URL, { method: 'PUT', body: 'x' })
   await used.text()
@@ -236,7 +236,7 @@ test('F5: an invalid request fails as it does without the wrapper, and never ope
   assert.equal(await response.text(), RATES_URL)
 })
 
-test('F5: a lost connection is retried even if only the wrapped function can resolve the URL', async () => {
+test('invalid-requests-fail-as-usual: a lost connection is retried even if only the wrapped function can resolve the URL', async () => {
   const world = new ManualWorld()
   const { send, requests } = scripted(world, [fails('ECONNRESET'), responds(200)])
 

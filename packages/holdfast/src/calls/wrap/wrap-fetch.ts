@@ -5,18 +5,17 @@
  * option is therefore the deadline, and the wrapper is a drop-in replacement for `fetch`.
  *
  * Invariants:
- *   F1. A request is retried only if its method is idempotent (RFC 9110, 9.2.2) or it has an
- *       `Idempotency-Key`, and only if its body can be sent again. A stream or async iterable
- *       cannot.
- *   F2. A response body is read completely within the deadline and the size limit. Otherwise the
- *       attempt fails.
- *   F3. If the last attempt got a response, it is returned whatever its status. Otherwise a
- *       HoldfastError is thrown. It is also thrown if an earlier attempt of a write got no
- *       response, because a later rejection does not show whether that attempt took effect.
- *   F4. A failure to connect counts as not sent only if redirects are not followed. Otherwise the
- *       request may have reached a server that redirected it to the unreachable one.
- *   F5. An invalid request, such as one with a relative URL, fails as it does without the wrapper
- *       and does not count against the upstream.
+ *   fetch-retries-only-repeatable-requests: A request is retried only if its method is idempotent (RFC 9110, 9.2.2) or
+ *     it has an `Idempotency-Key`, and only if its body can be sent again. A stream or async iterable cannot.
+ *   fetch-reads-the-whole-body: A response body is read completely within the deadline and the size limit. Otherwise
+ *     the attempt fails.
+ *   last-response-is-returned: If the last attempt got a response, it is returned whatever its status. Otherwise a
+ *     HoldfastError is thrown. It is also thrown if an earlier attempt of a write got no response, because a later
+ *     rejection does not show whether that attempt took effect.
+ *   redirects-make-sending-uncertain: A failure to connect counts as not sent only if redirects are not followed.
+ *     Otherwise the request may have reached a server that redirected it to the unreachable one.
+ *   invalid-requests-fail-as-usual: An invalid request, such as one with a relative URL, fails as it does without the
+ *     wrapper and does not count against the upstream.
  */
 import { classifyHttpError } from '../client/classify-http-error.ts'
 import { classifyResponse } from '../../core/http/retry-hints.ts'

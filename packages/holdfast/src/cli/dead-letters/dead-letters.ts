@@ -2,8 +2,9 @@
  * The `holdfast dead-letters` commands, which list, inspect, redrive and skip dead-lettered events.
  *
  * Invariants:
- *   D1. Without `--yes`, a command changes nothing and only prints what it would do.
- *   D2. Every change is recorded with its author and reason, and `dead-letters history` shows it.
+ *   changes-need-confirmation: Without `--yes`, a command changes nothing and only prints what it would do.
+ *   dead-letter-changes-are-recorded: Every change is recorded with its author and reason, and `dead-letters history`
+ *     shows it.
  */
 import { formatHistory } from '../format-history.ts'
 import {

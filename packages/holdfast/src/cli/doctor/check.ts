@@ -2,8 +2,9 @@
  * The result of one check of `holdfast doctor`, and how a check is run.
  *
  * Invariants:
- *   K1. A check passes only on evidence. One that cannot finish is unknown.
- *   K2. Only the text of a `HoldfastError` is reported, because other errors may quote a secret.
+ *   doctor-passes-only-on-evidence: A check passes only on evidence. One that cannot finish is unknown.
+ *   doctor-hides-foreign-error-text: Only the text of a `HoldfastError` is reported, because other errors may quote a
+ *     secret.
  */
 import { isError } from '../../core/base/errors/is-error.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
@@ -36,7 +37,7 @@ export const unknown = (detail: string, fix: string): Verdict => ({
   fix,
 })
 
-/** Converts an error to a verdict (K2). */
+/** Converts an error to a verdict (doctor-hides-foreign-error-text). */
 export function fromError(error: unknown, status: 'fail' | 'unknown'): Verdict {
   if (isHoldfastError(error)) return { status, detail: error.detail, fix: error.fix }
   const name = isError(error) ? error.name : 'an error'

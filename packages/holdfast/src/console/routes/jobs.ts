@@ -19,7 +19,7 @@ export const ATTEMPT: FieldMasks<FailedAttempt> = {
   stack: 'hide',
 }
 
-/** A reason has no payloads (Y4 in `wait-reasons.ts`). */
+/** A reason has no payloads (wait-reasons-omit-payloads in `wait-reasons.ts`). */
 export const WAIT_REASON: FieldMasks<WaitReason> = { kind: 'show', text: 'show', jobId: 'show' }
 
 /** What every user sees of a job. */

@@ -18,7 +18,7 @@ async function burst(length: number, fails: (index: number) => boolean) {
   return counts
 }
 
-test('Q1: a burst waits for as long as calls succeed', async () => {
+test('queued-calls-are-bounded: a burst waits for as long as calls succeed', async () => {
   assert.deepEqual(await burst(50_000, (index) => index % 100 === 0), {
     sent: 50_000,
     running: 0,
@@ -26,11 +26,11 @@ test('Q1: a burst waits for as long as calls succeed', async () => {
   })
 })
 
-test('Q2: an outage rejects the waiting calls without sending them', async () => {
+test('stall-rejects-waiting-calls: an outage rejects the waiting calls without sending them', async () => {
   assert.ok((await burst(1_000, () => true)).sent <= 35)
 })
 
-test('Q2: calls that wait behind a lock are not told that the database is unreachable', async () => {
+test('stall-rejects-waiting-calls: calls that wait behind a lock are not told that the database is unreachable', async () => {
   let nowMs = 0
   const queue = new CallQueue(1, { ...nodeClock, monotonicMs: () => nowMs })
   const locked = queue.run(async () => {

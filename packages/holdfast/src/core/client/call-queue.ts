@@ -5,8 +5,9 @@
  * its fixed timeout would reject the end of a large burst.
  *
  * Invariants:
- *   Q1. At most `concurrency` calls run, and at most `WAITING_MAX` wait. They start in order.
- *   Q2. Calls wait as long as others succeed. After `STALL_MS` without a success, the next failure rejects them all.
+ *   queued-calls-are-bounded: At most `concurrency` calls run, and at most `WAITING_MAX` wait. They start in order.
+ *   stall-rejects-waiting-calls: Calls wait as long as others succeed. After `STALL_MS` without a success, the next
+ *     failure rejects them all.
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import type { World } from '../base/world/world.ts'
@@ -29,7 +30,11 @@ export class CallQueue {
     this.#clock = clock
   }
 
-  /** Runs `call` in its turn. @throws HF_OVERLOADED (Q1), HF_DB_UNREACHABLE or HF_DB_LOCK_TIMEOUT (Q2) (effect none) */
+  /**
+   * Runs `call` in its turn.
+   * @throws HF_OVERLOADED (queued-calls-are-bounded), HF_DB_UNREACHABLE or HF_DB_LOCK_TIMEOUT
+   * (stall-rejects-waiting-calls) (effect none)
+   */
   async run<T>(call: () => Promise<T>): Promise<T> {
     if (this.#freePlaces > 0) this.#freePlaces -= 1
     else await this.#wait()

@@ -3,10 +3,11 @@
  * and the test kit differ only in their `Backend`.
  *
  * Invariants:
- *   H1. A call of `in(tx)` writes its work only in `tx`. Every other call commits by itself.
- *   H2. A call that would commit by itself is refused inside one of Holdfast's transactions, and in a workflow's
- *       function outside a step.
- *   H3. Telemetry reports only what is known to have committed, and so nothing of `in(tx)`.
+ *   in-writes-only-its-transaction: A call of `in(tx)` writes its work only in `tx`. Every other call commits by
+ *     itself.
+ *   self-committing-calls-are-refused: A call that would commit by itself is refused inside one of Holdfast's
+ *     transactions, and in a workflow's function outside a step.
+ *   telemetry-reports-only-commits: Telemetry reports only what is known to have committed, and so nothing of `in(tx)`.
  */
 import { assert } from '../base/errors/assert.ts'
 import { HoldfastError } from '../base/errors/error.ts'
@@ -321,7 +322,7 @@ async function open(
   }
 }
 
-/** H2. */
+/** See `self-committing-calls-are-refused`. */
 function assertMayCommit(): void {
   const { workflowScope, background } = currentContext() ?? {}
   if (workflowScope !== undefined && background === undefined)

@@ -2,8 +2,8 @@
  * The client of a process that runs no worker (ADR 0121).
  *
  * Invariants:
- *   K1. Nothing connects before the first call that needs a connection.
- *   K2. The client keeps the process alive only while one of its calls is in progress.
+ *   client-connects-lazily: Nothing connects before the first call that needs a connection.
+ *   idle-client-lets-process-exit: The client keeps the process alive only while one of its calls is in progress.
  */
 import { Socket } from 'node:net'
 import { HoldfastError } from '../base/errors/error.ts'

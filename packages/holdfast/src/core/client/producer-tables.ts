@@ -4,13 +4,16 @@
  * The check runs in the caller's own transaction, so a client whose tables are current needs no other connection.
  *
  * Invariants:
- *   R1. A client migrates as a worker does, under the same locks, but records no worker and no release.
- *   R2. It creates tables only in a database that has none, and never changes those in a service's own schema.
- *   R3. A transaction of the application waits for a migration for at most `WAIT_MS`, because a concurrent index
- *       build may be waiting for that transaction.
- *   R4. Only success is remembered.
- *   R5. Like a worker, a client refuses a database in which a write could commit apart from Holdfast's (`atomic-commit.ts`).
- *       On Citus, the tables count as current only if every write to them commits in two phases.
+ *   client-migrates-like-a-worker: A client migrates as a worker does, under the same locks, but records no worker and
+ *     no release.
+ *   client-creates-only-first-tables: It creates tables only in a database that has none, and never changes those in a
+ *     service's own schema.
+ *   transaction-migration-wait-is-bounded: A transaction of the application waits for a migration for at most
+ *     `WAIT_MS`, because a concurrent index build may be waiting for that transaction.
+ *   only-successful-checks-are-remembered: Only success is remembered.
+ *   client-requires-atomic-commit: Like a worker, a client refuses a database in which a write could commit apart from
+ *     Holdfast's (`atomic-commit.ts`). On Citus, the tables count as current only if every write to them commits in two
+ *     phases.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { nodeClock, nodeTimers } from '../base/world/node.ts'
@@ -128,7 +131,10 @@ export class ProducerTables {
     return { '~schema': migrated.schema, query: (text, params) => executor.query(text, params) }
   }
 
-  /** Implements R5, and returns `executor`. @throws HF_CONFIG_INVALID, HF_DB_* (effect none) */
+  /**
+   * Implements `client-requires-atomic-commit`, and returns `executor`.
+   * @throws HF_CONFIG_INVALID, HF_DB_* (effect none)
+   */
   async verify(executor: Executor, connections: Connections): Promise<Executor> {
     if (this.#verified.has(connections)) return executor
     if (await mayHaveNonAtomicWrites(executor)) {
@@ -198,7 +204,7 @@ function tablesFor(job: Subject['job']): readonly FeatureTables[] {
   return selectTables(WORK_TABLES, [job.workflow === undefined ? JOB_TABLES : WORKFLOW_TABLES])
 }
 
-/** Returns `undefined` if the database has no schema of Holdfast (R2). */
+/** Returns `undefined` if the database has no schema of Holdfast (client-creates-only-first-tables). */
 async function findExistingSchema(
   executor: Executor,
   job: Subject['job'],
@@ -221,7 +227,7 @@ async function identify(executor: Executor): Promise<string | undefined> {
   return (await executor.query<{ id: string }>(IDENTIFY, [])).rows[0]?.id
 }
 
-/** R3. The migration continues. */
+/** See `transaction-migration-wait-is-bounded`. The migration continues. */
 async function withinWait<T>(migrating: Promise<T>): Promise<T> {
   const { promise: expired, reject } = Promise.withResolvers<never>()
   const cancel = nodeTimers.after(WAIT_MS, () =>

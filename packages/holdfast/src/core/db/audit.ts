@@ -2,12 +2,12 @@
  * Writes and reads the audit log, which records what operators have changed (ADR 0077).
  *
  * Invariants:
- *   A1. A change never commits before its entry. An action with several transactions writes the
- *       entry in the first one that changes a database.
- *   A2. An action has one entry. All of its writes use the same ID, on every shard, and `readAudit`
- *       combines them.
- *   A3. An entry is kept for at least `AUDIT_RETENTION`. Each write deletes more expired entries
- *       than it adds, so the table is bounded without a background worker.
+ *   change-never-precedes-its-entry: A change never commits before its entry. An action with several transactions
+ *     writes the entry in the first one that changes a database.
+ *   one-audit-entry-per-action: An action has one entry. All of its writes use the same ID, on every shard, and
+ *     `readAudit` combines them.
+ *   audit-writes-delete-expired-entries: An entry is kept for at least `AUDIT_RETENTION`. Each write deletes more
+ *     expired entries than it adds, so the table is bounded without a background worker.
  */
 import { isOwnedSql } from './bucket-fence.ts'
 import type { Statement } from './connection.ts'
@@ -17,7 +17,7 @@ import type { Database } from './database.ts'
 export interface Operator {
   readonly actor: string
   readonly reason?: string | undefined
-  /** The UUID of the action's audit entry (A2). @defaultValue a new one for each write */
+  /** The UUID of the action's audit entry (one-audit-entry-per-action). @defaultValue a new one for each write */
   readonly entryId?: string | undefined
 }
 

@@ -2,15 +2,14 @@
  * The fence of a sharded service: the SQL that lets a transaction use a bucket only on its owner.
  *
  * Invariants:
- *   F1. A transaction that writes holds the bucket's shared lock from before it reads the ownership
- *       until it ends. Sealing takes the exclusive lock, so each write commits before the seal or is
- *       rejected.
- *   F2. Above read committed, the snapshot is older than the lock. The fence then also locks the
- *       ownership row, which raises a serialization failure if a seal has committed in between.
- *   F3. A read-only transaction uses one snapshot for the ownership and the data. It needs no lock,
- *       so it never delays a cut-over, and never sees a cleanup.
- *   F4. The fence is sent with BEGIN and raises an error, so it costs no round trip and no later
- *       statement of the pipeline runs.
+ *   writes-commit-before-the-seal: A transaction that writes holds the bucket's shared lock from before it reads the
+ *     ownership until it ends. Sealing takes the exclusive lock, so each write commits before the seal or is rejected.
+ *   old-snapshots-lock-ownership-row: Above read committed, the snapshot is older than the lock. The fence then also
+ *     locks the ownership row, which raises a serialization failure if a seal has committed in between.
+ *   reads-take-no-bucket-lock: A read-only transaction uses one snapshot for the ownership and the data. It needs no
+ *     lock, so it never delays a cut-over, and never sees a cleanup.
+ *   fence-is-sent-with-begin: The fence is sent with BEGIN and raises an error, so it costs no round trip and no later
+ *     statement of the pipeline runs.
  *
  * Rejected alternative: a row lock for every write. Shared row locks write WAL, and a stream of
  * them can starve the seal (ADR 0060).
@@ -37,7 +36,10 @@ export function isOwnedSql(bucket = 'bucket'): string {
     where held_bucket = ${bucket}) is not distinct from 'owned')`
 }
 
-/** Like `isOwnedSql`, for a statement that changes the rows. It also holds their buckets (F1). */
+/**
+ * Like `isOwnedSql`, for a statement that changes the rows. It also holds their buckets
+ * (writes-commit-before-the-seal).
+ */
 export function isHeldSql(bucket = 'bucket'): string {
   return `(${bucket} < 0 or hf.try_hold_bucket(${bucket}))`
 }

@@ -30,7 +30,7 @@ function setUp(poolSize = 10) {
   }
 }
 
-test('S1: each group leaves room for its neighbors', async () => {
+test('groups-stay-within-their-share: each group leaves room for its neighbors', async () => {
   const { flood } = setUp()
 
   const granted = [
@@ -45,18 +45,18 @@ test('S1: each group leaves room for its neighbors', async () => {
   assert.deepEqual(granted, [5, 1, 1, 1, 0, 3])
 })
 
-test('S1: transfers get half of the pool, also anonymous ones', async () => {
+test('groups-stay-within-their-share: transfers get half of the pool, also anonymous ones', async () => {
   const { flood } = setUp()
   assert.equal(await flood({ operation: 'export', isTransfer: true }), 5)
   assert.equal(await flood({ operation: 'export', account: 'acme', isTransfer: true }), 0)
   assert.equal(await flood({ operation: 'request', account: 'acme' }), 8)
 })
 
-test('S1: a pool of one connection admits every kind of work', async () => {
+test('groups-stay-within-their-share: a pool of one connection admits every kind of work', async () => {
   assert.equal(await setUp(1).flood({ kind: 'events', operation: 'a', account: 'acme' }), 1)
 })
 
-test('S3: a free place goes to the account that holds the fewest', async () => {
+test('fewest-connections-go-first: a free place goes to the account that holds the fewest', async () => {
   const { flood, running } = setUp()
   for (const account of ['evil', 'worse', 'acme'])
     await flood({ kind: 'workflows', operation: 'a', account })
@@ -84,7 +84,7 @@ test('a wait that times out names the limit, but not the account', async () => {
   })
 })
 
-test('S1, S3: an operation with a high concurrency leaves room for requests, and yields to its neighbors', async () => {
+test('groups-stay-within-their-share, fewest-connections-go-first: an operation with a high concurrency leaves room for requests, and yields to its neighbors', async () => {
   const { flood, running } = setUp()
   const workflow = { kind: 'workflows', operation: 'b' } as const
 

@@ -7,10 +7,10 @@
  * anonymous requests belong to no group.
  *
  * Invariants:
- *   S1. No group holds more than its part of the pool, which is at least one connection.
- *   S2. A transaction waits only while one of its groups is full.
- *   S3. A free place goes to the account that holds the fewest, then to the operation that holds the
- *       fewest, and then to the transaction that has waited longest.
+ *   groups-stay-within-their-share: No group holds more than its part of the pool, which is at least one connection.
+ *   only-full-groups-wait: A transaction waits only while one of its groups is full.
+ *   fewest-connections-go-first: A free place goes to the account that holds the fewest, then to the operation that
+ *     holds the fewest, and then to the transaction that has waited longest.
  *
  * Rejected alternative: fair queuing without limits. A request would still wait until a slow
  * transaction ends (ADR 0078).
@@ -60,9 +60,9 @@ const TRANSFERS: Group = { name: 'transfers', description: 'all uploads and down
 const ALL_BACKGROUND: Group = { name: 'all', description: 'all background work', ratio: 0.95 }
 
 /**
- * Returns the groups of a claim, in the order of S3. Each limit of background work is below that of
- * the group that contains it, so that a full group leaves room for its neighbors. An operation
- * that declares more than its part gives up that room, and its neighbors then depend on S3.
+ * Returns the groups of a claim, in the order of `fewest-connections-go-first`. Each limit of background work is below
+ * that of the group that contains it, so that a full group leaves room for its neighbors. An operation that declares
+ * more than its part gives up that room, and its neighbors then depend on `fewest-connections-go-first`.
  */
 function groupsOf(
   { operation, kind, account, concurrency = 0, isTransfer = false }: ShareClaim,
@@ -105,7 +105,7 @@ function count(groups: readonly Membership[], change: 1 | -1): void {
   for (const { usage } of groups) usage.held += change
 }
 
-/** The order of S3. */
+/** The order of `fewest-connections-go-first`. */
 function precedes(one: Waiter, other: Waiter): boolean {
   const difference = (index: number): number =>
     (one.groups[index]?.usage.held ?? 0) - (other.groups[index]?.usage.held ?? 0)
@@ -228,7 +228,10 @@ export class ConnectionShare {
 
   #timeoutError(groups: readonly Membership[], waitMs: number): HoldfastError {
     const full = groups.find(isFull)
-    assert(full !== undefined, 'S2: a transaction waits only while one of its groups is full')
+    assert(
+      full !== undefined,
+      'only-full-groups-wait: a transaction waits only while one of its groups is full',
+    )
     const limit = `${full.group.description} may use ${full.limit}`
     const isRequest = groups.every(({ group }) => group !== ALL_BACKGROUND)
     return new ConnectionWaitError(isRequest ? 'HF_OVERLOADED' : 'HF_DB_UNREACHABLE', {

@@ -5,12 +5,12 @@
  * these interfaces, and run unchanged on PGlite, on PostgreSQL and in the simulator.
  *
  * Invariants for every adapter (test/conformance/database):
- *   N1. Values are converted as in `pg`: bigint and numeric to strings, timestamps to `Date`, json
- *       to parsed values, and bytea to bytes.
- *   N2. A failed statement's error has the SQLSTATE in `code`, if there is one.
- *   N3. After `release({ broken: true })`, the connection is never reused and the server rolls back
- *       its open transaction.
- *   N4. Pipelined statements run in order, as if each were sent separately.
+ *   values-convert-as-in-pg: Values are converted as in `pg`: bigint and numeric to strings, timestamps to `Date`, json
+ *     to parsed values, and bytea to bytes.
+ *   errors-carry-their-sqlstate: A failed statement's error has the SQLSTATE in `code`, if there is one.
+ *   broken-connections-are-never-reused: After `release({ broken: true })`, the connection is never reused and the
+ *     server rolls back its open transaction.
+ *   pipelined-statements-keep-order: Pipelined statements run in order, as if each were sent separately.
  */
 import type { RowMode, Rows } from '../model/executor.ts'
 import type { WalState } from './wal-state.ts'

@@ -86,7 +86,7 @@ function createScriptedDatabase(reply: (text: string) => ScriptedOutcome) {
 const sqlError = (code: string): Error => Object.assign(new Error('driver message'), { code })
 const options = { timeoutMs: 1_000 }
 
-test('D1: the caller times out at the deadline if the database never responds', async () => {
+test('run-settles-by-the-deadline: the caller times out at the deadline if the database never responds', async () => {
   const stalled = Promise.withResolvers()
   const { connections, time, database } = createScriptedDatabase((text) =>
     text === 'slow' ? stalled.promise : 'ok',
@@ -103,7 +103,7 @@ test('D1: the caller times out at the deadline if the database never responds', 
   assert.deepEqual(
     connections.brokenOnRelease,
     [],
-    'D3: the connection is not released while the statement runs',
+    'connection-is-released-once: the connection is not released while the statement runs',
   )
   stalled.resolve(undefined)
   await setImmediate()
@@ -111,12 +111,12 @@ test('D1: the caller times out at the deadline if the database never responds', 
   assert.deepEqual(
     connections.brokenOnRelease,
     [false],
-    'D3: the connection is released after the rollback',
+    'connection-is-released-once: the connection is released after the rollback',
   )
   assert.equal(time.pending, 0)
 })
 
-test('D3: a connection whose statement never finishes is discarded', async () => {
+test('connection-is-released-once: a connection whose statement never finishes is discarded', async () => {
   const { connections, time, database } = createScriptedDatabase((text) =>
     text === 'slow' ? new Promise(() => {}) : 'ok',
   )
@@ -134,7 +134,7 @@ test('D3: a connection whose statement never finishes is discarded', async () =>
   assert.deepEqual(connections.statements, ['begin', 'slow'])
 })
 
-test('D2: a statement that is still queued at the deadline is never sent', async () => {
+test('late-statements-are-never-sent: a statement that is still queued at the deadline is never sent', async () => {
   const stalled = Promise.withResolvers()
   const { connections, time, database } = createScriptedDatabase((text) =>
     text === 'slow' ? stalled.promise : 'ok',
@@ -170,7 +170,7 @@ test('the timeouts are sent with BEGIN in one round trip', async () => {
   ])
 })
 
-test('A3: a connection lost before COMMIT has effect none and is discarded', async () => {
+test('failed-commit-may-be-unknown: a connection lost before COMMIT has effect none and is discarded', async () => {
   const { connections, database } = createScriptedDatabase((text) =>
     text === 'work' ? sqlError('08006') : 'ok',
   )
@@ -185,7 +185,7 @@ test('A3: a connection lost before COMMIT has effect none and is discarded', asy
 })
 
 for (const code of ['08006', '57P01', 'ECONNRESET', '']) {
-  test(`A3: a COMMIT that fails with '${code}' has effect unknown`, async () => {
+  test(`failed-commit-may-be-unknown: a COMMIT that fails with '${code}' has effect unknown`, async () => {
     const { database } = createScriptedDatabase((text) =>
       text === 'commit' ? sqlError(code) : 'ok',
     )
@@ -197,7 +197,7 @@ for (const code of ['08006', '57P01', 'ECONNRESET', '']) {
   })
 }
 
-test('A3: a COMMIT that the server rejects with a SQLSTATE has effect none', async () => {
+test('failed-commit-may-be-unknown: a COMMIT that the server rejects with a SQLSTATE has effect none', async () => {
   const { database } = createScriptedDatabase((text) =>
     text === 'commit' ? sqlError('23505') : 'ok',
   )
@@ -208,7 +208,7 @@ test('A3: a COMMIT that the server rejects with a SQLSTATE has effect none', asy
   )
 })
 
-test('A3: a commit error has effect unknown if the server crashes afterwards', async () => {
+test('failed-commit-may-be-unknown: a commit error has effect unknown if the server crashes afterwards', async () => {
   // After a PANIC, the commit record may already be in the WAL, and crash recovery then applies it.
   const { database } = createScriptedDatabase((text) =>
     text === 'commit' || text === 'alone'
@@ -225,7 +225,7 @@ test('A3: a commit error has effect unknown if the server crashes afterwards', a
   await assert.rejects(database.query('alone'), failsWith('HF_DB_FULL', 'unknown'))
 })
 
-test('A3: a COMMIT with no response by the deadline has effect unknown', async () => {
+test('failed-commit-may-be-unknown: a COMMIT with no response by the deadline has effect unknown', async () => {
   const { time, database } = createScriptedDatabase((text) =>
     text === 'commit' ? new Promise(() => {}) : 'ok',
   )
@@ -254,7 +254,7 @@ test('COMMIT is not sent after the deadline', async () => {
   assert.deepEqual(connections.statements, ['begin', 'work', 'rollback'])
 })
 
-test('B5: a conflict at COMMIT is retried after a backoff, within the deadline', async () => {
+test('work-commits-at-most-once: a conflict at COMMIT is retried after a backoff, within the deadline', async () => {
   let commits = 0
   const { connections, time, database } = createScriptedDatabase((text) => {
     if (text !== 'commit') return 'ok'
@@ -276,7 +276,7 @@ test('B5: a conflict at COMMIT is retried after a backoff, within the deadline',
   assert.deepEqual(connections.statements, [...oneAttempt, 'rollback', ...oneAttempt])
 })
 
-test('A1: a transaction without statements sends nothing to the database', async () => {
+test('statements-run-only-during-work: a transaction without statements sends nothing to the database', async () => {
   const { connections, database } = createScriptedDatabase(() => 'ok')
 
   await database.transaction(options, (tx) =>
@@ -325,7 +325,7 @@ test('a beforeCommit statement is sent with COMMIT, unless its savepoint is roll
   assert.deepEqual(connections.statements, ['begin', 'work', 'last', 'commit'])
 })
 
-test('A3: a failed beforeCommit statement fails the transaction with effect none', async () => {
+test('failed-commit-may-be-unknown: a failed beforeCommit statement fails the transaction with effect none', async () => {
   const { database } = createScriptedDatabase((text) =>
     text === 'last' ? sqlError('23505') : 'ok',
   )
@@ -336,7 +336,7 @@ test('A3: a failed beforeCommit statement fails the transaction with effect none
   )
 })
 
-test('B5: a conflict is not retried if the backoff would exceed the deadline', async () => {
+test('work-commits-at-most-once: a conflict is not retried if the backoff would exceed the deadline', async () => {
   let runs = 0
   const { database } = createScriptedDatabase((text) =>
     text === 'work' ? sqlError('40P01') : 'ok',
@@ -351,7 +351,7 @@ test('B5: a conflict is not retried if the backoff would exceed the deadline', a
   assert.equal(runs, 1)
 })
 
-test('B5: a conflict that was rolled back to a savepoint does not cause a retry', async () => {
+test('work-commits-at-most-once: a conflict that was rolled back to a savepoint does not cause a retry', async () => {
   let runs = 0
   const { database } = createScriptedDatabase((text) =>
     text === 'work' ? sqlError('40P01') : 'ok',
@@ -381,7 +381,7 @@ test('no transaction begins after the deadline has expired', async () => {
   assert.deepEqual(connections.statements, [])
 })
 
-test('B6: a task that outlives its transaction can use the database again', async () => {
+test('transactions-forbid-direct-database-use: a task that outlives its transaction can use the database again', async () => {
   const { database } = createScriptedDatabase(() => 'ok')
   const started = Promise.withResolvers<void>()
   let later: Promise<unknown> = Promise.resolve()

@@ -5,9 +5,10 @@
  * transaction is retried here, where the deadline is known. All other errors are passed to the
  * caller, because the edge's policy decides whether to retry them.
  *
- * Invariants: B1 to B4 in `database.ts`, and
- *   B5. `work` runs at most `ATTEMPTS_MAX` times and commits at most once.
- *   B6. Inside `work`, using any `Database` directly throws (`transaction-context.ts`).
+ * Invariants, in addition to those of `database.ts`:
+ *   work-commits-at-most-once: `work` runs at most `ATTEMPTS_MAX` times and commits at most once.
+ *   transactions-forbid-direct-database-use: Inside `work`, using any `Database` directly throws
+ *     (`transaction-context.ts`).
  */
 import { Deadline } from '../base/time/deadline.ts'
 import { HoldfastError } from '../base/errors/error.ts'

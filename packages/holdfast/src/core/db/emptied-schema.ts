@@ -3,11 +3,12 @@
  * loaded from a schema-only dump, or if all of its tables were truncated.
  *
  * Invariants:
- *   E1. A schema without records of migrations is used only if it has all objects of its manifest and its primary
- *       keys, and its database has no logical subscription.
- *   E2. Its tables must also be empty, because rows can be the beginning of a restore. The exception is rows that
- *       Holdfast has written since: after a mark in `hf.migration`, or under a service that this process runs.
- *   E3. Reinitializing deletes no work and needs only the privileges of a service.
+ *   emptied-schema-must-be-complete: A schema without records of migrations is used only if it has all objects of its
+ *     manifest and its primary keys, and its database has no logical subscription.
+ *   emptied-schema-must-be-empty: Its tables must also be empty, because rows can be the beginning of a restore. The
+ *     exception is rows that Holdfast has written since: after a mark in `hf.migration`, or under a service that this
+ *     process runs.
+ *   reinitializing-deletes-no-work: Reinitializing deletes no work and needs only the privileges of a service.
  */
 import type { Executor } from './connection.ts'
 import type { Transaction } from './database.ts'
@@ -56,7 +57,10 @@ const SELECT_SUBSCRIPTIONS = `
 /** True if this process runs a service on these tables. `$1` is the result of `runningIdentities`. */
 const IS_IN_USE = '$1::text::jsonb @> to_jsonb(hf.database_identity())'
 
-/** The exception of E2. The scope `hf` appears if another process has just reinitialized the schema. */
+/**
+ * The exception of `emptied-schema-must-be-empty`. The scope `hf` appears if another process has just reinitialized the
+ * schema.
+ */
 const HAS_OWN_ROWS = `(
   exists (select from hf.migration where scope in ('emptied', 'hf'))
   or not exists (select from hf.restore) and ${IS_IN_USE})`
@@ -82,7 +86,10 @@ export const INSERT_RESTORE_ROW = `
 /** One entry for each database of each running service. */
 const running = new Set<{ readonly identity: string }>()
 
-/** Notes that this process writes to the tables with this `hf.database_identity()`, until the result is called (E2). */
+/**
+ * Notes that this process writes to the tables with this `hf.database_identity()`, until the result is called
+ * (emptied-schema-must-be-empty).
+ */
 export function registerWriter(identity: string): () => void {
   const entry = { identity }
   running.add(entry)
@@ -132,7 +139,10 @@ async function listTables(
   return (await executor.query<Record<'name' | 'hasKey', string>>(SELECT_TABLES, [])).rows
 }
 
-/** Lets a transaction write to an emptied schema before it is reinitialized (E2). Returns false for any other schema. */
+/**
+ * Lets a transaction write to an emptied schema before it is reinitialized (emptied-schema-must-be-empty). Returns
+ * false for any other schema.
+ */
 export async function markIfEmptied(executor: Executor): Promise<boolean> {
   if ((await inspectUnrecorded(executor))?.state !== 'emptied') return false
   await executor.query(MARK, [])

@@ -5,9 +5,9 @@
  * `orders` has Holdfast's in `hf_orders`, and the name is replaced just before a statement is sent.
  *
  * Invariants:
- *   S1. Only the text of Holdfast's own statements is changed: never a parameter, a statement of
- *       the application, or a script.
- *   S2. The name is a valid identifier without quotes.
+ *   only-own-statements-are-rewritten: Only the text of Holdfast's own statements is changed: never a parameter, a
+ *     statement of the application, or a script.
+ *   schema-name-needs-no-quotes: The name is a valid identifier without quotes.
  */
 import { assert } from '../base/errors/assert.ts'
 import { HoldfastError } from '../base/errors/error.ts'
@@ -122,7 +122,10 @@ export function registerClient(executor: Executor, client: object): void {
   clients.set(executor, client)
 }
 
-/** Returns what the executor's client has found before. It may be outdated (P1 in `producer.ts`). */
+/**
+ * Returns what the executor's client has found before. It may be outdated (server-confirms-remembered-schema in
+ * `producer.ts`).
+ */
 export function recallSchema(
   executor: Executor,
   wanted: WantedTables,

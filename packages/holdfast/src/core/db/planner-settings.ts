@@ -7,8 +7,9 @@
  * 0.3 ms for an index scan.
  *
  * Invariants:
- *   I1. A relay statement reads no more of a backlog than it returns or counts.
- *   Q1. The rows that a statement of the job worker reads do not depend on how many jobs are scheduled, finished or ready.
+ *   relay-reads-ignore-backlog-size: A relay statement reads no more of a backlog than it returns or counts.
+ *   job-reads-ignore-table-size: The rows that a statement of the job worker reads do not depend on how many jobs are
+ *     scheduled, finished or ready.
  *
  * Use these settings only in Holdfast's own transactions. In a caller-managed transaction they
  * would also apply to the caller's later statements and to its commit.

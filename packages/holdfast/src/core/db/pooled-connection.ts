@@ -7,10 +7,10 @@
  * back.
  *
  * Invariants:
- *   D1. `run` settles no later than the deadline, regardless of what the database does.
- *   D2. A statement that has not been sent by the deadline is never sent.
- *   D3. The connection is released exactly once. It is released as reusable only if no statement is
- *       running and no transaction is open.
+ *   run-settles-by-the-deadline: `run` settles no later than the deadline, regardless of what the database does.
+ *   late-statements-are-never-sent: A statement that has not been sent by the deadline is never sent.
+ *   connection-is-released-once: The connection is released exactly once. It is released as reusable only if no
+ *     statement is running and no transaction is open.
  */
 import type { Deadline } from '../base/time/deadline.ts'
 import { withTimeout } from '../base/async/with-timeout.ts'

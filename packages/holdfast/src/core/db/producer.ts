@@ -5,8 +5,8 @@
  * confirms the schema that the same client has found before, and requests a notification (`tables/producers.ts`).
  *
  * Invariants:
- *   P1. A remembered schema is used only if the server confirms it. Otherwise the statement writes nothing, and is
- *       repeated after a lookup.
+ *   server-confirms-remembered-schema: A remembered schema is used only if the server confirms it. Otherwise the
+ *     statement writes nothing, and is repeated after a lookup.
  */
 import type { Rows } from '../model/executor.ts'
 import type { Executor } from './connection.ts'

@@ -7,10 +7,10 @@
  * lock only for the duration of that write.
  *
  * Invariants:
- *   R1. In any window, a caller gets at most burst + perSecond · window requests, regardless of the
- *       number of instances.
- *   R2. Only the database's clock is used, so clock skew between instances does not matter.
- *   R3. A rejected request does not change the row.
+ *   rate-holds-across-instances: In any window, a caller gets at most burst + perSecond · window requests, regardless
+ *     of the number of instances.
+ *   rate-uses-the-database-clock: Only the database's clock is used, so clock skew between instances does not matter.
+ *   rejection-leaves-the-row-unchanged: A rejected request does not change the row.
  *
  * The table is unlogged, so requests do not wait for a disk write and a database crash resets the
  * counts.

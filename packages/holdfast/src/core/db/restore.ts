@@ -10,13 +10,13 @@
  * and the fencing tokens. Leaders raise theirs in `extensions/leaders/token-epoch.ts`.
  *
  * Invariants:
- *   T1. A service does not start on a restored database that lacks the constraints of Holdfast's
- *       tables. `pg_restore` creates them last, and deduplication depends on them.
- *   T2. After a restore, new outbox rows sort after all restored ones.
- *   T3. A restart or a failover is not reported as a restore, and revokes no lease.
- *   T4. Each server has its own epoch, and no transaction ID is stored before the check has begun
- *       it. The identity is not enough: a physical clone that then follows by logical replication,
- *       as in a managed blue/green deployment, keeps the identity but counts its own transactions.
+ *   incomplete-restore-is-refused: A service does not start on a restored database that lacks the constraints of
+ *     Holdfast's tables. `pg_restore` creates them last, and deduplication depends on them.
+ *   new-rows-follow-restored-ones: After a restore, new outbox rows sort after all restored ones.
+ *   failover-is-not-a-restore: A restart or a failover is not reported as a restore, and revokes no lease.
+ *   one-epoch-per-server: Each server has its own epoch, and no transaction ID is stored before the check has begun it.
+ *     The identity is not enough: a physical clone that then follows by logical replication, as in a managed blue/green
+ *     deployment, keeps the identity but counts its own transactions.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { isOwnedSql } from './bucket-fence.ts'

@@ -5,11 +5,12 @@
  * The table is not created by a migration, because the check must precede all migrations.
  *
  * Invariants:
- *   O1. Of any number of services that start at once on the same tables, only one is accepted.
- *   O2. Once the owner and its jobs are recorded, the check writes nothing.
- *   O3. A worker has no migrations and no keys, so it shares the tables with the service that it grows into.
- *       That service cannot leave the worker's jobs behind in another schema.
- *   O4. URLs with different values of `?schema=` belong to different applications, and never share the tables.
+ *   one-service-owns-the-tables: Of any number of services that start at once on the same tables, only one is accepted.
+ *   recorded-owner-writes-nothing: Once the owner and its jobs are recorded, the check writes nothing.
+ *   worker-shares-its-service-tables: A worker has no migrations and no keys, so it shares the tables with the service
+ *     that it grows into. That service cannot leave the worker's jobs behind in another schema.
+ *   different-schemas-never-share-tables: URLs with different values of `?schema=` belong to different applications,
+ *     and never share the tables.
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import type { Database, Transaction } from './database.ts'
@@ -215,7 +216,7 @@ function effectiveUrlEntry(schema: string, { urlEntry }: SchemaState): string | 
   return urlEntry ?? (schema === DEFAULT_SCHEMA ? `${URL_SCHEMA_ENTRY}public` : null)
 }
 
-/** O4. */
+/** See `different-schemas-never-share-tables`. */
 function assertSameUrlSchema(schema: string, owner: Owner, state: SchemaState): void {
   const { pathSchema, role } = state
   const urlEntry = effectiveUrlEntry(schema, state)
@@ -238,8 +239,8 @@ function assertSameUrlSchema(schema: string, owner: Owner, state: SchemaState): 
 }
 
 /**
- * True if another owner belongs to a different application (O4). If that owner has no `?schema=`, an operator
- * separates the two by creating Holdfast's schema for this one.
+ * True if another owner belongs to a different application (different-schemas-never-share-tables). If that owner has no
+ * `?schema=`, an operator separates the two by creating Holdfast's schema for this one.
  */
 function isOtherApplication(
   schema: string,
@@ -251,7 +252,7 @@ function isOtherApplication(
   return recorded === undefined ? exists && schema !== DEFAULT_SCHEMA : recorded !== urlEntry
 }
 
-/** O3. */
+/** See `worker-shares-its-service-tables`. */
 async function assertNotWorkers(
   tx: Transaction,
   service: string,

@@ -24,7 +24,7 @@ for (const [code, expected] of [
   ['XX000', 'HF_DB_STATEMENT_FAILED'],
   ['', 'HF_DB_STATEMENT_FAILED'],
 ] as const) {
-  test(`Q2: '${code}' maps to ${expected}, with effect none and without the driver's message`, () => {
+  test(`one-code-per-database-error: '${code}' maps to ${expected}, with effect none and without the driver's message`, () => {
     const failure = databaseError(driverError(code))
 
     assert.equal(failure.code, expected)
@@ -33,7 +33,7 @@ for (const [code, expected] of [
   })
 }
 
-test('Q1: a constraint violation reports the constraint but not the offending value', () => {
+test('database-messages-omit-parameters: a constraint violation reports the constraint but not the offending value', () => {
   const error = Object.assign(
     new Error('duplicate key value violates unique constraint "orders_pkey"'),
     {

@@ -5,9 +5,10 @@
  * an errno name such as ECONNREFUSED. These codes mean the same for every driver.
  *
  * Invariants:
- *   Q1. A message never contains a parameter value or a password. `core/telemetry/sql-errors.ts` decides
- *       whether PostgreSQL's message is included. The original error is in `cause`.
- *   Q2. Every error maps to exactly one code in the catalog.
+ *   database-messages-omit-parameters: A message never contains a parameter value or a password.
+ *     `core/telemetry/sql-errors.ts` decides whether PostgreSQL's message is included. The original error is in
+ *     `cause`.
+ *   one-code-per-database-error: Every error maps to exactly one code in the catalog.
  *
  * Source: PostgreSQL 18, appendix A (error codes).
  */
@@ -121,7 +122,9 @@ export function isServerError(error: unknown): boolean {
   return /^[0-9A-Z]{5}$/.test(parseDriverError(error).code) && !isConnectionLost(error)
 }
 
-/** Returns true if a statement failed because the server has not been checked (T4 in `restore.ts`). */
+/**
+ * Returns true if a statement failed because the server has not been checked (one-epoch-per-server in `restore.ts`).
+ */
 export function isUncheckedServer(thrown: unknown): boolean {
   return Object(findDatabaseError(thrown)?.data).sqlState === UNCHECKED_SERVER_SQLSTATE
 }

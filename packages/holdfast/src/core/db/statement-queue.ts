@@ -6,10 +6,12 @@
  * share it. What they do and return is the same as if each were sent alone.
  *
  * Invariants:
- *   R1. Statements run in the order in which they were queued, after those that begin the transaction.
- *   R2. An error goes to the statement that caused it. Those that the server skipped are sent again.
- *   R3. After a fatal error, nothing is sent. Such an error cannot be handled: the transaction did not
- *       begin, a deferred statement failed, or a prepared statement is stale.
+ *   queued-statements-keep-order: Statements run in the order in which they were queued, after those that begin the
+ *     transaction.
+ *   errors-reach-their-statement: An error goes to the statement that caused it. Those that the server skipped are sent
+ *     again.
+ *   fatal-error-stops-sending: After a fatal error, nothing is sent. Such an error cannot be handled: the transaction
+ *     did not begin, a deferred statement failed, or a prepared statement is stale.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { afterMicrotasks } from '../base/world/node.ts'
@@ -57,7 +59,7 @@ export class StatementQueue {
   failure: HoldfastError | undefined
   /** The first error that did not come from the server. */
   clientError: HoldfastError | undefined
-  /** See R3. */
+  /** See `fatal-error-stops-sending`. */
   fatalError: HoldfastError | undefined
   /** The error that a deferred statement caused. */
   deferredFailure: HoldfastError | undefined
@@ -193,7 +195,7 @@ export class StatementQueue {
     return count
   }
 
-  /** Reports the error of the first entry (R2, R3). */
+  /** Reports the error of the first entry (errors-reach-their-statement, fatal-error-stops-sending). */
   #fail(unfinished: readonly Entry[], cause: unknown, hasBegun: boolean): void {
     // In a transaction that is already aborted, an earlier statement is to blame.
     const isCause = hasBegun && isServerError(cause) && Object(cause).code !== IN_FAILED_TRANSACTION

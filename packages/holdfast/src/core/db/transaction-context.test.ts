@@ -7,7 +7,7 @@ const isOutsideTransactionError = (error: unknown): boolean =>
   isHoldfastError(error, 'HF_DB_OUTSIDE_TRANSACTION') &&
   error.detail.startsWith('the pool was used')
 
-test('W1: a task started in a transaction cannot use the pool until the transaction ends', async () => {
+test('tasks-are-inside-during-work: a task started in a transaction cannot use the pool until the transaction ends', async () => {
   const ended = Promise.withResolvers<void>()
   let late: Promise<void> | undefined
 
@@ -23,7 +23,7 @@ test('W1: a task started in a transaction cannot use the pool until the transact
   assertOutsideTransaction('the pool')
 })
 
-test('W1: a failed transaction counts as ended', async () => {
+test('tasks-are-inside-during-work: a failed transaction counts as ended', async () => {
   let late: (() => void) | undefined
 
   const failing = insideTransaction(async () => {
@@ -35,7 +35,7 @@ test('W1: a failed transaction counts as ended', async () => {
   late?.()
 })
 
-test('W1: the outer transaction is still detected after a nested one ends', async () => {
+test('tasks-are-inside-during-work: the outer transaction is still detected after a nested one ends', async () => {
   await insideTransaction(async () => {
     await insideTransaction(async () => {})
 

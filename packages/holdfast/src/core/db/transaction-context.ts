@@ -4,8 +4,9 @@
  * Inside such a transaction, using any other connection is a bug. With PGlite's single connection
  * it deadlocks, and with PostgreSQL it commits changes even if the transaction later rolls back.
  *
- * Invariant W1: tasks started by `work` count as inside the transaction exactly until `work`
- * finishes.
+ * Invariant:
+ *   tasks-are-inside-during-work: Tasks started by `work` count as inside the transaction exactly until `work`
+ *     finishes.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { HoldfastError } from '../base/errors/error.ts'
@@ -16,7 +17,10 @@ export interface TransactionScope {
   isOpen: boolean
   /** Set if the application's own SQL client has opened the transaction. */
   client?: {
-    /** True while a function of `db` has left its transaction, and that has not committed (O2 in `open-transaction.ts`). */
+    /**
+     * True while a function of `db` has left its transaction, and that has not committed
+     * (client-refuses-other-connections in `open-transaction.ts`).
+     */
     readonly isDetached: () => boolean
   }
 }

@@ -2,19 +2,19 @@
  * Runs one attempt of a transaction: BEGIN, the caller's statements, and then COMMIT or ROLLBACK.
  *
  * Invariants:
- *   A1. The executor passed to `work` runs nothing before BEGIN or after `work` has finished. BEGIN
- *       is sent in the same round trip as the first statement, so without a statement there is no
- *       transaction.
- *   A2. COMMIT is not sent for a transaction that PostgreSQL has aborted, because the server would
- *       roll back without reporting an error.
- *   A3. A failure before COMMIT is sent has no effect. A failed COMMIT has no effect if the server
- *       reported the error and stayed up. Otherwise the effect is unknown: a server that panics
- *       reports an error and exits, but may replay the commit from its WAL during recovery.
- *   A4. COMMIT is not sent if a statement failed before it reached the server. The server is
- *       unaware of that failure and would commit the other statements.
- *   A5. A confirmed commit is reported as committed, whatever its callbacks do.
- *   A6. If a deferred statement fails, the transaction fails with that error, whatever `work` catches,
- *       throws or returns.
+ *   statements-run-only-during-work: The executor passed to `work` runs nothing before BEGIN or after `work` has
+ *     finished. BEGIN is sent in the same round trip as the first statement, so without a statement there is no
+ *     transaction.
+ *   aborted-transaction-sends-no-commit: COMMIT is not sent for a transaction that PostgreSQL has aborted, because the
+ *     server would roll back without reporting an error.
+ *   failed-commit-may-be-unknown: A failure before COMMIT is sent has no effect. A failed COMMIT has no effect if the
+ *     server reported the error and stayed up. Otherwise the effect is unknown: a server that panics reports an error
+ *     and exits, but may replay the commit from its WAL during recovery.
+ *   client-side-failure-prevents-commit: COMMIT is not sent if a statement failed before it reached the server. The
+ *     server is unaware of that failure and would commit the other statements.
+ *   callbacks-cannot-fail-a-commit: A confirmed commit is reported as committed, whatever its callbacks do.
+ *   deferred-failure-fails-the-transaction: If a deferred statement fails, the transaction fails with that error,
+ *     whatever `work` catches, throws or returns.
  */
 import type { Deadline } from '../base/time/deadline.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
@@ -83,7 +83,8 @@ export async function attemptTransaction<T>(
     try {
       callback()
     } catch {
-      // Callbacks only report and wake. A caller that saw this error would repeat the work (A5).
+      // Callbacks only report and wake. A caller that saw this error would repeat the work
+      // (callbacks-cannot-fail-a-commit).
     }
   }
   return { outcome: 'committed', value }

@@ -2,11 +2,11 @@
  * Identifies a public client by its IP address, for rate limits and fair sharing.
  *
  * Invariants:
- *   A1. An IPv4 address and its IPv4-mapped IPv6 form are the same client.
- *   A2. All addresses of one IPv6 /64 are the same client, because one subscriber controls all of
- *       them.
- *   A3. `X-Forwarded-For` is read from right to left, up to the first address that is not a trusted
- *       proxy. Entries further left, which the client could have forged, are never used.
+ *   mapped-ipv4-is-same-client: An IPv4 address and its IPv4-mapped IPv6 form are the same client.
+ *   ipv6-subnet-is-one-client: All addresses of one IPv6 /64 are the same client, because one subscriber controls all
+ *     of them.
+ *   forged-forwarding-is-never-used: `X-Forwarded-For` is read from right to left, up to the first address that is not
+ *     a trusted proxy. Entries further left, which the client could have forged, are never used.
  */
 
 /** A CIDR range. IPv4 ranges are stored in their IPv4-mapped form. */

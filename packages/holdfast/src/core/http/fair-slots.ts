@@ -3,8 +3,8 @@
  * slots are taken, a new item evicts the oldest item of the client that holds the most.
  *
  * Invariants:
- *   F1. At most `capacity` slots are taken, and a new item always gets one.
- *   F2. A client never loses a slot while another client holds more.
+ *   new-items-always-get-slots: At most `capacity` slots are taken, and a new item always gets one.
+ *   largest-holder-loses-first: A client never loses a slot while another client holds more.
  *
  * Rejected alternative: a fixed limit per client. All users behind a proxy that is not configured
  * as trusted would share one limit, and a few addresses could still fill all slots and lock out

@@ -1,6 +1,6 @@
 /**
- * Tests H2: untrusted header values are clamped or rejected before they are used. Each parser is
- * given random input, both almost valid and arbitrary.
+ * Tests `header-values-are-validated`: untrusted header values are clamped or rejected before they are used. Each
+ * parser is given random input, both almost valid and arbitrary.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,8 +2,9 @@
  * The HTTP header names of the protocol, and parsers for their values.
  *
  * Invariants:
- *   H1. A deadline is sent as the remaining time in whole milliseconds, never as a timestamp.
- *   H2. Untrusted values are clamped or rejected before they are used.
+ *   deadlines-are-sent-as-durations: A deadline is sent as the remaining time in whole milliseconds, never as a
+ *     timestamp.
+ *   header-values-are-validated: Untrusted values are clamped or rejected before they are used.
  */
 import { escapeText } from '../base/errors/escape.ts'
 import { HoldfastError, type RetryHint } from '../base/errors/error.ts'

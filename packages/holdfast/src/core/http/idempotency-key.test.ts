@@ -10,7 +10,7 @@ const visible = fc.string({
   maxLength: 255,
 })
 
-test('K2: every visible ASCII key round-trips through the header', () => {
+test('caller-keys-are-visible-ascii: every visible ASCII key round-trips through the header', () => {
   fc.assert(fc.property(visible, (key) => assert.equal(readKey(writeKey(key)), key)))
 })
 
@@ -24,7 +24,7 @@ test('a derived key that is not valid in a header is encoded deterministically',
   assert.notEqual(writeKey('jürgen'), writeKey('jörgen'))
 })
 
-test('K1: a derived key is validated before it is stored', () => {
+test('keys-are-safe-to-store: a derived key is validated before it is stored', () => {
   assert.equal(
     deriveKey(() => 'Zoë 17', {}),
     'Zoë 17',

@@ -6,9 +6,10 @@
  * the input.
  *
  * Invariants:
- *   K1. A key has 1 to 255 characters and no control characters, so it is safe in a table row and
- *       in a log.
- *   K2. A key that the caller chose is visible ASCII, so every HTTP stack transmits it unchanged.
+ *   keys-are-safe-to-store: A key has 1 to 255 characters and no control characters, so it is safe in a table row and
+ *     in a log.
+ *   caller-keys-are-visible-ascii: A key that the caller chose is visible ASCII, so every HTTP stack transmits it
+ *     unchanged.
  *
  * Follows IETF draft-ietf-httpapi-idempotency-key-header, in which the value is a quoted
  * structured-field string.

@@ -3,14 +3,15 @@
  * the wire.
  *
  * Invariants:
- *   P1. A response never contains a stack trace, SQL, a statement parameter or the message of an
- *       unknown exception. Operators find these in the service's log by trace ID. Only the
- *       `results` of a delivery have the redacted message, because the sender stores the event.
- *   P2. A failure has `code` and `effect`. A business error has `refusal` and `data`. On a public
- *       route it also has the fields of a failure, with its name as the `code`.
- *   P3. Public clients receive no details of a dependency's response, such as its name or address.
- *   P4. If the detail is hidden from a public client, so is the fix, which is meant for operators.
- *       The title of a database error does not describe the database's state to such a client.
+ *   responses-hide-internals: A response never contains a stack trace, SQL, a statement parameter or the message of an
+ *     unknown exception. Operators find these in the service's log by trace ID. Only the `results` of a delivery have
+ *     the redacted message, because the sender stores the event.
+ *   failures-and-refusals-are-distinct: A failure has `code` and `effect`. A business error has `refusal` and `data`.
+ *     On a public route it also has the fields of a failure, with its name as the `code`.
+ *   public-clients-see-no-dependencies: Public clients receive no details of a dependency's response, such as its name
+ *     or address.
+ *   hidden-detail-hides-the-fix: If the detail is hidden from a public client, so is the fix, which is meant for
+ *     operators. The title of a database error does not describe the database's state to such a client.
  *
  * @see RFC 9457
  */

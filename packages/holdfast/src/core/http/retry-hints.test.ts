@@ -97,7 +97,7 @@ for (const [name, status, headers, hint] of [
   })
 }
 
-test('I1: no header value produces a delay that is negative or longer than a day', () => {
+test('own-retry-hint-takes-precedence: no header value produces a delay that is negative or longer than a day', () => {
   const number = fc.bigInt({ min: -(10n ** 20n), max: 10n ** 20n }).map(String)
   const text = fc.oneof(
     number,
@@ -141,7 +141,7 @@ for (const [name, headers, sent] of [
   })
 }
 
-test('I2: the outcome is unknown after an Envoy 503 for a broken connection', async () => {
+test('bare-503-proves-nothing: the outcome is unknown after an Envoy 503 for a broken connection', async () => {
   const { world, call } = await startScripted(json(503, {}, { server: 'envoy' }))
 
   const outcome = await world.run(call.outcome(pay.authorize, charge))

@@ -6,12 +6,12 @@
  * retries when that cannot help, or assumes that a request had no effect when it did.
  *
  * Invariants:
- *   I1. Holdfast's own hint takes precedence. If several delays are given, the longest applies, up
- *       to `RETRY_AFTER_MS_MAX`.
- *   I2. A 503 shows that a request had no effect only if it has a retry hint or a delay. Servers
- *       send those when they reject a request, and gateways do not when a connection breaks.
- *   I3. An invalid value is ignored, except that a gRPC pushback that is not a whole number means
- *       "do not retry".
+ *   own-retry-hint-takes-precedence: Holdfast's own hint takes precedence. If several delays are given, the longest
+ *     applies, up to `RETRY_AFTER_MS_MAX`.
+ *   bare-503-proves-nothing: A 503 shows that a request had no effect only if it has a retry hint or a delay. Servers
+ *     send those when they reject a request, and gateways do not when a connection breaks.
+ *   invalid-retry-hints-are-ignored: An invalid value is ignored, except that a gRPC pushback that is not a whole
+ *     number means "do not retry".
  *
  * Based on Envoy's router filter and response flags, gRPC proposal A6, Finagle's HttpNackFilter,
  * and draft-ietf-httpapi-ratelimit-headers-12, whose parameter names differ from those of draft 11

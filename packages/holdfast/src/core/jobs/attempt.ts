@@ -2,13 +2,14 @@
  * Runs one attempt of a claimed job. The rules that it shares with steps and events are in `core/queue`.
  *
  * Invariants:
- *   A1. An attempt keeps its lease until its function has returned, so that the next one does not overlap it.
- *       A function that has been abandoned can commit nothing more.
- *   A2. With `maxAttempts: 1`, the function is not called if the stored state says that a start was interrupted.
- *       The claim is committed before the call, so no start can escape that record.
- *   A3. If it is unknown whether a transaction has committed, the attempt ends. The next one reads the
- *       stored checkpoint.
- *   A4. Once the function has returned, an unavailable database or a timeout repeats only the commit.
+ *   attempt-keeps-lease-until-return: An attempt keeps its lease until its function has returned, so that the next one
+ *     does not overlap it. A function that has been abandoned can commit nothing more.
+ *   single-attempt-never-restarts: With `maxAttempts: 1`, the function is not called if the stored state says that a
+ *     start was interrupted. The claim is committed before the call, so no start can escape that record.
+ *   unknown-commit-ends-the-attempt: If it is unknown whether a transaction has committed, the attempt ends. The next
+ *     one reads the stored checkpoint.
+ *   returned-job-repeats-only-commit: Once the function has returned, an unavailable database or a timeout repeats only
+ *     the commit.
  */
 import type { Code } from '../base/errors/code.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
@@ -135,8 +136,9 @@ const SELECT_FOLLOWER =
   'select from hf.job where unique_key = $1 and started_at is null and expires_at is null'
 
 /**
- * Locks the started job with the unique key `$1`. It fails while a transaction that replaces the job is open (E5 in
- * `enqueue.ts`), and is then repeated. Once one of those has committed, the others no longer matter.
+ * Locks the started job with the unique key `$1`. It fails while a transaction that replaces the job is open
+ * (replacement-locks-the-running-job in `enqueue.ts`), and is then repeated. Once one of those has committed, the
+ * others no longer matter.
  */
 const LOCK_JOB = `
   select
@@ -168,7 +170,7 @@ export class Attempt implements WorkAttempt {
   #isUnconfirmed = false
   /** True if the function has returned something invalid. Running it again would repeat its effects in vain. */
   #isResultInvalid = false
-  /** The error of a transaction whose outcome is unknown (A3). */
+  /** The error of a transaction whose outcome is unknown (unknown-commit-ends-the-attempt). */
   #unknownCommit: HoldfastError | undefined
 
   constructor(options: AttemptOptions, completeWithClaim: Slot['complete']) {
@@ -385,7 +387,10 @@ export class Attempt implements WorkAttempt {
     }
   }
 
-  /** Stores a timeout of `complete` as a failure, and waits for its retry (A4). Throws if there is none. */
+  /**
+   * Stores a timeout of `complete` as a failure, and waits for its retry (returned-job-repeats-only-commit). Throws if
+   * there is none.
+   */
   async #countTimeout(error: unknown): Promise<void> {
     if (!isHoldfastError(error, 'HF_ATTEMPT_TIMEOUT')) throw error
     const { due } = afterAttempt(this.#retryState(), error, 'failed')

@@ -2,13 +2,16 @@
  * Cancels, retries, advances, erases and deletes the jobs of a `Selection`, for code and for operators.
  *
  * Invariants:
- *   A1. A change visits each job once, and leaves out jobs that were enqueued after it began.
- *       It therefore ends, even if the jobs that it retries fail again at once.
- *   A2. Each batch checks the selection again under the locks of its rows, and holds their buckets.
- *   A3. Only its parent run retries a failed child, because that run may have been compensated since.
- *   A4. A retry ends the cooldown of its jobs' circuit breakers. Only a successful attempt closes them.
- *   A5. A job that was erased never runs again, and no parent finds it.
- *   A6. An ID accepts no risk (`risks.ts`). Only `allow` does.
+ *   change-visits-each-job-once: A change visits each job once, and leaves out jobs that were enqueued after it began.
+ *     It therefore ends, even if the jobs that it retries fail again at once.
+ *   batches-recheck-the-selection: Each batch checks the selection again under the locks of its rows, and holds their
+ *     buckets.
+ *   only-parents-retry-children: Only its parent run retries a failed child, because that run may have been compensated
+ *     since.
+ *   retry-ends-breaker-cooldown: A retry ends the cooldown of its jobs' circuit breakers. Only a successful attempt
+ *     closes them.
+ *   erased-jobs-never-run: A job that was erased never runs again, and no parent finds it.
+ *   ids-accept-no-risk: An ID accepts no risk (`risks.ts`). Only `allow` does.
  */
 import type { Executor } from '../db/connection.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
@@ -81,7 +84,7 @@ export const isBreakerOpenSql = (thresholds: string): string =>
 /**
  * The assignments that erase a finished job or run. The key is derived from the input. A run keeps the part of its
  * journal on which its status and its count of failures depend. Without `parent`, the row looks to a parent
- * as if it had expired (A5).
+ * as if it had expired (erased-jobs-never-run).
  */
 export const ERASE_SQL = `(input, result, progress, attempt_history, final_error, parent, key) =
     (null, null, null, null, null, null, ''),
@@ -276,7 +279,7 @@ function changeSql(
   const keys = batch.map(({ name, tenant, id }) => [name, tenant, id])
   return `
     with batch as materialized (
-      -- Lock the jobs in the order of the primary key, and decide again (A2).
+      -- Lock the jobs in the order of the primary key, and decide again (batches-recheck-the-selection).
       select job.name as job_name, job.tenant as job_tenant, job.id as job_id, bucket as job_bucket,
         ${SCOPE_SQL} as job_scope, account as job_account, key as job_key,
         ${matchesSql(bind, selection)} as is_match, ${decisionSql(bind, action, selection, options)}
@@ -307,7 +310,7 @@ function changeSql(
         and ${isHeldSql('job_bucket')}
     ),
     cooled as (
-      -- End the cooldown of the circuit breakers of the retried jobs (A4).
+      -- End the cooldown of the circuit breakers of the retried jobs (retry-ends-breaker-cooldown).
       update hf.job_breaker
       set retry_at = now()
       where ${action === 'retry'}
@@ -326,7 +329,10 @@ function changeSql(
     from batch left join changed using (job_name, job_tenant, job_id)`
 }
 
-/** Changes those jobs of a batch that still match the selection (A2), and returns what has become of each. */
+/**
+ * Changes those jobs of a batch that still match the selection (batches-recheck-the-selection), and returns what has
+ * become of each.
+ */
 export async function changeBatch(
   tx: StoreTransaction,
   action: JobAction,

@@ -5,9 +5,9 @@
  * with the row challenges it by setting `challenged_at`. An instance that agrees responds by clearing that column.
  *
  * Invariants:
- *   D1. One expression and zone are in effect at a time. An instance that declares others challenges
- *       them, and replaces them only if no instance that declares them responds (ADR 0039).
- *   D2. Nothing is written while all instances agree.
+ *   one-schedule-expression-applies: One expression and zone are in effect at a time. An instance that declares others
+ *     challenges them, and replaces them only if no instance that declares them responds (ADR 0039).
+ *   agreeing-instances-write-nothing: Nothing is written while all instances agree.
  */
 import { atMs, epochMs } from '../db/sql-times.ts'
 import type { Database } from '../db/database.ts'
@@ -89,7 +89,8 @@ const KEPT_OR_NEW_SLOT =
  *
  * - $1, $2, $3: the name, the cron expression and the time zone.
  * - $4: the first slot of that expression.
- * - $5: the time of the challenge that the caller has read. If the row no longer has it, nothing is replaced (D1).
+ * - $5: the time of the challenge that the caller has read. If the row no longer has it, nothing is replaced
+ *   (one-schedule-expression-applies).
  * - $6: true if no other instance can use the database, so that no challenge is needed.
  */
 const UPSERT = `

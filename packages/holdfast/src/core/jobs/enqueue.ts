@@ -2,16 +2,18 @@
  * Enqueues jobs in a transaction that the caller has opened. The SQL is in `functions.sql`.
  *
  * Invariants:
- *   E1. A job exists if and only if the transaction that enqueued it commits.
- *   E2. All entries are validated before the first is written.
- *   E3. A unique index decides which job has a key, so concurrent transactions agree. It allows two unfinished
- *       jobs for each key: one that has started, and one that follows it.
- *   E4. An entry joins only a job that has not started, and locks it. That job therefore starts after the commit.
- *       The exception is `'ignore-until-finished'`.
- *   E5. An entry that replaces a running job locks it, so that it cannot schedule a retry before the commit.
- *   E6. Overlapping transactions cannot keep a job locked. A claim that skips a locked job names it in its lane's
- *       turn. The next entry that joins the job then seals it: it sets `started_at` to just before `enqueued_at`. Later
- *       entries treat the job as running and follow it, so it is free once that transaction has committed.
+ *   job-exists-with-its-commit: A job exists if and only if the transaction that enqueued it commits.
+ *   entries-are-validated-before-writing: All entries are validated before the first is written.
+ *   unique-index-assigns-keys: A unique index decides which job has a key, so concurrent transactions agree. It allows
+ *     two unfinished jobs for each key: one that has started, and one that follows it.
+ *   only-unstarted-jobs-are-joined: An entry joins only a job that has not started, and locks it. That job therefore
+ *     starts after the commit. The exception is `'ignore-until-finished'`.
+ *   replacement-locks-the-running-job: An entry that replaces a running job locks it, so that it cannot schedule a
+ *     retry before the commit.
+ *   joins-cannot-starve-a-job: Overlapping transactions cannot keep a job locked. A claim that skips a locked job names
+ *     it in its lane's turn. The next entry that joins the job then seals it: it sets `started_at` to just before
+ *     `enqueued_at`. Later entries treat the job as running and follow it, so it is free once that transaction has
+ *     committed.
  */
 import { hash } from 'node:crypto'
 import { assert } from '../base/errors/assert.ts'

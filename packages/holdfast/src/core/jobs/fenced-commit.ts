@@ -1,5 +1,6 @@
 /**
- * Commits a transaction of the application together with the fence of its job or run (F1 in `lease.ts`).
+ * Commits a transaction of the application together with the fence of its job or run (only-the-owning-attempt-commits
+ * in `lease.ts`).
  *
  * A slow statement and a database that has stopped responding both end in a timeout, but only the first is a failure
  * of the work. So a timeout counts only if the application's code has started, and a small write succeeds afterward.

@@ -2,8 +2,10 @@
  * Checks the filters that the application passes to `jobs` and `workflows`.
  *
  * Invariants:
- *   F1. Code that runs for a tenant selects that tenant's work unless it names another, which a principal cannot.
- *   F2. No mistake widens a change: neither an unknown field, nor `undefined`, an empty text or an empty filter.
+ *   filters-default-to-own-tenant: Code that runs for a tenant selects that tenant's work unless it names another,
+ *     which a principal cannot.
+ *   mistakes-never-widen-a-change: No mistake widens a change: neither an unknown field, nor `undefined`, an empty text
+ *     or an empty filter.
  */
 import { types } from 'node:util'
 import { IN_CURRENT_BUCKET } from '../db/bucket-fence.ts'
@@ -71,7 +73,7 @@ export function findDeclared({ jobs, store }: Call, name: string): Job | undefin
   return jobs.find(hasName) ?? store.declared.find(hasName)
 }
 
-/** Returns the tenant to which a call is confined, or `undefined` for all (F1). */
+/** Returns the tenant to which a call is confined, or `undefined` for all (filters-default-to-own-tenant). */
 export function readTenant(
   { store, values }: Pick<Call, 'store' | 'values'>,
   options: TenantOption,
@@ -142,7 +144,10 @@ export function splitAllowed(
   return [{ allow: checkRisks(allow, values.invalidValue) }, rest]
 }
 
-/** Returns the selection of a change (F2). `target` is a filter, or an ID to which `options` can add a tenant. */
+/**
+ * Returns the selection of a change (mistakes-never-widen-a-change). `target` is a filter, or an ID to which `options`
+ * can add a tenant.
+ */
 export function toChangeSelection(
   call: Call,
   target: string | Filter,
@@ -160,7 +165,7 @@ export function toChangeSelection(
   return toSelection(call, target)
 }
 
-/** Rejects the parts of an input that would match more than they seem to (F2). */
+/** Rejects the parts of an input that would match more than they seem to (mistakes-never-widen-a-change). */
 function assertSearchable(values: StoredValues, value: unknown, depth: number): void {
   if (value === null || ['string', 'number', 'boolean', 'bigint'].includes(typeof value)) return
   if (types.isDate(value)) return

@@ -2,10 +2,10 @@
  * The statements of an attempt that holds the lease of a job.
  *
  * Invariants:
- *   F1. Each transaction of an attempt updates the job's row, and aborts unless the attempt still owns it
- *       and the job is not canceled. A takeover or a cancellation updates the same row, so the
- *       transaction commits before it or not at all.
- *   F2. It also aborts if a failover has lost an earlier transaction of the attempt.
+ *   only-the-owning-attempt-commits: Each transaction of an attempt updates the job's row, and aborts unless the
+ *     attempt still owns it and the job is not canceled. A takeover or a cancellation updates the same row, so the
+ *     transaction commits before it or not at all.
+ *   lost-transaction-aborts-the-attempt: It also aborts if a failover has lost an earlier transaction of the attempt.
  */
 import { inMs } from '../db/sql-times.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
@@ -70,7 +70,7 @@ export function updateHeldSql(
   }
 }
 
-/** Returns the condition of every fence (F1, F2). */
+/** Returns the condition of every fence (only-the-owning-attempt-commits, lost-transaction-aborts-the-attempt). */
 const isLeasedSql = (owner: string, commits: string): string =>
   `job.owner = ${owner} and not job.is_canceled and job.commits >= ${commits}`
 
@@ -78,9 +78,9 @@ const isLeasedSql = (owner: string, commits: string): string =>
  * Returns a fence that also makes the given assignments.
  *
  * - $1, $2, $3: the job's name, tenant and ID.
- * - $4: the owner of the lease (F1).
+ * - $4: the owner of the lease (only-the-owning-attempt-commits).
  * - $5: the progress as JSON, or null to keep the stored one.
- * - $6: the number of commits that the attempt knows of (F2).
+ * - $6: the number of commits that the attempt knows of (lost-transaction-aborts-the-attempt).
  * - $7: the length of the lease in milliseconds.
  * - $8 and above: the values of the `FencedChange`.
  */
@@ -149,7 +149,10 @@ export type FencedChange =
   | readonly [kind: 'input', json: string, version: number]
   | readonly [kind: 'extend', ms: number, error: string | null]
 
-/** Returns the statement that fences a transaction (F1, F2). */
+/**
+ * Returns the statement that fences a transaction (only-the-owning-attempt-commits,
+ * lost-transaction-aborts-the-attempt).
+ */
 export function fence(
   lease: JobLease,
   [kind, ...values]: FencedChange,

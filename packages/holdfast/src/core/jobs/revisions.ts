@@ -3,10 +3,12 @@
  * broken, and a dialog can stay open while the work moves on. The SQL refers to a row of `hf.job`.
  *
  * Invariants:
- *   V1. Every retry and repair changes the revision of its rows, so a request applies at most once.
- *   V2. So does the end of the work, and an unknown outcome of a job. An automatic retry does not.
- *   V3. The revision of a set of rows is the time of its preview, by the database's clock.
- *   V4. A revision depends on no payload, so every user may see it.
+ *   repairs-change-the-revision: Every retry and repair changes the revision of its rows, so a request applies at most
+ *     once.
+ *   endings-change-the-revision: So does the end of the work, and an unknown outcome of a job. An automatic retry does
+ *     not.
+ *   set-revision-is-preview-time: The revision of a set of rows is the time of its preview, by the database's clock.
+ *   revisions-reveal-no-payload: A revision depends on no payload, so every user may see it.
  */
 import { usageError } from '../base/errors/error.ts'
 import type { Database } from '../db/database.ts'
@@ -21,13 +23,16 @@ export const microsSql = (time: string): string =>
 export const timeSql = (micros: string): string =>
   `to_timestamp(0) + ${micros}::bigint * interval '1 microsecond'`
 
-/** The `context` of a row that is being retried or repaired (V1). Its next failure is a new one. */
+/**
+ * The `context` of a row that is being retried or repaired (repairs-change-the-revision). Its next failure is a new
+ * one.
+ */
 export const RETRIED_CONTEXT_SQL: string = `(context - 'isHandled'
   || jsonb_build_object('retriedAt', ${microsSql('clock_timestamp()')}))`
 
 const RETRIED_AT_SQL = timeSql(`(context->>'retriedAt')`)
 
-/** When the latest change of V1 or V2 has happened. */
+/** When the latest change of `repairs-change-the-revision` or `endings-change-the-revision` has happened. */
 const REVISED_AT_SQL = `greatest(
   enqueued_at,
   ${RETRIED_AT_SQL},
@@ -35,7 +40,10 @@ const REVISED_AT_SQL = `greatest(
   case when run_id is null and ${IS_OUTCOME_UNKNOWN_SQL} then greatest(setback_at, started_at) end
 )`
 
-/** The revision of one row. Its second part keeps V1 true even if the clock has been set back. */
+/**
+ * The revision of one row. Its second part keeps `repairs-change-the-revision` true even if the clock has been set
+ * back.
+ */
 export const REVISION_SQL: string = `concat(${microsSql(REVISED_AT_SQL)}, '-', context->>'retriedAt')`
 
 /** The end of the refusal for a job or a run with another revision. */
@@ -43,14 +51,15 @@ export const HAS_CHANGED: string =
   'has changed since it was shown, so this request has changed nothing. ' +
   'If your browser has sent the request twice, the first one has taken effect. Go back and check its state'
 
-/** Returns the revision for the preview of a set of rows (V3). */
+/** Returns the revision for the preview of a set of rows (set-revision-is-preview-time). */
 export async function readSetRevision(database: Database): Promise<string> {
   const { rows } = await database.query<{ now: string }>(`select ${microsSql('now()')} as now`)
   return rows[0]?.now ?? ''
 }
 
 /**
- * Returns the condition for a row that has neither changed nor begun to fail since a preview (V3).
+ * Returns the condition for a row that has neither changed nor begun to fail since a preview
+ * (set-revision-is-preview-time).
  *
  * @throws HF_USAGE if the revision is not one from `readSetRevision`.
  */

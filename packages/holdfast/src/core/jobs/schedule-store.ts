@@ -290,7 +290,8 @@ const ENQUEUE = `
         and replaces is not null
       ${OPTIMIZATION_FENCE}
     ) as replaced on true
-  -- A slot whose run exists starts nothing. A row that only holds early events becomes the run (C2 of workflows).
+  -- A slot whose run exists starts nothing. A row that only holds early events becomes the run
+  -- (early-events-create-the-row of workflows).
   on conflict (name, tenant, id) do update
   set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')})
   where job.status = 'unmatched'

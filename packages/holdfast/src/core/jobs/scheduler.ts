@@ -3,12 +3,14 @@
  * a job does this for its schedules. It reads no stored input, and runs no handler.
  *
  * Invariants:
- *   S1. A slot's job commits together with the advance of its locked schedule, and only if the slot is
- *       later than the last one. No slot is therefore enqueued twice.
- *   S2. A schedule has at most one unfinished job, apart from those that an operator has requested or must resolve.
- *   S3. Every step moves a schedule into the future, even if it fails. A schedule that is due therefore
- *       waits for at most one step of each other schedule.
- *   S4. Only sweeps scan from the beginning, as in P2 of `work/poll.ts`.
+ *   slot-is-enqueued-once: A slot's job commits together with the advance of its locked schedule, and only if the slot
+ *     is later than the last one. No slot is therefore enqueued twice.
+ *   one-unfinished-job-per-schedule: A schedule has at most one unfinished job, apart from those that an operator has
+ *     requested or must resolve.
+ *   every-step-advances-the-schedule: Every step moves a schedule into the future, even if it fails. A schedule that is
+ *     due therefore waits for at most one step of each other schedule.
+ *   only-sweeps-rescan-schedules: Only sweeps scan from the beginning, as in `polls-skip-dead-index-entries` of
+ *     `queue/poll.ts`.
  */
 import { formatTimestamp } from '../base/world/timestamp.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'

@@ -6,9 +6,10 @@
  * index narrows the selection to few rows, those are read and sorted instead.
  *
  * Invariants:
- *   Q1. One statement examines all lanes between two positions, and a row never changes its position. A row that
- *       changes its status during a search is therefore neither missed nor repeated.
- *   Q2. A search that has not examined every candidate returns the position at which it has stopped.
+ *   search-sees-each-row-once: One statement examines all lanes between two positions, and a row never changes its
+ *     position. A row that changes its status during a search is therefore neither missed nor repeated.
+ *   partial-search-returns-its-position: A search that has not examined every candidate returns the position at which
+ *     it has stopped.
  */
 import { assert } from '../base/errors/assert.ts'
 import { InvalidTokenError } from '../base/errors/error.ts'
@@ -215,7 +216,10 @@ function frontierSql(scan: Scan, inLane: string): string {
     )`
 }
 
-/** Returns the expressions `frontier`, where the statement stops unless it has no row, and `examined` (Q1). */
+/**
+ * Returns the expressions `frontier`, where the statement stops unless it has no row, and `examined`
+ * (search-sees-each-row-once).
+ */
 function candidatesSql(bind: Bind, scan: Scan): string {
   const { selection, shortcut, laneRows } = scan
   const remaining = remainingSql(bind, scan)

@@ -88,7 +88,10 @@ export interface Selection {
 /** When a row has finished, or null. */
 export const ENDED_AT_SQL = `(expires_at - retention_ms * interval '1 millisecond')`
 
-/** When the latest attempt has started, or null. A job that is only sealed has not started (E6 in `enqueue.ts`). */
+/**
+ * When the latest attempt has started, or null. A job that is only sealed has not started (joins-cannot-starve-a-job in
+ * `enqueue.ts`).
+ */
 export const STARTED_AT_SQL = '(case when started_at >= enqueued_at then started_at end)'
 
 /** Returns the values of the column `status` that the selected rows can have. */
@@ -110,10 +113,10 @@ export const hasUniqueKeySql = (bind: Bind, uniqueKey: string, target: string): 
   hasHashSql('job.unique_key', uniqueHashSql(bind, uniqueKey, target))
 
 /**
- * Converts stored JSON text to `jsonb`, which has neither NUL nor lone surrogates (T4 in `stored-json.ts`). Each
- * becomes U+0001 followed by its four digits, and so does U+0001 itself, so distinct strings stay distinct. Escaped
- * backslashes are rewritten first, because the `u` after one does not begin an escape. The enclosing array keeps a
- * scalar from matching an array that contains it.
+ * Converts stored JSON text to `jsonb`, which has neither NUL nor lone surrogates (stored-json-gets-no-operators in
+ * `stored-json.ts`). Each becomes U+0001 followed by its four digits, and so does U+0001 itself, so distinct strings
+ * stay distinct. Escaped backslashes are rewritten first, because the `u` after one does not begin an escape. The
+ * enclosing array keeps a scalar from matching an array that contains it.
  */
 const comparableSql = (text: string): string =>
   String.raw`('[' || regexp_replace(

@@ -2,11 +2,13 @@
  * Decides why a job or a run is not running. It does no I/O: `wait-facts.ts` reads what it depends on.
  *
  * Invariants:
- *   Y1. Every obstacle is listed, so that an operator who removes one is not surprised by the next.
- *   Y2. A declared limit is named only if it is used up for every live worker that could run the item. Two releases
- *       can declare different limits, and one worker with room is enough.
- *   Y3. What only a worker's memory holds, such as its rate under an override, is never stated as the cause.
- *   Y4. No text contains a key, an error message or any other payload.
+ *   every-obstacle-is-listed: Every obstacle is listed, so that an operator who removes one is not surprised by the
+ *     next.
+ *   named-limits-bind-every-worker: A declared limit is named only if it is used up for every live worker that could
+ *     run the item. Two releases can declare different limits, and one worker with room is enough.
+ *   worker-memory-is-never-cited: What only a worker's memory holds, such as its rate under an override, is never
+ *     stated as the cause.
+ *   wait-reasons-omit-payloads: No text contains a key, an error message or any other payload.
  */
 import { ABANDONED_MS } from '../queue/orphans.ts'
 import { hasAccountRoom } from '../queue/limits.ts'
@@ -68,7 +70,7 @@ export interface WaitFacts {
   readonly blockerId: string | null
   /** A lower bound of the ready items that start before it. */
   readonly ahead: number
-  /** True if the crashes of other items hold back its account (K4 in `crashes.ts`). */
+  /** True if the crashes of other items hold back its account (crashes-per-account-are-bounded in `crashes.ts`). */
   readonly isAccountHeld: boolean
   /** The highest version under an unexpired lease, or 0. It reveals workers that send no heartbeat. */
   readonly leasedVersion: number
@@ -106,7 +108,7 @@ export function explainWait(facts: WaitFacts): WaitReason[] {
   return [...reasons, { kind: 'earlier-item', text }]
 }
 
-/** Y2. The workers can be held back for different reasons. */
+/** See `named-limits-bind-every-worker`. The workers can be held back for different reasons. */
 function findForAll(
   workers: readonly WorkerFacts[],
   find: (worker: WorkerFacts) => readonly WaitReason[],
@@ -240,7 +242,7 @@ function findLimits(facts: WaitFacts, { limits, queue, key }: WorkerFacts): Wait
   return reasons
 }
 
-/** Y3. */
+/** See `worker-memory-is-never-cited`. */
 function describeTurn(
   { overrides, nowMs }: WaitFacts,
   workers: readonly WorkerFacts[],

@@ -1,7 +1,8 @@
 /**
  * Converts the snapshot of a worker to gauges.
  *
- * Invariant G1: a value that could not be measured is left out. Reporting 0 would look healthy.
+ * Invariant:
+ *   unmeasured-values-are-omitted: A value that could not be measured is left out. Reporting 0 would look healthy.
  */
 import type { GaugeKey, Labels } from './definitions.ts'
 import { leaseLabel } from './series.ts'

@@ -2,9 +2,9 @@
  * Takes snapshots of a running worker. It queries the database only when it is asked.
  *
  * Invariants:
- *   N1. A snapshot never fails, and never waits longer than the timeout of one measurement.
- *   N2. At most one measurement runs at a time. Its result is reused for at least one second, and
- *       for longer if it was slow, so that frequent scrapes cannot overload the database.
+ *   metrics-snapshot-never-fails: A snapshot never fails, and never waits longer than the timeout of one measurement.
+ *   measurements-are-reused: At most one measurement runs at a time. Its result is reused for at least one second, and
+ *     for longer if it was slow, so that frequent scrapes cannot overload the database.
  */
 import type { PoolUsage } from '../db/connection.ts'
 import type { TelemetryListener } from '../telemetry/events.ts'

@@ -3,9 +3,10 @@
  * measure their own tables under the same rules.
  *
  * Invariants:
- *   M1. The number of rows read is bounded, however many events there are. A count that
- *       reaches `COUNT_MAX` is therefore a lower bound.
- *   M2. Only declared edges and events are reported, and all of them are, even without rows.
+ *   measured-rows-are-bounded: The number of rows read is bounded, however many events there are. A count that reaches
+ *     `COUNT_MAX` is therefore a lower bound.
+ *   exactly-declared-edges-are-measured: Only declared edges and events are reported, and all of them are, even without
+ *     rows.
  */
 import type { Database } from '../db/database.ts'
 import { isOwnedSql } from '../db/bucket-fence.ts'

@@ -2,9 +2,9 @@
  * Creates the counters and histograms of a worker from its declarations.
  *
  * Invariants:
- *   S1. Every series is created here, at zero, before the worker starts. A query for an increase
- *       therefore sees the first error.
- *   S2. Nothing else creates a series, so no request can add one.
+ *   series-start-at-zero: Every series is created here, at zero, before the worker starts. A query for an increase
+ *     therefore sees the first error.
+ *   requests-create-no-series: Nothing else creates a series, so no request can add one.
  */
 import type { Work } from '../runtime/work.ts'
 import type { CounterKey, HistogramKey, Labels } from './definitions.ts'

@@ -5,8 +5,8 @@
  * and a transaction phase (`run`), which is one local transaction and cannot use the network.
  *
  * Invariants:
- *   S1. `run` has no `call` and `prepare` has no `tx`, so a network call inside a transaction does
- *       not compile. Inside the `read` of a prepare phase, `call` fails at run time.
+ *   no-calls-inside-transactions: `run` has no `call` and `prepare` has no `tx`, so a network call inside a transaction
+ *     does not compile. Inside the `read` of a prepare phase, `call` fails at run time.
  */
 import type { AttemptEnding } from './attempt-ending.ts'
 import type { Delay } from '../base/time/delay.ts'

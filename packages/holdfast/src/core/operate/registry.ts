@@ -2,11 +2,11 @@
  * The registry of operator actions. Every route runs an action through it (ADR 0077).
  *
  * Invariants:
- *   O1. An operation receives no parameter that it does not declare.
- *   O2. A read-only token changes nothing and reads no payloads.
- *   O3. The registry sets the ID, the actor and the reason of an action's audit entry. The actor
- *       includes the name of the token, if there is one.
- *   O4. An operation runs only if its tables exist.
+ *   operations-get-only-declared-parameters: An operation receives no parameter that it does not declare.
+ *   read-only-token-only-reads: A read-only token changes nothing and reads no payloads.
+ *   registry-fills-the-audit-entry: The registry sets the ID, the actor and the reason of an action's audit entry. The
+ *     actor includes the name of the token, if there is one.
+ *   operations-need-their-tables: An operation runs only if its tables exist.
  */
 import { assert } from '../base/errors/assert.ts'
 import { escapeText } from '../base/errors/escape.ts'
@@ -40,7 +40,7 @@ export function registerOperations(
   return registry
 }
 
-/** False if the token may not run the operation (O2). */
+/** False if the token may not run the operation (read-only-token-only-reads). */
 export function isPermitted({ isChange }: AdminOperation, token: AdminToken | undefined): boolean {
   return !isChange || (token?.canWrite ?? true)
 }

@@ -6,14 +6,14 @@
  * apart from other suspects. If it crashes again, it is a likely cause.
  *
  * Invariants:
- *   K1. A crash is not a failed attempt.
- *   K2. An item that has crashed has a lower rank than any priority gives, so it starts before the other
- *       items of its account. A backlog therefore cannot delay finding the cause.
- *   K3. A worker starts suspects one at a time, so that only the count of the cause keeps growing.
- *       An item can take days, so the next suspect starts once the last has run for `isolationMs`.
- *   K4. An account's other items with the name wait up to a minute for a likely cause, and all stop while
- *       `PARKED_PER_ACCOUNT_MAX` are parked. An account with a backlog of items that all kill their
- *       process therefore causes a bounded number of crashes.
+ *   crash-is-not-an-attempt: A crash is not a failed attempt.
+ *   crashed-items-start-first: An item that has crashed has a lower rank than any priority gives, so it starts before
+ *     the other items of its account. A backlog therefore cannot delay finding the cause.
+ *   suspects-start-one-by-one: A worker starts suspects one at a time, so that only the count of the cause keeps
+ *     growing. An item can take days, so the next suspect starts once the last has run for `isolationMs`.
+ *   crashes-per-account-are-bounded: An account's other items with the name wait up to a minute for a likely cause, and
+ *     all stop while `PARKED_PER_ACCOUNT_MAX` are parked. An account with a backlog of items that all kill their
+ *     process therefore causes a bounded number of crashes.
  */
 import { CRASHES_SUSPECT, IS_LIKELY_CAUSE_SQL } from '../db/tables/work.ts'
 
@@ -28,7 +28,9 @@ export const PARKED_BY_CRASHES: string =
   `operator: its code may exhaust the memory or block the event loop. ` +
   `${PARKED_PER_ACCOUNT_MAX} such items of one account stop its other items with this name`
 
-/** An account whose items have to wait (K4). Unless it is stopped, its suspects still run. */
+/**
+ * An account whose items have to wait (crashes-per-account-are-bounded). Unless it is stopped, its suspects still run.
+ */
 export interface HeldAccount {
   readonly name: string
   readonly account: string
@@ -56,8 +58,9 @@ export const selectHeldAccounts = (table: string): string => `
     )`
 
 /**
- * Returns how long a running item with this many crashes keeps other suspects from starting (K3): 0 if it is
- * not a suspect, 1 second for a new suspect, and 15 times as long after each further crash.
+ * Returns how long a running item with this many crashes keeps other suspects from starting
+ * (suspects-start-one-by-one): 0 if it is not a suspect, 1 second for a new suspect, and 15 times as long after each
+ * further crash.
  */
 export function isolationMs(crashes: number): number {
   return crashes < CRASHES_SUSPECT ? 0 : 1_000 * 15 ** (crashes - CRASHES_SUSPECT)

@@ -4,11 +4,12 @@
  * JavaScript cannot stop a function, so an interruption aborts its signal and then waits for a grace period.
  *
  * Invariants:
- *   R1. A function is not called once it has been interrupted.
- *   R2. `run` settles only when the function has, so that the next attempt does not overlap it. A function that
- *       outlasts the grace period is abandoned.
- *   R3. A function that can see its signal, and returns after an abort, may have stopped early. Its result is
- *       therefore discarded. A function that never looks at its signal has finished its work when it returns.
+ *   interrupted-function-is-not-called: A function is not called once it has been interrupted.
+ *   run-settles-with-its-function: `run` settles only when the function has, so that the next attempt does not overlap
+ *     it. A function that outlasts the grace period is abandoned.
+ *   result-after-abort-is-discarded: A function that can see its signal, and returns after an abort, may have stopped
+ *     early. Its result is therefore discarded. A function that never looks at its signal has finished its work when it
+ *     returns.
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { TimedSignal } from '../base/world/wait.ts'
@@ -30,9 +31,12 @@ export type Interruption =
 
 interface InterruptionRule {
   readonly detail: string
-  /** How long the function has to return (R2). Without it, the function has until its timeout. */
+  /**
+   * How long the function has to return (run-settles-with-its-function). Without it, the function has until its
+   * timeout.
+   */
   readonly graceMs?: number
-  /** What happens to a value that the function still returns (R3). */
+  /** What happens to a value that the function still returns (result-after-abort-is-discarded). */
   readonly result: 'kept' | 'kept-unless-observed' | 'discarded'
 }
 

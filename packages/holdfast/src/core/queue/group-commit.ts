@@ -2,11 +2,11 @@
  * Applies the writes of concurrent attempts with one statement, so that they share a commit.
  *
  * Invariants:
- *   G1. No timer delays a write. It is sent with those that arrive at the same moment, or else with those that
- *       arrive while the previous group is being written.
- *   G2. Each write has its own fence, and none runs code of the application.
- *   G3. A write whose row is locked or fenced, or that the database rejects, neither blocks nor fails the others.
- *       Whatever a group has not applied is repeated alone.
+ *   no-timer-delays-a-write: No timer delays a write. It is sent with those that arrive at the same moment, or else
+ *     with those that arrive while the previous group is being written.
+ *   grouped-writes-have-own-fences: Each write has its own fence, and none runs code of the application.
+ *   grouped-writes-fail-independently: A write whose row is locked or fenced, or that the database rejects, neither
+ *     blocks nor fails the others. Whatever a group has not applied is repeated alone.
  */
 import { drainMicrotasks } from '../base/world/promises.ts'
 import type { Database } from '../db/database.ts'

@@ -2,10 +2,12 @@
  * The history of unsuccessful attempts. A job or an event has it in its row, and a step in its journal entry.
  *
  * Invariants:
- *   H1. A record is written by the statement that ends its attempt, so work that succeeds at once writes none.
- *   H2. Each start that does not succeed adds a record. The latest record therefore says how often the work has begun.
- *   H3. A history keeps its first records, which usually show the cause, and its latest ones. Once it is full,
- *       a `retryAfter` replaces the one before it, so that polling does not push out the errors.
+ *   first-success-writes-no-history: A record is written by the statement that ends its attempt, so work that succeeds
+ *     at once writes none.
+ *   every-failed-start-is-recorded: Each start that does not succeed adds a record. The latest record therefore says
+ *     how often the work has begun.
+ *   history-keeps-first-and-latest: A history keeps its first records, which usually show the cause, and its latest
+ *     ones. Once it is full, a `retryAfter` replaces the one before it, so that polling does not push out the errors.
  */
 import { LEASE_EXPIRED } from './lease-duration.ts'
 import { epochMs } from '../db/sql-times.ts'
@@ -74,7 +76,7 @@ export function toAttemptRecord(
   }
 }
 
-/** Returns a history with one more record (H3). */
+/** Returns a history with one more record (history-keeps-first-and-latest). */
 export function appendRecord(
   history: readonly AttemptRecord[] | undefined,
   record: AttemptRecord,
@@ -96,7 +98,7 @@ export const appendRecordSql = (history: string, record: string): string => `
   end`
 
 /**
- * The SQL for the number of an item's current or next attempt (H2).
+ * The SQL for the number of an item's current or next attempt (every-failed-start-is-recorded).
  * Version 0.2 kept no history and no code, so its attempts are inferred from its counters and its error.
  */
 export const ATTEMPT_SQL = `

@@ -5,8 +5,9 @@
  * log, the metric and `holdfast doctor` all report the result of `findOrphanedWork`.
  *
  * Invariants:
- *   O1. A backlog, a limit or a pause orphans nothing, because a worker's heartbeat does not depend on its progress.
- *   O2. The search changes nothing, and reads a bounded number of rows for each name.
+ *   slow-workers-orphan-nothing: A backlog, a limit or a pause orphans nothing, because a worker's heartbeat does not
+ *     depend on its progress.
+ *   orphan-search-only-reads: The search changes nothing, and reads a bounded number of rows for each name.
  */
 import { assert } from '../base/errors/assert.ts'
 import { formatTimestamp } from '../base/world/timestamp.ts'

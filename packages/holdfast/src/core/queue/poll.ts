@@ -6,9 +6,9 @@
  * beginning of time. A purge deletes the rows whose retention has ended.
  *
  * Invariants:
- *   P1. Only the database's clock decides that a timer or a lease has expired.
- *   P2. Except in a sweep, every scan starts where the previous one found the earliest work. It thus
- *       skips the dead index entries that vacuum cannot remove while a transaction has an old snapshot.
+ *   database-clock-expires-timers: Only the database's clock decides that a timer or a lease has expired.
+ *   polls-skip-dead-index-entries: Except in a sweep, every scan starts where the previous one found the earliest work.
+ *     It thus skips the dead index entries that vacuum cannot remove while a transaction has an old snapshot.
  */
 import { appendRecordSql, EXPIRED_RECORD_SQL } from './history.ts'
 import { assert } from '../base/errors/assert.ts'
@@ -48,8 +48,8 @@ const COMMIT_MARGIN_SQL = `interval '${COMMIT_MARGIN_MS} ms'`
 const LINES_MAX = 1_000
 
 /**
- * How often a worker sweeps. Dead index entries make sweeps slow (P2), so the interval grows until
- * they take only `timeRatio` of the time.
+ * How often a worker sweeps. Dead index entries make sweeps slow (polls-skip-dead-index-entries), so the interval grows
+ * until they take only `timeRatio` of the time.
  */
 const SWEEP = { timeRatio: 0.02, intervalMsMin: 1_000, intervalMsMax: 30_000 }
 

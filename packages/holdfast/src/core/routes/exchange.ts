@@ -2,7 +2,9 @@
  * Reads a request of Express, Fastify or Hono, and sends its response. NestJS passes on the objects of the first two.
  * The objects are recognized by their members, so no framework is imported.
  *
- * Invariant E1: a body is returned in full or rejected. Otherwise two different requests would look the same.
+ * Invariant:
+ *   bodies-are-complete-or-rejected: A body is returned in full or rejected. Otherwise two different requests would
+ *     look the same.
  */
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
@@ -27,7 +29,7 @@ export interface Exchange {
   /** The path on which an Express router is mounted. It has the values of its parameters, because Express keeps no pattern. */
   readonly mountPath?: string | undefined
   header(name: string): string | undefined
-  /** @throws HF_INPUT_INVALID (E1) */
+  /** @throws HF_INPUT_INVALID (bodies-are-complete-or-rejected) */
   readBody(): Promise<unknown>
   /** Writes JSON as the framework would, because the application may rely on that to leave fields out. */
   serialize(body: unknown, status: number, contentType: string): string | Promise<string>

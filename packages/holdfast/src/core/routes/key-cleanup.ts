@@ -3,8 +3,8 @@
  * have no worker, and a serverless process has no background.
  *
  * Invariants:
- *   C1. A request scans at most one range of the inbox, and waits for no row.
- *   C2. A route scans after its own commit, and never fails because of that.
+ *   request-cleans-one-range: A request scans at most one range of the inbox, and waits for no row.
+ *   cleanup-never-fails-a-route: A route scans after its own commit, and never fails because of that.
  */
 import { nodeClock, nodeRandom } from '../base/world/node.ts'
 import { randomInteger } from '../base/world/random.ts'

@@ -2,11 +2,13 @@
  * Idempotent routes in the application's own web framework (ADR 0126). They use the inbox as a service's commands do.
  *
  * Invariants:
- *   R1. A successful response is sent only after it has committed with the handler's writes.
- *   R2. The writes of a handler that throws, or that returns a status of 400 or more, are rolled back.
- *   R3. A final 4xx is stored in a second transaction. If a duplicate has stored its response in between, both
- *       requests get that one.
- *   R4. Only the errors of the protocol are answered here. All others reach the framework's error handler.
+ *   response-follows-its-commit: A successful response is sent only after it has committed with the handler's writes.
+ *   failed-routes-roll-back: The writes of a handler that throws, or that returns a status of 400 or more, are rolled
+ *     back.
+ *   final-4xx-is-stored-separately: A final 4xx is stored in a second transaction. If a duplicate has stored its
+ *     response in between, both requests get that one.
+ *   other-errors-reach-the-framework: Only the errors of the protocol are answered here. All others reach the
+ *     framework's error handler.
  *
  * Source: IETF draft-ietf-httpapi-idempotency-key-header.
  */
@@ -275,7 +277,7 @@ function readCaller(caller: unknown): string {
   })
 }
 
-/** Returns the response for an error of the protocol, and throws any other (R4). */
+/** Returns the response for an error of the protocol, and throws any other (other-errors-reach-the-framework). */
 function toProblem(error: unknown): SerializedResponse {
   if (
     !isHoldfastError(error) ||

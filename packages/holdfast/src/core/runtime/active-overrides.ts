@@ -2,11 +2,11 @@
  * The operator overrides that one instance of a service enforces (ADR 0097). It does no I/O.
  *
  * Invariants:
- *   V1. An override is checked in addition to the declared limits, so it cannot loosen one.
- *   V2. It expires by the monotonic clock, even if no database can be reached.
- *   V3. Work that an override rejects uses up none of any override's rate.
- *   V4. A trace that a rate has admitted can borrow further starts, which later work repays. The average
- *       rate holds, and work that needs several calls can finish under a rate that is below their number.
+ *   overrides-only-tighten: An override is checked in addition to the declared limits, so it cannot loosen one.
+ *   overrides-expire-locally: It expires by the monotonic clock, even if no database can be reached.
+ *   rejected-work-uses-no-rate: Work that an override rejects uses up none of any override's rate.
+ *   admitted-traces-borrow-starts: A trace that a rate has admitted can borrow further starts, which later work repays.
+ *     The average rate holds, and work that needs several calls can finish under a rate that is below their number.
  */
 import { findHoldfastError, HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { RateLimiter } from './rate-limit.ts'
@@ -57,7 +57,7 @@ export interface OperatorOverride extends OverrideSelector {
 /** The shortest delay that `Retry-After` can express. Work resumes soon after an override ends. */
 const RETRY_AFTER_MS = 1_000
 
-/** The most starts that a trace can borrow after each one that the rate has allowed (V4). */
+/** The most starts that a trace can borrow after each one that the rate has allowed (admitted-traces-borrow-starts). */
 const OVERRIDE_BORROW_MAX = 20
 
 /** The oldest trace is forgotten, and has to wait for the rate again. */

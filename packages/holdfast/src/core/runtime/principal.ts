@@ -2,10 +2,11 @@
  * Validates principals, and encodes them for the `holdfast-principal` header and for events.
  *
  * Invariants:
- *   V1. A principal is frozen, plain JSON of at most `PRINCIPAL_BYTES_MAX` bytes that PostgreSQL can
- *       store.
- *   V2. A schema cannot remove the tenant, so every service scopes a user's keys in the same way.
- *   V3. A problem names the fields at fault, but never their values.
+ *   principal-is-bounded-json: A principal is frozen, plain JSON of at most `PRINCIPAL_BYTES_MAX` bytes that PostgreSQL
+ *     can store.
+ *   schema-cannot-remove-the-tenant: A schema cannot remove the tenant, so every service scopes a user's keys in the
+ *     same way.
+ *   principal-problems-omit-values: A problem names the fields at fault, but never their values.
  */
 import { hash } from 'node:crypto'
 import { deepFreeze } from '../model/freeze.ts'

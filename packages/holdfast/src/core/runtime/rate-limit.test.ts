@@ -16,7 +16,7 @@ const rate = fc.record({
   burst: fc.integer({ min: 1, max: 5 }),
 })
 
-test('R1: no window of any length admits more than the burst and rate allow', () => {
+test('accepted-requests-follow-the-rate: no window of any length admits more than the burst and rate allow', () => {
   fc.assert(
     fc.property(rate, waits, (options, waitsMs) => {
       const limit = new RateLimiter(options)
@@ -36,7 +36,7 @@ test('R1: no window of any length admits more than the burst and rate allow', ()
   )
 })
 
-test('R1: crossing a second boundary does not reset the limit', () => {
+test('accepted-requests-follow-the-rate: crossing a second boundary does not reset the limit', () => {
   const limit = new RateLimiter({ perSecond: 100, burst: 100 })
   let accepted = 0
   for (const nowMs of [968, 1_031])
@@ -46,7 +46,7 @@ test('R1: crossing a second boundary does not reset the limit', () => {
   assert.equal(accepted, 106)
 })
 
-test('R1: an idle hour accumulates no more than the burst', () => {
+test('accepted-requests-follow-the-rate: an idle hour accumulates no more than the burst', () => {
   const limit = new RateLimiter({ perSecond: 100, burst: 3 })
   limit.take('a', 0)
   const requests = Array.from({ length: 10 }, () => limit.take('a', 3_600_000).isAllowed)
@@ -54,7 +54,7 @@ test('R1: an idle hour accumulates no more than the burst', () => {
   assert.equal(requests.filter((isAllowed) => isAllowed).length, 3)
 })
 
-test('R2: a rejection costs nothing, and the request is accepted after its Retry-After', () => {
+test('rate-limited-request-costs-nothing: a rejection costs nothing, and the request is accepted after its Retry-After', () => {
   fc.assert(
     fc.property(rate, fc.nat({ max: 50 }), (options, extraRequests) => {
       const limit = new RateLimiter(options)
@@ -71,7 +71,7 @@ test('R2: a rejection costs nothing, and the request is accepted after its Retry
   )
 })
 
-test('R3: exactly the remaining number of requests is accepted at the same instant', () => {
+test('remaining-is-exact: exactly the remaining number of requests is accepted at the same instant', () => {
   fc.assert(
     fc.property(rate, waits, (options, waitsMs) => {
       const limit = new RateLimiter(options)
@@ -96,7 +96,7 @@ test('the bucket is full after its refill time, regardless of rejections in betw
   assert.equal(limit.take('a', 500).remaining, 4)
 })
 
-test('R4: keys are independent and bounded, and the least recently used one is evicted', () => {
+test('rate-limit-keys-are-bounded: keys are independent and bounded, and the least recently used one is evicted', () => {
   const limit = new RateLimiter({ perSecond: 1, burst: 1, keysMax: 2 })
   limit.take('a', 0)
   limit.take('b', 1)
@@ -109,14 +109,14 @@ test('R4: keys are independent and bounded, and the least recently used one is e
   assert.equal(limit.take('b', 5).isAllowed, true)
 })
 
-test('R4: full buckets are evicted during other requests, before the key limit is reached', () => {
+test('rate-limit-keys-are-bounded: full buckets are evicted during other requests, before the key limit is reached', () => {
   const limit = new RateLimiter({ perSecond: 100, burst: 1 })
   for (let key = 0; key < 1_000; key += 1) limit.take(`key ${key}`, key)
 
   assert.ok(limit.keys() <= 11, `${limit.keys()} keys are stored`)
 })
 
-test('R5: a clock that moves backward does not allow extra requests', () => {
+test('backward-clock-grants-nothing: a clock that moves backward does not allow extra requests', () => {
   const limit = new RateLimiter({ perSecond: 1, burst: 1 })
   limit.take('a', 3_600_000)
 

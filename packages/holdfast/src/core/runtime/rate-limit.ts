@@ -7,12 +7,12 @@
  * changes nothing. This needs one number per key and no timer.
  *
  * Invariants:
- *   R1. For each key and any window of w ms, accepted ≤ burst + w · rate.
- *   R2. A rejected request costs nothing, and is accepted after `retryAfterMs`.
- *   R3. Exactly `remaining` more requests would be accepted at the same instant.
- *   R4. At most `keysMax` keys are stored. The least recently used key is evicted, which gives it a
- *       new burst.
- *   R5. A clock that moves backward does not allow extra requests.
+ *   accepted-requests-follow-the-rate: For each key and any window of w ms, accepted ≤ burst + w · rate.
+ *   rate-limited-request-costs-nothing: A rejected request costs nothing, and is accepted after `retryAfterMs`.
+ *   remaining-is-exact: Exactly `remaining` more requests would be accepted at the same instant.
+ *   rate-limit-keys-are-bounded: At most `keysMax` keys are stored. The least recently used key is evicted, which gives
+ *     it a new burst.
+ *   backward-clock-grants-nothing: A clock that moves backward does not allow extra requests.
  *
  * Source: ITU-T I.371, and draft-ietf-httpapi-ratelimit-headers for the reported values.
  *
@@ -96,7 +96,10 @@ export class RateLimiter {
     return { isAllowed: true, remaining }
   }
 
-  /** Counts one request even if it is over the limit. Later requests then wait longer, instead of R1. */
+  /**
+   * Counts one request even if it is over the limit. Later requests then wait longer, instead of
+   * `accepted-requests-follow-the-rate`.
+   */
   charge(key: string, nowMs: number): void {
     this.#store(key, Math.max(nowMs, this.#fullAtMs.get(key) ?? nowMs) + this.#intervalMs, nowMs)
   }

@@ -2,8 +2,9 @@
  * Gives each tenant its own IDs of workflow runs, by storing them as `@<tenant>/<id>`.
  *
  * Invariants:
- *   N1. Two stored IDs are equal only if their tenants and their IDs are equal.
- *   N2. Work without a tenant cannot name a tenant's ID, because it includes anonymous requests.
+ *   tenant-ids-never-collide: Two stored IDs are equal only if their tenants and their IDs are equal.
+ *   tenantless-work-names-no-tenant: Work without a tenant cannot name a tenant's ID, because it includes anonymous
+ *     requests.
  *
  * Rejected alternative: global IDs with an owner. One tenant could then take an ID before another
  * one uses it, and could find out which IDs exist.

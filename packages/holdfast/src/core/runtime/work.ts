@@ -161,7 +161,10 @@ export function hasWork({ jobs, subscriptions }: Pick<Work, 'jobs' | 'subscripti
   return jobs.length + subscriptions.length > 0
 }
 
-/** True if other workers use the same tables, so that it can start work which it does not run (O3 in `schema-owner.ts`). */
+/**
+ * True if other workers use the same tables, so that it can start work which it does not run
+ * (worker-shares-its-service-tables in `schema-owner.ts`).
+ */
 export function sharesTables({ db }: Pick<Work, 'db'>): boolean {
   return db.schemaName === 'public' && db.sharding === undefined
 }

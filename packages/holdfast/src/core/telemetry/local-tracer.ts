@@ -24,7 +24,7 @@ export interface SpanOutput {
 
 /** The dependencies of a `LocalTracer`. */
 export interface LocalTracerOptions extends SpanOutput {
-  /** In a simulation, this must not be the `World`'s source (T2 in `tracer.ts`). */
+  /** In a simulation, this must not be the `World`'s source (tracing-changes-no-simulation in `tracer.ts`). */
   readonly random: Random
   /** @defaultValue every trace that a parent has not excluded */
   readonly sampling?: Sampling

@@ -2,12 +2,12 @@
  * Converts the fields of a log line to bounded JSON without secrets or payloads.
  *
  * Invariants:
- *   R1. A field is removed at any depth if its name indicates a secret or a payload. A number
- *       or a boolean can be a secret, but is not a payload.
- *   R2. An error keeps only its type, code, message, stack frames and causes. If it is a SQL error
- *       or wraps one, `sql-errors.ts` decides its message, because a wrapper can quote parameters.
- *   R3. The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
- *       input is.
+ *   sensitive-fields-are-removed: A field is removed at any depth if its name indicates a secret or a payload. A number
+ *     or a boolean can be a secret, but is not a payload.
+ *   logged-errors-keep-known-fields: An error keeps only its type, code, message, stack frames and causes. If it is a
+ *     SQL error or wraps one, `sql-errors.ts` decides its message, because a wrapper can quote parameters.
+ *   redacted-size-is-bounded: The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
+ *     input is.
  */
 import { isError } from '../base/errors/is-error.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
@@ -194,7 +194,7 @@ export function listCombinedErrors(error: Error): readonly unknown[] {
   return Array.isArray(errors) ? errors.slice(0, COMBINED_ERRORS_MAX) : []
 }
 
-/** Returns the message of an error without the values that it is known to quote (R2). */
+/** Returns the message of an error without the values that it is known to quote (logged-errors-keep-known-fields). */
 export function redactMessage(error: Error): string {
   if (isHoldfastError(error)) return error.message
   // Some clients copy a response's body, or its absence, into `message`.

@@ -4,9 +4,9 @@
  * Some of PostgreSQL's messages quote a row value, and SQL libraries add the statement and its parameters.
  *
  * Invariants:
- *   S1. PostgreSQL's message is shown only for the SQLSTATEs whose messages name schema objects or the state of
- *       the server. Its DETAIL, which quotes keys and whole rows, is never shown.
- *   S2. The statement and the parameters that a library has added are never shown.
+ *   only-safe-sql-messages-show: PostgreSQL's message is shown only for the SQLSTATEs whose messages name schema
+ *     objects or the state of the server. Its DETAIL, which quotes keys and whole rows, is never shown.
+ *   statements-and-parameters-are-hidden: The statement and the parameters that a library has added are never shown.
  *
  * Source: PostgreSQL 18, appendix A (error codes).
  */
@@ -28,7 +28,10 @@ const WITHHELD = '[withheld, because it can contain row values]'
 
 const SQLSTATE = /^[0-9A-Z]{5}$/
 
-/** S1. Of the data exceptions (class 22), only "value too long" and "division by zero" are listed. */
+/**
+ * See `only-safe-sql-messages-show`. Of the data exceptions (class 22), only "value too long" and "division by zero"
+ * are listed.
+ */
 const SHOWN_SQLSTATES = /^(?:08|0A|21|22001|22012|23|25|26|28|2B|3D|3F|40|42|53|54|55|57)/
 
 /** A syntax error can quote a string constant of the statement, or a parameter such as the text of a `tsquery`. */
@@ -47,7 +50,10 @@ const CONDITIONS: Readonly<Record<string, string>> = {
   P0001: 'raised by a function or a trigger',
 }
 
-/** Returns PostgreSQL's message if it may be shown (S1), and otherwise what else is known about the error. */
+/**
+ * Returns PostgreSQL's message if it may be shown (only-safe-sql-messages-show), and otherwise what else is known about
+ * the error.
+ */
 export function redactServerMessage(error: ServerError): string {
   if (error.message !== undefined && !mayQuoteValue(error)) return withoutStatement(error.message)
   const objects = (['table', 'column', 'constraint'] as const).map(
@@ -63,7 +69,9 @@ function mayQuoteValue({ code = '', message = '', routine }: ServerError): boole
   return code === '42601' ? QUOTED_VALUE.test(message) : !SHOWN_SQLSTATES.test(code)
 }
 
-/** Knex changes the message of the driver's own error to "statement - message" (S2). */
+/**
+ * Knex changes the message of the driver's own error to "statement - message" (statements-and-parameters-are-hidden).
+ */
 function withoutStatement(message: string): string {
   const parts = message.split(' - ')
   // PostgreSQL writes the same separator in "operator does not exist: text - integer".
@@ -113,7 +121,7 @@ function describePrismaError(error: Error): string {
   const code = textAt(error, 'code') ?? ''
   if (PRISMA_CODES_WITH_VALUES.test(code)) return `${WITHHELD} (${code})`
   if (error.name === 'PrismaClientInitializationError') return error.message
-  // The call and its arguments come first, and the last line is the explanation (S2).
+  // The call and its arguments come first, and the last line is the explanation (statements-and-parameters-are-hidden).
   return error.message.trim().split('\n').at(-1) ?? ''
 }
 

@@ -3,10 +3,11 @@
  * the IDs that are sent to other services (ADR 0047).
  *
  * Invariants:
- *   T1. A sampled span is reported exactly once, and its parent is a sampled span or it has none.
- *   T2. Tracing does not use the `World`'s randomness or timers, and adds no step to a promise
- *       chain. A simulation therefore has the same outcome with and without it.
- *   T3. No method of a tracer or a span throws.
+ *   sampled-spans-are-reported-once: A sampled span is reported exactly once, and its parent is a sampled span or it
+ *     has none.
+ *   tracing-changes-no-simulation: Tracing does not use the `World`'s randomness or timers, and adds no step to a
+ *     promise chain. A simulation therefore has the same outcome with and without it.
+ *   tracer-never-throws: No method of a tracer or a span throws.
  */
 import { isError } from '../base/errors/is-error.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
@@ -56,7 +57,7 @@ export function errorTypeOf(error: unknown): string {
   return typeof name === 'string' && /^\w{1,64}$/.test(name) ? name : '_OTHER'
 }
 
-/** Ends the span when `work` settles, and returns `work` itself (T2). */
+/** Ends the span when `work` settles, and returns `work` itself (tracing-changes-no-simulation). */
 export function endWith<T>(span: Span | undefined, work: Promise<T>): Promise<T> {
   if (span?.isRecording === true) {
     work.then(

@@ -6,19 +6,19 @@
  * begins and commits that transaction.
  *
  * Invariants:
- *   T1. An event's outbox rows exist if and only if the caller's transaction commits.
- *   T2. At the READ COMMITTED isolation level, work takes effect once per idempotency key while the
- *       key is retained. A later run returns the result of the first.
- *   T3. This module never begins, commits or rolls back a transaction.
- *   T4. Backlog limits apply as they do to a handler's events (`backlog.ts`). The backlog is
- *       measured in the caller's transaction about once per second. An emitted event counts until
- *       the next measurement, even if the caller does not commit.
- *   T5. If a key is canceled before its work runs, the work never runs. Canceling a key does not
- *       affect completed work.
- *   T6. Each tenant has its own keys, and so has the code without a tenant. Version 0.2 did not record
- *       for whom it stored a key, so such a key counts for everyone until it expires.
- *   T7. The first tenant to use a key stores it in a row whose ID depends only on the key. Each further
- *       tenant gets a row of its own, after that first transaction has ended.
+ *   events-commit-with-the-caller: An event's outbox rows exist if and only if the caller's transaction commits.
+ *   work-applies-once-per-key: At the READ COMMITTED isolation level, work takes effect once per idempotency key while
+ *     the key is retained. A later run returns the result of the first.
+ *   caller-controls-the-transaction: This module never begins, commits or rolls back a transaction.
+ *   backlog-limits-cover-external-transactions: Backlog limits apply as they do to a handler's events (`backlog.ts`).
+ *     The backlog is measured in the caller's transaction about once per second. An emitted event counts until the next
+ *     measurement, even if the caller does not commit.
+ *   canceled-key-never-runs: If a key is canceled before its work runs, the work never runs. Canceling a key does not
+ *     affect completed work.
+ *   tenants-have-their-own-keys: Each tenant has its own keys, and so has the code without a tenant. Version 0.2 did
+ *     not record for whom it stored a key, so such a key counts for everyone until it expires.
+ *   first-tenant-gets-plain-row: The first tenant to use a key stores it in a row whose ID depends only on the key.
+ *     Each further tenant gets a row of its own, after that first transaction has ended.
  *
  * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
@@ -134,7 +134,10 @@ function toOwner(tenant: unknown): string {
   })
 }
 
-/** Finds or inserts the row that has a key for one tenant (T6, T7). The stored response names the row's `owner`. */
+/**
+ * Finds or inserts the row that has a key for one tenant (tenants-have-their-own-keys, first-tenant-gets-plain-row).
+ * The stored response names the row's `owner`.
+ */
 async function takeOwnedKey(
   inbox: SqlExecutor,
   key: unknown,
@@ -197,7 +200,8 @@ export async function runOnce<T>(
 }
 
 /**
- * Claims a key with `take` and stores the response of `work`, or returns the response of an earlier claim (T2).
+ * Claims a key with `take` and stores the response of `work`, or returns the response of an earlier claim
+ * (work-applies-once-per-key).
  *
  * @throws HF_IDEMPOTENCY_KEY_MISMATCH, HF_IDEMPOTENCY_KEY_CANCELLED; HF_IDEMPOTENCY_KEY_IN_PROGRESS if `take` has not
  *   waited for a concurrent claim; HF_CONFIG_INVALID on a shard (effect none)

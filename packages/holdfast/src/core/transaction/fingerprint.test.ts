@@ -4,7 +4,7 @@ import { fingerprint, isSameInput } from './fingerprint.ts'
 
 const order = { id: '7', cents: 5 }
 
-test('F1: identical raw inputs match, even if a newer schema parses them differently', () => {
+test('raw-or-parsed-inputs-match: identical raw inputs match, even if a newer schema parses them differently', () => {
   const before = fingerprint(order, order)
   const after = fingerprint(order, { ...order, currency: 'EUR' })
   const later = fingerprint(order, { ...order, currency: 'EUR', at: 2 })
@@ -12,7 +12,7 @@ test('F1: identical raw inputs match, even if a newer schema parses them differe
   assert.ok(isSameInput(before, after) && isSameInput(after, before) && isSameInput(after, later))
 })
 
-test('F1: different raw inputs match if they parse to the same value', () => {
+test('raw-or-parsed-inputs-match: different raw inputs match if they parse to the same value', () => {
   const parsed = { id: 7 }
   const [text, number, late] = [
     fingerprint({ id: '7' }, parsed),
@@ -23,7 +23,7 @@ test('F1: different raw inputs match if they parse to the same value', () => {
   assert.ok(isSameInput(text, number) && isSameInput(number, late) && isSameInput(late, text))
 })
 
-test('F2: different inputs do not match, even if the schema parses both into class instances', () => {
+test('unrepresentable-inputs-compare-raw: different inputs do not match, even if the schema parses both into class instances', () => {
   const hidden = new Map([['id', 7]])
 
   assert.equal(isSameInput(fingerprint(1, hidden), fingerprint(2, hidden)), false)

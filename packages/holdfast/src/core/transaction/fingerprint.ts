@@ -7,11 +7,11 @@
  * `"7"`, or inputs with a send time that the schema strips.
  *
  * Invariants:
- *   F1. Two inputs match if their raw forms are equal or their parsed forms are equal.
- *   F2. If the parsed form cannot be represented as JSON, such as a `Map` or a class instance, only
- *       the raw form is compared.
- *   F3. A fingerprint is salted, so a guess of the input can be tested against only one row.
- *   F4. For an input with a guessable secret, testing a guess costs one scrypt (ADR 0082).
+ *   raw-or-parsed-inputs-match: Two inputs match if their raw forms are equal or their parsed forms are equal.
+ *   unrepresentable-inputs-compare-raw: If the parsed form cannot be represented as JSON, such as a `Map` or a class
+ *     instance, only the raw form is compared.
+ *   fingerprints-are-salted: A fingerprint is salted, so a guess of the input can be tested against only one row.
+ *   secret-guesses-cost-one-scrypt: For an input with a guessable secret, testing a guess costs one scrypt (ADR 0082).
  */
 import { hash, scrypt, scryptSync } from 'node:crypto'
 import { canonicalJson, isRepresentableAsJson } from '../model/serialization/json.ts'
@@ -37,7 +37,7 @@ export function fingerprint(raw: unknown, parsed: unknown, salt = ''): Uint8Arra
   )
 }
 
-/** Like `fingerprint`, for an input that holds a guessable secret (F4). */
+/** Like `fingerprint`, for an input that holds a guessable secret (secret-guesses-cost-one-scrypt). */
 export async function slowFingerprint(
   raw: unknown,
   parsed: unknown,

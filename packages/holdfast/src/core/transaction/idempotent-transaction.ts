@@ -11,16 +11,16 @@
  * and runs the handler in a savepoint, as every serializable command does (ADR 0084).
  *
  * Invariants:
- *   O1. The claim is the first statement, and the handler does not start until the claim has
- *       succeeded.
- *   O2. A business error rolls back the handler's writes. The response that reports it is stored,
- *       unless another request has taken the key since the rollback. Both then get that one's response.
- *   O3. Events enter the outbox in the handler's transaction, so they exist if and only if it
- *       commits.
- *   O4. An exception rolls back everything, including the claim.
- *   O5. A transaction runs exactly one handler invocation (ADR 0029).
- *   O6. A duplicate is reported as done only when the original is as durable as a new commit would
- *       be (I4 in `core/transaction/inbox.ts`).
+ *   claim-precedes-the-handler: The claim is the first statement, and the handler does not start until the claim has
+ *     succeeded.
+ *   business-error-is-stored: A business error rolls back the handler's writes. The response that reports it is stored,
+ *     unless another request has taken the key since the rollback. Both then get that one's response.
+ *   events-commit-with-the-handler: Events enter the outbox in the handler's transaction, so they exist if and only if
+ *     it commits.
+ *   exception-releases-the-claim: An exception rolls back everything, including the claim.
+ *   one-invocation-per-transaction: A transaction runs exactly one handler invocation (ADR 0029).
+ *   duplicates-wait-for-durability: A duplicate is reported as done only when the original is as durable as a new
+ *     commit would be (replay-locks-the-earlier-claim in `core/transaction/inbox.ts`).
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { Deadline } from '../base/time/deadline.ts'
@@ -160,7 +160,7 @@ async function runWithoutKey(
   return completeCommand(runtime, tx, result)
 }
 
-/** Adds the handler's events to the commit (O3), and returns its response. */
+/** Adds the handler's events to the commit (events-commit-with-the-handler), and returns its response. */
 function completeCommand(
   runtime: Runtime,
   tx: Transaction,
@@ -222,8 +222,8 @@ export async function executeEventHandler(
 }
 
 /**
- * Runs background work in one transaction, and writes the events that it emits (O3). Nothing is
- * claimed in the inbox, so `work` must begin with a statement that prevents it from running twice.
+ * Runs background work in one transaction, and writes the events that it emits (events-commit-with-the-handler).
+ * Nothing is claimed in the inbox, so `work` must begin with a statement that prevents it from running twice.
  */
 export function executeTransaction<T>(
   runtime: Runtime,

@@ -11,16 +11,15 @@
  * needs the response, so it is usually inserted last, and an advisory lock keeps the duplicate out (`key-wait.ts`).
  *
  * Invariants:
- *   I1. A handler's transaction begins by locking its key or inserting its row.
- *   I2. The row is read in a separate statement. Combined with the lock or the insert, it would read
- *       a snapshot from before the original committed and find nothing.
- *   I3. A response is stored exactly as it was sent, so a replay is identical byte for byte.
- *   I4. A transaction that reports an earlier claim locks that claim's row. With synchronous
- *       replication, a row can be visible on the primary before any standby has it: after a restart
- *       of the primary, or after the original's wait was canceled. A read-only commit does not wait
- *       for the standby. A row lock writes WAL, so the commit waits, and a standby that confirms it
- *       also has the earlier WAL of the original.
- *   I5. A transaction that inserts or cancels a command's row holds the key's lock.
+ *   transaction-begins-with-its-key: A handler's transaction begins by locking its key or inserting its row.
+ *   inbox-row-is-read-separately: The row is read in a separate statement. Combined with the lock or the insert, it
+ *     would read a snapshot from before the original committed and find nothing.
+ *   replays-are-byte-identical: A response is stored exactly as it was sent, so a replay is identical byte for byte.
+ *   replay-locks-the-earlier-claim: A transaction that reports an earlier claim locks that claim's row. With
+ *     synchronous replication, a row can be visible on the primary before any standby has it: after a restart of the
+ *     primary, or after the original's wait was canceled. A read-only commit does not wait for the standby. A row lock
+ *     writes WAL, so the commit waits, and a standby that confirms it also has the earlier WAL of the original.
+ *   command-rows-need-key-lock: A transaction that inserts or cancels a command's row holds the key's lock.
  *
  * Source: IETF draft idempotency-key-header; ADR 0017 and ADR 0084.
  */
@@ -84,7 +83,10 @@ function lockOf(keyClaim: Claim): string {
   return String(BigInt.asIntN(64, BigInt(`0x${rowIdOf(keyClaim)}`)))
 }
 
-/** Builds the statement that locks a command's key until the transaction ends (I5), if the key is free. */
+/**
+ * Builds the statement that locks a command's key until the transaction ends (command-rows-need-key-lock), if the key
+ * is free.
+ */
 export function lockKeyStatement(keyClaim: Claim): Statement {
   return { text: TRY_LOCK_SQL, params: [lockOf(keyClaim)], isPlannedOnce: true }
 }
@@ -95,8 +97,8 @@ export function hasLocked(result: Rows<unknown> | undefined): boolean {
 }
 
 /**
- * Tries to lock a command's key, and then locks its row (I4), in one round trip. It needs read
- * committed, because at a higher level the row is read with a snapshot from before the lock.
+ * Tries to lock a command's key, and then locks its row (replay-locks-the-earlier-claim), in one round trip. It needs
+ * read committed, because at a higher level the row is read with a snapshot from before the lock.
  */
 export async function lockKey(
   tx: Transaction,
@@ -136,7 +138,7 @@ export async function claim(tx: Executor, keyClaim: Claim): Promise<boolean> {
 const CLAIM_KEY_SQL = `insert into hf.inbox (id, kind, fingerprint)
   select $2::uuid, $3::int, $4::bytea where ${TRY_LOCK} on conflict do nothing`
 
-/** Locks and claims a command's key (I5). Returns false at once if it is claimed or locked. */
+/** Locks and claims a command's key (command-rows-need-key-lock). Returns false at once if it is claimed or locked. */
 export async function claimKey(tx: Transaction, keyClaim: Claim): Promise<boolean> {
   const params = claimKeyParams(keyClaim)
   const [inserted] = await tx.queryAll([{ text: CLAIM_KEY_SQL, params, isPlannedOnce: true }])
@@ -217,7 +219,10 @@ export async function findUnclaimed(
   return new Set(ids.filter((id) => !claimed.has(id)))
 }
 
-/** Builds the statement that makes a commit wait until these earlier claims are replicated (I4). */
+/**
+ * Builds the statement that makes a commit wait until these earlier claims are replicated
+ * (replay-locks-the-earlier-claim).
+ */
 export function lockClaims(scope: string, ids: readonly string[]): Statement {
   return {
     text: 'select 1 from hf.inbox where id = any($1::uuid[]) for key share',
@@ -226,8 +231,8 @@ export function lockClaims(scope: string, ids: readonly string[]): Statement {
 }
 
 /**
- * Locks (I4) and returns the row of an earlier committed claim, or returns `undefined` if there is
- * none.
+ * Locks (replay-locks-the-earlier-claim) and returns the row of an earlier committed claim, or returns `undefined` if
+ * there is none.
  */
 export async function findRecord(
   executor: Executor,

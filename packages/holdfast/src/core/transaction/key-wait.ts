@@ -6,8 +6,8 @@
  * which request takes effect.
  *
  * Invariants:
- *   K1. The transactions of one key use at most one connection of an instance at a time.
- *   K2. A request waits for its key no longer than for any other lock.
+ *   one-connection-per-key: The transactions of one key use at most one connection of an instance at a time.
+ *   key-wait-is-bounded: A request waits for its key no longer than for any other lock.
  */
 import { Wakeup } from '../base/async/wakeup.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
@@ -42,7 +42,7 @@ const queuesByInstance = new WeakMap<object, Map<string, Wakeup[]>>()
 /**
  * Calls `transact` with the remaining time, and again while it throws `inProgressError`.
  *
- * @throws HF_IDEMPOTENCY_KEY_IN_PROGRESS if the key does not become free in time (K2).
+ * @throws HF_IDEMPOTENCY_KEY_IN_PROGRESS if the key does not become free in time (key-wait-is-bounded).
  */
 export async function whenKeyIsFree<T>(
   { world }: { readonly world: Pick<World, 'clock' | 'timers'> },

@@ -2,8 +2,8 @@
  * Implements `read`, with which a prepare phase queries the service's own database.
  *
  * Invariants:
- *   P1. Each `read` is one read-only transaction that ends by the handler's deadline.
- *   P2. No call starts inside it, so a slow dependency cannot hold a connection.
+ *   prepare-reads-are-read-only: Each `read` is one read-only transaction that ends by the handler's deadline.
+ *   no-calls-inside-prepare-reads: No call starts inside it, so a slow dependency cannot hold a connection.
  */
 import { awaitQueries, transact } from './own-client.ts'
 import { openExecutor } from './application-executor.ts'
@@ -26,7 +26,10 @@ export function isReadError(error: HoldfastError): boolean {
   return readErrors.has(error)
 }
 
-/** Runs `work` in a read-only transaction (P1), which is on the primary unless `route` opens it. */
+/**
+ * Runs `work` in a read-only transaction (prepare-reads-are-read-only), which is on the primary unless `route` opens
+ * it.
+ */
 export async function runRead<T>(
   runtime: Runtime,
   deadline: Pick<Deadline, 'remainingMs'>,
@@ -65,7 +68,7 @@ export async function runRead<T>(
   }
 }
 
-/** Returns a `call` function that fails inside a transaction (P2). */
+/** Returns a `call` function that fails inside a transaction (no-calls-inside-prepare-reads). */
 export function refuseInsideRead(call: Call): Call {
   const outcome: Call['outcome'] = (operation, input, options) =>
     currentTransaction() === undefined

@@ -2,9 +2,10 @@
  * Lends a service's database to a library that expects a pool of node-postgres.
  *
  * Invariants:
- *   P1. Every statement runs in one of Holdfast's transactions, so it has a time limit, and a share of the connections.
- *   P2. No state outlives a transaction, because handlers use the same connections.
- *   P3. A library's transaction is never run again. The library gets the conflict.
+ *   borrowed-statements-run-in-transactions: Every statement runs in one of Holdfast's transactions, so it has a time
+ *     limit, and a share of the connections.
+ *   borrowed-connections-keep-no-state: No state outlives a transaction, because handlers use the same connections.
+ *   library-transactions-are-never-retried: A library's transaction is never run again. The library gets the conflict.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { currentShareClaim } from '../db/connection-share.ts'
@@ -101,7 +102,10 @@ class BorrowedPool implements PgPool {
 
 function ignore(): void {}
 
-/** Returns the statement without comments and literals. @throws HF_DB_OUTSIDE_TRANSACTION (P2) */
+/**
+ * Returns the statement without comments and literals.
+ * @throws HF_DB_OUTSIDE_TRANSACTION (borrowed-connections-keep-no-state)
+ */
 function check(text: string): string {
   const statement = sanitizeSql(text, Infinity)
   if (!SESSION_STATE.test(statement)) return statement

@@ -40,7 +40,7 @@ const listing = (...lists: (readonly Dependency[])[]) =>
 
 const never = (): Promise<never> => new Promise(() => {})
 
-test('D2: instances close in reverse order, even if one throws and one hangs', async () => {
+test('created-dependencies-close-once: instances close in reverse order, even if one throws and one hangs', async () => {
   const closed: string[] = []
   const close = (name: string): unknown => {
     closed.push(name)
@@ -60,7 +60,7 @@ test('D2: instances close in reverse order, even if one throws and one hangs', a
   assert.equal(world.timersPending, 0)
 })
 
-test('D3: a factory that takes too long fails the start, and its late instance is closed', async () => {
+test('dependency-hooks-time-out: a factory that takes too long fails the start, and its late instance is closed', async () => {
   const closed: string[] = []
   const options = { close: (name: string) => closed.push(name) }
   const late = Promise.withResolvers<string>()
@@ -140,7 +140,7 @@ const fees = configuration('fees', z.object({ FEE: z.coerce.number() }))
 const BOTH_PROBLEMS =
   "configuration 'mail': SMTP_URL is not set, expected a URL; configuration 'fees': FEE is not set, expected a number"
 
-test('D4: a service reports all its configurations and closes earlier dependencies', async () => {
+test('invalid-configurations-are-listed-together: a service reports all its configurations and closes earlier dependencies', async () => {
   const closed: string[] = []
   const first = dependency('first', () => 'first', { close: (name) => closed.push(name) })
   const { running } = create([first, mail, dependency('later', () => assert.fail()), fees])
@@ -151,7 +151,7 @@ test('D4: a service reports all its configurations and closes earlier dependenci
   assert.deepEqual(closed, ['first'])
 })
 
-test('D4: each configuration of a system is reported once, unless it is replaced', async () => {
+test('invalid-configurations-are-listed-together: each configuration of a system is reported once, unless it is replaced', async () => {
   const services = listing([mail], [mail, fees])
   const { timers } = new ManualWorld()
 
@@ -162,7 +162,7 @@ test('D4: each configuration of a system is reported once, unless it is replaced
   })
 })
 
-test('D3: a schema that never finishes fails the check', async () => {
+test('dependency-hooks-time-out: a schema that never finishes fails the check', async () => {
   const world = new ManualWorld()
   const slow = configuration('slow', z.object({}).refine(never))
 

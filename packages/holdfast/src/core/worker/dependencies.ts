@@ -2,11 +2,13 @@
  * Creates and closes the application dependencies of one worker.
  *
  * Invariants:
- *   D1. Dependencies are created once, in the order of their declaration, and closed in reverse.
- *   D2. Every instance that was created is closed once, even if startup fails, if the worker drains
- *       while it starts, or if another `close` fails.
- *   D3. Each `create` and `close` has a timeout.
- *   D4. The error for an invalid configuration also lists all other invalid configurations.
+ *   dependencies-close-in-reverse: Dependencies are created once, in the order of their declaration, and closed in
+ *     reverse.
+ *   created-dependencies-close-once: Every instance that was created is closed once, even if startup fails, if the
+ *     worker drains while it starts, or if another `close` fails.
+ *   dependency-hooks-time-out: Each `create` and `close` has a timeout.
+ *   invalid-configurations-are-listed-together: The error for an invalid configuration also lists all other invalid
+ *     configurations.
  */
 import type { Runtime } from '../runtime/runtime.ts'
 import { throwUnlisted } from '../runtime/use.ts'
@@ -103,9 +105,10 @@ export class Dependencies {
     try {
       return await withTimeout(this.#timers, CREATE_MS_MAX, creating)
     } catch (cause) {
-      // An instance that arrives after the timeout is not used, but may hold resources (D2).
+      // An instance that arrives after the timeout is not used, but may hold resources
+      // (created-dependencies-close-once).
       creating.then(async (late) => this.#closeInstance(late)).catch(() => {})
-      // The configurations that come later may be invalid too (D4).
+      // The configurations that come later may be invalid too (invalid-configurations-are-listed-together).
       if (source['~check'] !== undefined && isHoldfastError(cause, 'HF_CONFIG_INVALID'))
         await checkConfigurations([this.#work], this.#timers, this.#sources)
       if (
@@ -136,7 +139,8 @@ function sourceOf(dependency: Dependency, { replacements = [] }: DependencySourc
 /**
  * Checks all configurations of the workers, except replaced ones, without creating a dependency.
  *
- * @throws HF_CONFIG_INVALID (effect none) with the problems of all of them (D4).
+ * @throws HF_CONFIG_INVALID (effect none) with the problems of all of them
+ * (invalid-configurations-are-listed-together).
  */
 export async function checkConfigurations(
   works: readonly Pick<Work, 'dependencies'>[],

@@ -2,9 +2,10 @@
  * Looks for orphaned work (`core/queue/orphans.ts`), logs it, and keeps the result for the metrics.
  *
  * Invariants:
- *   N1. Work is reported only if two searches in a row have found it. After a database outage every heartbeat is old,
- *       and this gives the other workers time to send theirs. It also covers a deploy that stops before it starts.
- *   N2. While a name stays orphaned, an instance logs it once in `REPEAT_MS`.
+ *   orphans-need-two-searches: Work is reported only if two searches in a row have found it. After a database outage
+ *     every heartbeat is old, and this gives the other workers time to send theirs. It also covers a deploy that stops
+ *     before it starts.
+ *   orphan-logs-are-rate-limited: While a name stays orphaned, an instance logs it once in `REPEAT_MS`.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'

@@ -252,7 +252,7 @@ const selectRunSql = (bind: Bind, { name, id, filter }: RunTarget): string => `
     and not ${IS_EXPIRED}`
 
 interface Change<T> {
-  /** Locks the descendants that the change needs, which precede the run (T2 in `tree.ts`). */
+  /** Locks the descendants that the change needs, which precede the run (children-are-locked-first in `tree.ts`). */
   lockChildren(query: Query, run: StoredRow): Promise<unknown>
   /** Returns its result, and the action for the audit log unless it has changed nothing. */
   apply(

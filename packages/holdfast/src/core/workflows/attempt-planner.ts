@@ -121,7 +121,8 @@ export class AttemptPlanner {
 
   /**
    * Plans `onCompensated` as a transaction. Returns false if it has already run, or the workflow has none. It stands
-   * for the whole run, so it does not run either if an earlier cycle has passed a pivot (P4).
+   * for the whole run, so it does not run either if an earlier cycle has passed a pivot
+   * (possible-pivot-prevents-compensation).
    */
   startOnCompensated(failure: StoredFailure): boolean {
     const { source } = this.#circumstances
@@ -154,7 +155,10 @@ export class AttemptPlanner {
     return true
   }
 
-  /** True if a step has a compensation that still has to run (P3, P6). */
+  /**
+   * True if a step has a compensation that still has to run (effects-are-compensated-in-reverse,
+   * business-errors-are-compensated-too).
+   */
   needsUndo(entry: Entry): boolean {
     const request = this.#planner.replay.requests.get(entry.name)
     const { step, undo, children } = entry
@@ -244,7 +248,10 @@ export class AttemptPlanner {
     return times && { ...times, effect: 'possible' }
   }
 
-  /** Returns what has to be recorded before a call is sent (P2), or `undefined` if it must not be sent. */
+  /**
+   * Returns what has to be recorded before a call is sent (calls-are-recorded-before-sending), or `undefined` if it
+   * must not be sent.
+   */
   async #prepareCall(
     request: CallRequest,
     entry: Entry,
@@ -263,7 +270,7 @@ export class AttemptPlanner {
 
   /**
    * Returns when an idempotency key was first used, and when it expires. If it may have expired, another attempt could
-   * repeat the effect. It then halts the entry, and returns `undefined` (P10).
+   * repeat the effect. It then halts the entry, and returns `undefined` (no-resend-after-key-expiry).
    */
   #useKey(entry: Entry, earlier: Attempts, retentionMs: number): Partial<Attempts> | undefined {
     const { earliestMs, latestMs } = this.#circumstances.now

@@ -3,12 +3,13 @@
  * children, starts or cancels some, and saves the journal. Its entry does not grow with the number of items.
  *
  * Invariants:
- *   D1. A child exists if and only if its step has recorded it.
- *   D2. A step that waits has marked one unfinished child, whose end wakes the parent. The step then looks at its
- *       children again. So no end is missed, although most children never touch their parent's row.
- *   D3. A step is compensated only after all of its children have stopped.
- *   D4. A step whose descendants have a pivot is neither stopped nor compensated. If it cannot succeed, it lets all
- *       children end and then waits for an operator, because a `catch` could not know what has taken effect.
+ *   child-exists-with-its-record: A child exists if and only if its step has recorded it.
+ *   no-child-end-is-missed: A step that waits has marked one unfinished child, whose end wakes the parent. The step
+ *     then looks at its children again. So no end is missed, although most children never touch their parent's row.
+ *   children-stop-before-compensation: A step is compensated only after all of its children have stopped.
+ *   descendant-pivot-protects-the-step: A step whose descendants have a pivot is neither stopped nor compensated. If it
+ *     cannot succeed, it lets all children end and then waits for an operator, because a `catch` could not know what
+ *     has taken effect.
  */
 import { isHoldfastError } from '../base/errors/error.ts'
 import type { Database, Transaction } from '../db/database.ts'
@@ -74,7 +75,10 @@ const changeSql = (assignments: string, states: string, limit = PAGE_ITEMS): str
   set ${assignments}
   where (name, tenant, id) in (${childrenSql('name, tenant, id', states, `${limit} for no key update`)})`
 
-/** Marks one unfinished child, so that its end wakes the parent (D2). It changes no row if all have ended. */
+/**
+ * Marks one unfinished child, so that its end wakes the parent (no-child-end-is-missed). It changes no row if all have
+ * ended.
+ */
 const AWAIT_LAST = changeSql(`parent = parent || '{"wakes": "always"}'`, `<= ${canceling}`, 1)
 
 /** Notes the cancellation in the unfinished jobs, with the reason $2. None of them starts again. */
@@ -82,7 +86,8 @@ const NOTE_CANCELLATION = changeSql('cancel_reason = $2', `= ${open}`)
 
 /**
  * Also stops them, unless they may take effect in their only attempt, which $3 says that they have. The step waits for
- * such a job, and an operator settles it if its outcome is unknown (P11 in `planner.ts`).
+ * such a job, and an operator settles it if its outcome is unknown (unknown-outcome-holds-compensation in
+ * `planner.ts`).
  */
 const CANCEL_JOBS = changeSql(
   `${CANCEL_SQL}, cancel_reason = $2`,
@@ -90,8 +95,8 @@ const CANCEL_JOBS = changeSql(
 )
 
 /**
- * Puts completed runs back on the queue, canceled for the reason $2. None of them has a pivot (D4), so the next
- * attempt of each replays the function and compensates every step.
+ * Puts completed runs back on the queue, canceled for the reason $2. None of them has a pivot
+ * (descendant-pivot-protects-the-step), so the next attempt of each replays the function and compensates every step.
  */
 const UNDO_RUNS = changeSql(
   `${setStatusSql(`'ready'`)}, cancel_reason = $2, wakes = wakes + 1, result = null`,
@@ -100,7 +105,8 @@ const UNDO_RUNS = changeSql(
 
 /**
  * Selects the newest failed child, and counts the failed children up to $2. It reads the checkpoint only of a run.
- * That of a job holds application data, on which JSON operators can fail (T4 in `stored-json.ts`).
+ * That of a job holds application data, on which JSON operators can fail (stored-json-gets-no-operators in
+ * `stored-json.ts`).
  */
 const FIND_FAILED = `
   select count(*) over ()::int, coalesce(run_id, id::text) as id, error,
@@ -121,7 +127,10 @@ const FIND_UNDONE = `
     and checkpoint->>'hasUndone' is distinct from 'false'
   limit 1`
 
-/** Selects those of the step keys in $1 that have no failed child, and whose marked child has not ended (D2). */
+/**
+ * Selects those of the step keys in $1 that have no failed child, and whose marked child has not ended
+ * (no-child-end-is-missed).
+ */
 const FIND_QUIET = `
   select step_key as key
   from unnest($1::text[]) as step_key

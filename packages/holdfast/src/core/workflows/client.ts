@@ -2,11 +2,12 @@
  * Starts, informs and cancels runs in a transaction that the caller has opened.
  *
  * Invariants:
- *   C1. A run exists if and only if the transaction that started it commits.
- *   C2. An event for a run that has not started creates the run's row as `unmatched`. The event and the start
- *       therefore lock the same row, and neither can miss the other.
- *   C3. Every statement names the principal's tenant, so none reaches another's runs.
- *   C4. An event for a run that may still need it is never dropped. It is kept, or its transaction fails.
+ *   run-exists-with-its-commit: A run exists if and only if the transaction that started it commits.
+ *   early-events-create-the-row: An event for a run that has not started creates the run's row as `unmatched`. The
+ *     event and the start therefore lock the same row, and neither can miss the other.
+ *   runs-are-scoped-to-tenant: Every statement names the principal's tenant, so none reaches another's runs.
+ *   needed-events-are-never-dropped: An event for a run that may still need it is never dropped. It is kept, or its
+ *     transaction fails.
  */
 import { assert } from '../base/errors/assert.ts'
 import { HoldfastError } from '../base/errors/error.ts'
@@ -93,7 +94,7 @@ export function keyOf(
 
 /**
  * The SQL for a `WorkflowStatus`, or for `unmatched`. The first branch also covers ordinary jobs, whose checkpoints
- * hold application data on which JSON operators can fail (T4 in `stored-json.ts`).
+ * hold application data on which JSON operators can fail (stored-json-gets-no-operators in `stored-json.ts`).
  */
 export const STATUS_SQL = `(case
   when status = 'unmatched' or run_id is null then status
@@ -229,7 +230,10 @@ const INSERT_WITH_OPTIONS = `
   where ${PRODUCER_CONDITION}
   on conflict (name, tenant, id)`
 
-/** The action on a conflict that also starts the runs for which early events have created an `unmatched` row (C2). */
+/**
+ * The action on a conflict that also starts the runs for which early events have created an `unmatched` row
+ * (early-events-create-the-row).
+ */
 const REPLACE_UNMATCHED = `do update
   set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
     priority = excluded.priority,
@@ -380,7 +384,8 @@ export async function cancelRun(
       rows.map((each) => each.key),
     )
   }
-  // Descendants are locked before the run (T2 in `tree.ts`), which can start more of them until it is locked too.
+  // Descendants are locked before the run (children-are-locked-first in `tree.ts`), which can start more of them until
+  // it is locked too.
   const known = await readTree()
   const isLeftToWorker = known.unfinished > DESCENDANTS_CANCELED_MAX
   if (known.pivot === undefined && !isLeftToWorker) await lockDescendants(query, known)
@@ -434,8 +439,8 @@ export async function send(
 }
 
 /**
- * Locks and wakes the run that an event is for, or creates its row as `unmatched` (C2). The new value of
- * `wakes` becomes the number of the event.
+ * Locks and wakes the run that an event is for, or creates its row as `unmatched` (early-events-create-the-row). The
+ * new value of `wakes` becomes the number of the event.
  *
  * - $1, $2, $3: the `RunKey`.
  * - $4: the ID of the run with its tenant.
@@ -480,7 +485,7 @@ const HAS_ONLY_TENANTS = `
 /**
  * Keeps an event for a run, and wakes the run.
  *
- * @throws HF_WORKFLOW_EVENTS_FULL (C4), HF_WORKFLOW_CONFLICT, HF_WORKFLOW_INVALID
+ * @throws HF_WORKFLOW_EVENTS_FULL (needed-events-are-never-dropped), HF_WORKFLOW_CONFLICT, HF_WORKFLOW_INVALID
  */
 export async function storeEvent(
   access: RunAccess,

@@ -2,8 +2,10 @@
  * The idempotency keys of `workflows.send`. They have their own table, because a wait deletes the event that it takes.
  *
  * Invariants:
- *   K1. One statement stores an event and its key, or neither. That holds even if the caller has no transaction.
- *   K2. A run keeps its latest `KEYS_KEPT` keys in all of its cycles, until the run is deleted.
+ *   event-and-key-store-together: One statement stores an event and its key, or neither. That holds even if the caller
+ *     has no transaction.
+ *   runs-keep-their-latest-keys: A run keeps its latest `KEYS_KEPT` keys in all of its cycles, until the run is
+ *     deleted.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import type { Executor } from '../db/connection.ts'

@@ -4,12 +4,16 @@
  * A loser is an open step that was passed to a `Promise.race`, `any` or `all` which has settled without it.
  *
  * Invariants:
- *   L1. Until the function awaits it again, a loser takes no event and starts no pivot. The loser of a race does not
- *       receive a result that could be undone or that follows a payment, so its fate does not depend on its speed.
- *   L2. When the function has ended, losers are stopped and compensated. All other steps are finished.
- *   L3. A helper is not cut off from the steps that follow its pivot. In a failed `Promise.all`, it does not lose at
- *       all once it has an effect that could be undone, because the function may not know of that effect.
- *   L4. No pivot starts after the loser of a race has paid, because it is probably the fallback for that payment.
+ *   losers-take-no-new-effects: Until the function awaits it again, a loser takes no event and starts no pivot. The
+ *     loser of a race does not receive a result that could be undone or that follows a payment, so its fate does not
+ *     depend on its speed.
+ *   losers-are-compensated-last: When the function has ended, losers are stopped and compensated. All other steps are
+ *     finished.
+ *   helpers-finish-after-their-pivot: A helper is not cut off from the steps that follow its pivot. In a failed
+ *     `Promise.all`, it does not lose at all once it has an effect that could be undone, because the function may not
+ *     know of that effect.
+ *   paid-loser-blocks-new-pivots: No pivot starts after the loser of a race has paid, because it is probably the
+ *     fallback for that payment.
  */
 import type { Journal } from './journal.ts'
 import { findLostSteps, findSleepsBeforeSteps, findUnhandledSteps } from './open-steps.ts'
@@ -24,7 +28,7 @@ export interface Loser {
   readonly isRace: boolean
   /** This step or an earlier one of its helper, if that has passed a pivot. */
   readonly paid: string | undefined
-  /** True if it goes on although its `Promise.all` has failed (L3). */
+  /** True if it goes on although its `Promise.all` has failed (helpers-finish-after-their-pivot). */
   readonly goesOn: boolean
 }
 
@@ -69,7 +73,7 @@ export class Losers {
     return losers.length < open.length ? losers : []
   }
 
-  /** Returns the first of some ended steps whose outcome the function may receive (L1). */
+  /** Returns the first of some ended steps whose outcome the function may receive (losers-take-no-new-effects). */
   async findDeliverable(ended: readonly Entry[]): Promise<Entry | undefined> {
     const isCommitted = this.#journal.phase.state === 'committed'
     for (const entry of ended) {
@@ -80,7 +84,8 @@ export class Losers {
   }
 
   /**
-   * Returns the open steps that a function which has ended still needs (L2, L3).
+   * Returns the open steps that a function which has ended still needs (losers-are-compensated-last,
+   * helpers-finish-after-their-pivot).
    *
    * @throws HF_WORKFLOW_INVALID if it is not clear what the function has meant.
    */

@@ -2,12 +2,14 @@
  * Records the outcome of one attempt of a step in the journal. It does no I/O, and runs no code of the function.
  *
  * Invariants:
- *   O1. Attempts are counted and delayed by the rules of the work queue.
- *   O2. A step fails for good only if the run can act on that. A compensation, or a step in which a pivot may
- *       have taken effect, waits for an operator instead when its retries have run out.
- *   O3. A mistake in a step waits for an operator, because a retry could repeat its effect.
- *   O4. With `maxAttempts: 1`, only `retryAfter` or an operator starts a step's function or its compensation again.
- *       Only `fail` and `abort` fail such a step. After any other error, it waits for an operator.
+ *   steps-retry-like-queue-items: Attempts are counted and delayed by the rules of the work queue.
+ *   only-actionable-failures-are-final: A step fails for good only if the run can act on that. A compensation, or a
+ *     step in which a pivot may have taken effect, waits for an operator instead when its retries have run out.
+ *   step-mistakes-await-an-operator: A mistake in a step waits for an operator, because a retry could repeat its
+ *     effect.
+ *   single-attempt-steps-never-restart: With `maxAttempts: 1`, only `retryAfter` or an operator starts a step's
+ *     function or its compensation again. Only `fail` and `abort` fail such a step. After any other error, it waits for
+ *     an operator.
  */
 import { assert } from '../base/errors/assert.ts'
 import type { Code } from '../base/errors/code.ts'
@@ -315,7 +317,7 @@ function recordError(
   const earlier = taskOf(entry).setback
   const { failures = 0, sinceMs = atMs, retriedMs = 0 } = earlier ?? {}
   const state = {
-    // Some steps are retried beyond `maxAttempts` (O2), so that limit is applied below.
+    // Some steps are retried beyond `maxAttempts` (only-actionable-failures-are-final), so that limit is applied below.
     retry: { ...request.retry, maxAttempts: Infinity },
     failures,
     retryingMs: atMs - sinceMs,
@@ -398,7 +400,8 @@ function recordAbort(journal: Journal, entry: Entry, { atMs }: EndedAction, code
 
 /**
  * Lets a step go forward again, because one of its descendants has reached a pivot before it could be stopped. If the
- * function has caught the step's failure, it has started no step since (P6 in `planner.ts`), so it can be rewound.
+ * function has caught the step's failure, it has started no step since (business-errors-are-compensated-too in
+ * `planner.ts`), so it can be rewound.
  */
 function recordIrreversible(journal: Journal, before: Entry, { atMs }: EndedAction): void {
   // Only version 0.2 has begun to compensate such a run.

@@ -2,11 +2,12 @@
  * Appends the chunks that steps write to a run's output stream.
  *
  * Invariants:
- *   W1. Only the attempt that owns the run writes, one batch at a time, so the chunks commit in the order of their
- *       numbers.
- *   W2. A step's chunks are saved before its result. A step that runs again deletes them in the save that starts it.
- *   W3. The result is saved only if the database has all of the step's chunks. After a failover has lost some, the
- *       step runs again.
+ *   chunks-commit-in-order: Only the attempt that owns the run writes, one batch at a time, so the chunks commit in the
+ *     order of their numbers.
+ *   chunks-precede-the-result: A step's chunks are saved before its result. A step that runs again deletes them in the
+ *     save that starts it.
+ *   result-needs-all-chunks: The result is saved only if the database has all of the step's chunks. After a failover
+ *     has lost some, the step runs again.
  */
 import { queryByIndex } from '../db/planner-settings.ts'
 import { StoredValues } from '../runtime/background/stored-values.ts'
@@ -34,7 +35,8 @@ const SELECT_LAST =
  */
 const APPEND = `
   with held as materialized (
-    -- Lock the run if the attempt still owns it, so that no other worker takes it over meanwhile (W1).
+    -- Lock the run if the attempt still owns it, so that no other worker takes it over meanwhile
+    -- (chunks-commit-in-order).
     select
     from hf.job
     where (name, tenant, id) = ($1, $2, $3::uuid)

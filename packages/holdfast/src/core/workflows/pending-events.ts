@@ -2,11 +2,13 @@
  * Reads and matches the events that no wait has taken. The planner and the check of a release use the same code.
  *
  * Invariants:
- *   E1. A run does not go forward while it holds an event that this release cannot read. The event may be a fraud
- *       hold, so neither a timeout nor a later approval may overtake it. The run can still be canceled.
- *   E2. The same holds if a wait's `match` throws for an event before it has selected an earlier one.
- *   E3. The events that a run holds when it ends are reported as left over. They stay stored, because a repair
- *       can continue the run.
+ *   unreadable-event-stops-the-run: A run does not go forward while it holds an event that this release cannot read.
+ *     The event may be a fraud hold, so neither a timeout nor a later approval may overtake it. The run can still be
+ *     canceled.
+ *   throwing-match-stops-the-run: The same holds if a wait's `match` throws for an event before it has selected an
+ *     earlier one.
+ *   leftover-events-stay-stored: The events that a run holds when it ends are reported as left over. They stay stored,
+ *     because a repair can continue the run.
  */
 import { epochMs } from '../db/sql-times.ts'
 import type { FinalStatement } from '../db/database.ts'
@@ -45,7 +47,10 @@ export class EventReader {
     this.#workflow = workflow
   }
 
-  /** @throws HF_WORKFLOW_INVALID if an event cannot be read (E1), or an open wait cannot match it (E2). */
+  /**
+   * @throws HF_WORKFLOW_INVALID if an event cannot be read (unreadable-event-stops-the-run), or an open wait cannot
+   * match it (throwing-match-stops-the-run).
+   */
   async check(
     events: readonly PendingEvent[],
     open: readonly Request[],
@@ -59,7 +64,10 @@ export class EventReader {
     }
   }
 
-  /** Returns the first event that ends a wait, and has arrived by `untilMs`. @throws HF_WORKFLOW_INVALID (E2) */
+  /**
+   * Returns the first event that ends a wait, and has arrived by `untilMs`.
+   * @throws HF_WORKFLOW_INVALID (throwing-match-stops-the-run)
+   */
   async find(
     { name, types, match }: TimerRequest,
     events: readonly PendingEvent[],
@@ -122,7 +130,7 @@ export function selectLeftOver(
   return { text: 'select type from hf.workflow_event where run = $1::uuid', params: [id], onRows }
 }
 
-/** Describes the events of a run that has ended (E3). */
+/** Describes the events of a run that has ended (leftover-events-stay-stored). */
 export function describeLeftOver(events: readonly LeftOverEvent[]): string {
   const counts = [...Map.groupBy(events, ({ type }) => type)].map(
     ([type, all]) => `${all.length} '${type}'`,

@@ -12,7 +12,7 @@ import type { StoredFailure } from './states.ts'
 export interface Inbox {
   /**
    * Counts the run's events, cancellations and ended children. A save compares it with the stored count, and
-   * so notices one that has arrived after the inbox was read (S3 in `store.ts`).
+   * so notices one that has arrived after the inbox was read (saves-notice-wakeups in `store.ts`).
    */
   readonly wakes: number
   readonly cancelReason: string | null
@@ -79,7 +79,10 @@ export interface Plan {
   readonly dependsOnEvents: boolean
   /** True if the run's timeout has passed while steps were left. */
   readonly isOverdue: boolean
-  /** Why a run with descendants should fail. The worker decides that in a transaction which cancels them (P4). */
+  /**
+   * Why a run with descendants should fail. The worker decides that in a transaction which cancels them
+   * (possible-pivot-prevents-compensation).
+   */
   readonly proposal: StoredFailure | undefined
 }
 

@@ -7,20 +7,27 @@
  * problems that park a run, a mistake and a misfit.
  *
  * Invariants:
- *   P1. A step is identified by its name, never by its position.
- *   P2. A call, its input and its compensation are recorded before the call is sent, so no effect is forgotten.
- *   P3. Every step that may have had an effect is compensated, one at a time, in reverse order.
- *   P4. A run is not compensated while a pivot of its own or of a descendant may have taken effect. Its first pivot
- *       runs alone. While the outcome of one of its pivots is unknown, the function receives no failure and no timer.
- *   P5. A mistake in the function parks the run. Only a cancellation then compensates it.
- *   P6. A declared compensation also follows a business error, because the callee's prepare phase may have had
- *       effects. If the function catches a step's error, that step is compensated before the next one starts.
- *   P7. The timeout never undoes a run that has no step left. Timers and events from before the timeout count
- *       even if the worker is late, and calls in flight get to finish.
- *   P8. Neither a timeout nor a later event overtakes an event that cannot be read or matched (`pending-events.ts`).
- *   P9. When the function has ended, the run finishes its open steps, except those that have lost (`losers.ts`).
- *   P10. Nothing is sent again once its receiver may have forgotten the idempotency key.
- *   P11. Nothing is compensated while an operator has to find out whether a step has taken effect.
+ *   steps-are-identified-by-name: A step is identified by its name, never by its position.
+ *   calls-are-recorded-before-sending: A call, its input and its compensation are recorded before the call is sent, so
+ *     no effect is forgotten.
+ *   effects-are-compensated-in-reverse: Every step that may have had an effect is compensated, one at a time, in
+ *     reverse order.
+ *   possible-pivot-prevents-compensation: A run is not compensated while a pivot of its own or of a descendant may have
+ *     taken effect. Its first pivot runs alone. While the outcome of one of its pivots is unknown, the function
+ *     receives no failure and no timer.
+ *   mistakes-park-the-run: A mistake in the function parks the run. Only a cancellation then compensates it.
+ *   business-errors-are-compensated-too: A declared compensation also follows a business error, because the callee's
+ *     prepare phase may have had effects. If the function catches a step's error, that step is compensated before the
+ *     next one starts.
+ *   timeout-spares-finished-runs: The timeout never undoes a run that has no step left. Timers and events from before
+ *     the timeout count even if the worker is late, and calls in flight get to finish.
+ *   nothing-overtakes-an-unreadable-event: Neither a timeout nor a later event overtakes an event that cannot be read
+ *     or matched (`pending-events.ts`).
+ *   open-steps-are-finished: When the function has ended, the run finishes its open steps, except those that have lost
+ *     (`losers.ts`).
+ *   no-resend-after-key-expiry: Nothing is sent again once its receiver may have forgotten the idempotency key.
+ *   unknown-outcome-holds-compensation: Nothing is compensated while an operator has to find out whether a step has
+ *     taken effect.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { assert } from '../base/errors/assert.ts'
@@ -101,7 +108,10 @@ function endOf({ step }: Entry): number {
   return hasEnded(step) ? step.endedAtMs : 0
 }
 
-/** Children that are still at work are stopped first, because one of them may have an unknown outcome (P11). */
+/**
+ * Children that are still at work are stopped first, because one of them may have an unknown outcome
+ * (unknown-outcome-holds-compensation).
+ */
 function rankForUndo({ children, step }: Entry): number {
   return Number(children !== undefined && !hasEnded(step))
 }
@@ -196,7 +206,7 @@ class Planner {
     return this.#journal.failure !== undefined
   }
 
-  /** The open steps that the run still needs (P9). */
+  /** The open steps that the run still needs (open-steps-are-finished). */
   get #open(): readonly Request[] {
     const { open, ending } = this.replay
     if (ending === undefined) return open
@@ -231,8 +241,8 @@ class Planner {
   }
 
   /**
-   * Returns true if a time has come, and is not after the run's timeout (P7). Otherwise it also makes the run
-   * wake up by that time.
+   * Returns true if a time has come, and is not after the run's timeout (timeout-spares-finished-runs). Otherwise it
+   * also makes the run wake up by that time.
    */
   isDue(atMs: number): boolean {
     if (atMs <= Math.min(this.#circumstances.now.earliestMs, this.#timeoutAtMs)) return true
@@ -305,8 +315,9 @@ class Planner {
   }
 
   /**
-   * Returns a step that the function has gone on without, which is compensated before another one starts (P6, P9).
-   * Failed steps come first, because their compensation can rewind the function, which then needs the dropped ones.
+   * Returns a step that the function has gone on without, which is compensated before another one starts
+   * (business-errors-are-compensated-too, open-steps-are-finished). Failed steps come first, because their compensation
+   * can rewind the function, which then needs the dropped ones.
    */
   #findUnwanted(): Entry | undefined {
     const { entries } = this.#journal
@@ -327,7 +338,8 @@ class Planner {
 
   /**
    * Fails the run if a step or the function has aborted it, if a step's error was not caught, or if the run is
-   * canceled. While its first pivot is in progress, that decision waits. After a pivot, the run cannot fail (P4).
+   * canceled. While its first pivot is in progress, that decision waits. After a pivot, the run cannot fail
+   * (possible-pivot-prevents-compensation).
    */
   async #decideFailure(): Promise<void> {
     const journal = this.#journal
@@ -383,8 +395,8 @@ class Planner {
   }
 
   /**
-   * Drops the losers of a function that has ended (P9). Until its compensation begins, a dropped step is taken back if
-   * it turns out to have paid, or if the function of another release goes on for longer.
+   * Drops the losers of a function that has ended (open-steps-are-finished). Until its compensation begins, a dropped
+   * step is taken back if it turns out to have paid, or if the function of another release goes on for longer.
    */
   async #dropLosers(): Promise<void> {
     const journal = this.#journal
@@ -417,7 +429,8 @@ class Planner {
           ? this.#failAsCanceled(each)
           : each,
       )
-    // The function could take a failure or a timeout as a sign that the pivot has not happened (P4).
+    // The function could take a failure or a timeout as a sign that the pivot has not happened
+    // (possible-pivot-prevents-compensation).
     const isHeld = journal.entries.some(isUnknownPivot)
     const ended = await this.#losers.findDeliverable(
       entries
@@ -431,7 +444,7 @@ class Planner {
       .filter(isTimer)
       .filter(({ name }) => !hasEnded(journal.get(name)?.step))
     for (const request of timers) this.#beginTimer(request)
-    // A child may have ended in time, although this worker is late (P7).
+    // A child may have ended in time, although this worker is late (timeout-spares-finished-runs).
     if (
       timers.length === 0 ||
       isHeld ||
@@ -601,7 +614,7 @@ class Planner {
 
   /**
    * Returns the first event that ends a wait. An event counts if it arrived by the timeouts of the wait and
-   * of the run, so the result does not depend on how late the worker is (P7).
+   * of the run, so the result does not depend on how late the worker is (timeout-spares-finished-runs).
    */
   #findEvent(request: TimerRequest, dueAtMs: number): Promise<PendingEvent | undefined> {
     const { takenEvents } = this.#journal
@@ -644,7 +657,7 @@ class Planner {
       )
   }
 
-  /** Fails the run because of its timeout, as soon as no call is in flight (P7). */
+  /** Fails the run because of its timeout, as soon as no call is in flight (timeout-spares-finished-runs). */
   #timeOut(): undefined {
     const { entries } = this.#journal
     this.#isOverdue = true
@@ -656,7 +669,8 @@ class Planner {
 
   /**
    * Returns the open steps that may start. The first pivot waits for all other steps that have not lost, and none
-   * starts while it is in progress (P4). A compensation that is due lets only pivots with unknown outcomes go first.
+   * starts while it is in progress (possible-pivot-prevents-compensation). A compensation that is due lets only pivots
+   * with unknown outcomes go first.
    */
   async #startable(steps: readonly Request[], isUndoDue: boolean): Promise<readonly Request[]> {
     const journal = this.#journal
@@ -690,8 +704,8 @@ class Planner {
   }
 
   /**
-   * Stops the child workflows of a step that has lost a race, before another pivot starts (L4 in `losers.ts`). If
-   * their own pivot is in progress, the other one waits for its outcome instead.
+   * Stops the child workflows of a step that has lost a race, before another pivot starts (paid-loser-blocks-new-pivots
+   * in `losers.ts`). If their own pivot is in progress, the other one waits for its outcome instead.
    */
   async #cancelRival(request: Request): Promise<void> {
     const entry = this.#journal.get(request.name) ?? this.#attempts.create(request)
@@ -713,8 +727,8 @@ class Planner {
   }
 
   /**
-   * Leaves out the new steps of a repaired run until the function has asked for the effects that stand (F6 in
-   * `repair.ts`). @throws HF_WORKFLOW_INVALID if no other step is left.
+   * Leaves out the new steps of a repaired run until the function has asked for the effects that stand
+   * (standing-effects-are-never-replaced in `repair.ts`). @throws HF_WORKFLOW_INVALID if no other step is left.
    */
   #withoutDetours(steps: readonly Request[]): readonly Request[] {
     const journal = this.#journal
@@ -748,7 +762,7 @@ class Planner {
 
   /**
    * Plans a run that has failed. Once no attempt is in flight, it compensates the latest step that needs it
-   * (P3). After the last one, it runs `onCompensated` and finishes.
+   * (effects-are-compensated-in-reverse). After the last one, it runs `onCompensated` and finishes.
    */
   async #backward(failure: StoredFailure): Promise<Next | undefined> {
     const { entries } = this.#journal

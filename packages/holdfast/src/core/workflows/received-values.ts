@@ -6,11 +6,12 @@
  * the value that the function received differed from it. Usually it did not, so the record has a few bytes.
  *
  * Invariants:
- *   F1. A refinement never rejects a value that has been accepted. Types, formats and required fields are checked
- *       in every replay, so a release that expects another shape does not fit the run.
- *   F2. What the function has received never changes. The current schema supplies only fields that were absent,
- *       fields whose type has changed, and instances of classes, which cannot be stored.
- *   F3. A record applies to one stored text and one `version`. An upcast or corrected value is parsed afresh.
+ *   accepted-values-stay-accepted: A refinement never rejects a value that has been accepted. Types, formats and
+ *     required fields are checked in every replay, so a release that expects another shape does not fit the run.
+ *   received-values-never-change: What the function has received never changes. The current schema supplies only fields
+ *     that were absent, fields whose type has changed, and instances of classes, which cannot be stored.
+ *   changed-values-are-parsed-afresh: A record applies to one stored text and one `version`. An upcast or corrected
+ *     value is parsed afresh.
  *
  * Storing only the parsed value was rejected, because the schema of a later release could not check it.
  */
@@ -22,7 +23,10 @@ import { isPlainObject } from '../model/serialization/shape.ts'
 import { withoutRefinements } from '../model/serialization/refinements.ts'
 import { decodeResult, encodeResult, workflowValues } from './values.ts'
 
-/** The text of a `Patch`, by a hash of the stored text and the version (F3). It is empty if nothing differed. */
+/**
+ * The text of a `Patch`, by a hash of the stored text and the version (changed-values-are-parsed-afresh). It is empty
+ * if nothing differed.
+ */
 export type ReceivedRecord = Readonly<Record<string, string>>
 
 /** A stored value that has a schema. */
@@ -61,7 +65,10 @@ const INSTANCE = Symbol('instance')
 const VERSIONS_KEPT = 3
 const HASH_CHARS = 8
 
-/** Parses a value that has been accepted (F1). Refinements apply if they pass, because they can choose in a union. */
+/**
+ * Parses a value that has been accepted (accepted-values-stay-accepted). Refinements apply if they pass, because they
+ * can choose in a union.
+ */
 export function parseAccepted(stored: StoredValue): Promise<unknown> {
   return stored.parse(stored.schema).catch(() => stored.parse(withoutRefinements(stored.schema)))
 }
@@ -142,7 +149,7 @@ function apply(data: unknown, patch: Patch | undefined): unknown {
   return Object.fromEntries(fields.filter(([, field]) => field !== undefined))
 }
 
-/** Returns the first value, with the parts that only the current one can supply (F2). */
+/** Returns the first value, with the parts that only the current one can supply (received-values-never-change). */
 function merge(first: unknown, current: unknown, what: string): unknown {
   const isFiltered =
     Array.isArray(first) && Array.isArray(current) && first.length !== current.length

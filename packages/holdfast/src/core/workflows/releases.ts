@@ -2,15 +2,17 @@
  * Checks that a release can continue the stored runs, by replaying them without effects.
  *
  * Invariants:
- *   V1. A worker never advances or compensates a run that its code does not fit. It parks the run unchanged, and
- *       the queue offers it again, so that another release can take it.
- *   V2. Every start is checked. It is refused if it would park a run of its sample, and the code of that run's
- *       workflow is new (`starts.ts`). Runs that are already parked never count.
- *   V3. Code that may have started before can start again, in any combination of workflows. It parks and reports
- *       such runs at once.
- *   V4. The check names the steps whose saved results it could not check, because they have no schema.
- *   V5. A starting release checks and parks only the names and versions that it declares. Other runs may belong to
- *       another program or to a newer release. If they do not, they are reported as orphaned when they are due.
+ *   unfit-code-parks-the-run: A worker never advances or compensates a run that its code does not fit. It parks the run
+ *     unchanged, and the queue offers it again, so that another release can take it.
+ *   new-code-must-fit-runs: Every start is checked. It is refused if it would park a run of its sample, and the code of
+ *     that run's workflow is new (`starts.ts`). Runs that are already parked never count.
+ *   known-code-can-start-again: Code that may have started before can start again, in any combination of workflows. It
+ *     parks and reports such runs at once.
+ *   unchecked-steps-are-named: The check names the steps whose saved results it could not check, because they have no
+ *     schema.
+ *   releases-check-only-declared-workflows: A starting release checks and parks only the names and versions that it
+ *     declares. Other runs may belong to another program or to a newer release. If they do not, they are reported as
+ *     orphaned when they are due.
  */
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
@@ -54,7 +56,9 @@ export interface ReleaseCheck {
   /** The runs that are already parked, and that this release does not fit either. */
   readonly parkedCount: number
   readonly unfit: readonly UnfitRun[]
-  /** The steps, as `workflow.step`, of which a run holds a result that no schema describes (V4). */
+  /**
+   * The steps, as `workflow.step`, of which a run holds a result that no schema describes (unchecked-steps-are-named).
+   */
   readonly uncheckedSteps: readonly string[]
 }
 
@@ -164,7 +168,10 @@ function declaredVersion({ jobs }: Work, jobName: string): number {
   return jobs.find(({ name }) => name === jobName)?.version ?? 0
 }
 
-/** Replays stored runs. With `isSample`, it replays only those that this release would claim (V5). */
+/**
+ * Replays stored runs. With `isSample`, it replays only those that this release would claim
+ * (releases-check-only-declared-workflows).
+ */
 class Checker {
   readonly uncheckedSteps = new Set<string>()
   readonly #database: Database
@@ -327,7 +334,7 @@ interface Admission extends Pick<ReleaseCheck, 'uncheckedSteps'> {
 /**
  * Replays up to 1,000 runs of each workflow. `release` is the value of `HOLDFAST_RELEASE`.
  *
- * @throws HF_WORKFLOW_RELEASE_REFUSED (V2); HF_DB_*
+ * @throws HF_WORKFLOW_RELEASE_REFUSED (new-code-must-fit-runs); HF_DB_*
  */
 export async function checkRelease(
   database: Database,

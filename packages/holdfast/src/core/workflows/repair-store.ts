@@ -2,10 +2,13 @@
  * Reads the tree that `repair.ts` decides on, and saves the decision.
  *
  * Invariants:
- *   G1. A repair is decided and saved while the rows of the run and of its ended descendants are locked.
- *   G2. The repair of a descendant is only stored in its row. Its parent applies it on reaching the child's step
- *       (`repaired-children.ts`), so a child never acts before the steps that precede it have run again.
- *   G3. A child that has ended is repaired by itself only while every ancestor waits for it and is not canceled.
+ *   repairs-lock-the-whole-tree: A repair is decided and saved while the rows of the run and of its ended descendants
+ *     are locked.
+ *   parents-apply-descendant-repairs: The repair of a descendant is only stored in its row. Its parent applies it on
+ *     reaching the child's step (`repaired-children.ts`), so a child never acts before the steps that precede it have
+ *     run again.
+ *   child-repair-needs-waiting-ancestors: A child that has ended is repaired by itself only while every ancestor waits
+ *     for it and is not canceled.
  */
 import { epochMs } from '../db/sql-times.ts'
 import { RETRY_SQL } from '../queue/transitions.ts'
@@ -95,7 +98,10 @@ const WITHDRAW_REPAIRS = `
   where ${HAS_FAILED}
     and context->'repair' is not null`
 
-/** Stores a repair in each row (G2). $1 is a JSON array with the `key` of each, and the `checkpoint` of a run. */
+/**
+ * Stores a repair in each row (parents-apply-descendant-repairs). $1 is a JSON array with the `key` of each, and the
+ * `checkpoint` of a run.
+ */
 const STORE_REPAIRS = `
   update hf.job as job
   set context = context || jsonb_build_object(
@@ -186,14 +192,15 @@ function stepKeysToRead({ journal, status }: RunTree, repeat: readonly string[])
   )
 }
 
-/** Locks the `levels` of `readTree`, children before their parents (T2 in `tree.ts`). */
+/** Locks the `levels` of `readTree`, children before their parents (children-are-locked-first in `tree.ts`). */
 export async function lockLevels(query: Query, levels: readonly string[]): Promise<void> {
   for (const level of levels.toReversed()) await query(LOCK_FAILED, [level])
 }
 
 /**
- * Locks the ancestors of an ended run, and checks that they wait for it (G3). No worker may hold the parent, because it
- * could have read the failure already. The lock then keeps workers from claiming it until the repair has committed.
+ * Locks the ancestors of an ended run, and checks that they wait for it (child-repair-needs-waiting-ancestors). No
+ * worker may hold the parent, because it could have read the failure already. The lock then keeps workers from claiming
+ * it until the repair has committed.
  *
  * @throws RepairRefused
  */
@@ -238,7 +245,7 @@ export async function assertAwaited(query: Query, run: StoredRow): Promise<void>
   }
 }
 
-/** Applies the repair of a run, and stores those of its descendants (G2). */
+/** Applies the repair of a run, and stores those of its descendants (parents-apply-descendant-repairs). */
 export async function saveRepairs(
   query: Query,
   repairs: readonly [RunRepair, ...RunRepair[]],

@@ -3,12 +3,17 @@
  * new ones and a report. It does no I/O, and runs no code of the workflow.
  *
  * Invariants:
- *   F1. A step gets a new idempotency key only if it was undone or declined, or if the operator repeats its outcome.
- *   F2. A step that has succeeded and was not undone runs again only if the operator names it.
- *   F3. A failure that the function has handled stays in place if an effect that stands may have replaced it.
- *   F4. A repair is refused unless `allow` names each of its risks. It does not matter how the run was selected.
- *   F5. Descendants follow the same rules, and their risks are those of their parent.
- *   F6. A repaired run starts no new step in place of one whose effect stands, even if a release has renamed that one.
+ *   repairs-keep-idempotency-keys: A step gets a new idempotency key only if it was undone or declined, or if the
+ *     operator repeats its outcome.
+ *   succeeded-steps-rerun-on-request: A step that has succeeded and was not undone runs again only if the operator
+ *     names it.
+ *   handled-failures-stay-in-place: A failure that the function has handled stays in place if an effect that stands may
+ *     have replaced it.
+ *   repairs-need-each-risk-allowed: A repair is refused unless `allow` names each of its risks. It does not matter how
+ *     the run was selected.
+ *   descendants-share-repair-rules: Descendants follow the same rules, and their risks are those of their parent.
+ *   standing-effects-are-never-replaced: A repaired run starts no new step in place of one whose effect stands, even if
+ *     a release has renamed that one.
  */
 import { assert } from '../base/errors/assert.ts'
 import type { Risk } from '../model/jobs/work-filter.ts'
@@ -82,7 +87,8 @@ const KEY_RETENTION_MS = 24 * 3_600_000
 const SEE_STEPS = 'Run `holdfast workflows show` to see its steps.'
 
 /**
- * Returns the repair of a run, followed by those of its descendants. The caller applies F4.
+ * Returns the repair of a run, followed by those of its descendants. The caller applies
+ * `repairs-need-each-risk-allowed`.
  *
  * @throws RepairRefused if no risk explains why the run cannot continue.
  */
@@ -281,7 +287,10 @@ class RepairPlanner {
     return [...steps, ...timers]
   }
 
-  /** True if a step of a run that has failed lacks its effect, and nothing has replaced it (F2, F3). */
+  /**
+   * True if a step of a run that has failed lacks its effect, and nothing has replaced it
+   * (succeeded-steps-rerun-on-request, handled-failures-stay-in-place).
+   */
   #isMissing(entry: Entry): boolean {
     const { step, children, delivery } = entry
     if (isTimerEntry(entry)) return false
@@ -296,7 +305,10 @@ class RepairPlanner {
     return !this.#ancestry?.isResultUsed && !this.#standing.some((each) => mayReplace(each, entry))
   }
 
-  /** True if a timer may have measured the trouble that has ended the run, and no effect depends on its end (F3). */
+  /**
+   * True if a timer may have measured the trouble that has ended the run, and no effect depends on its end
+   * (handled-failures-stay-in-place).
+   */
   #waitsAgain(timer: Entry, reopened: readonly Entry[]): boolean {
     const isBeside = reopened.some((each) => overlaps(each, timer))
     if (!hasEnded(timer.step)) return timer.kind === 'wait' || isBeside
@@ -401,7 +413,10 @@ class RepairPlanner {
     journal.rewind(first)
   }
 
-  /** Marks the effects that stand on the function's way, unless they have only handled a failure (F6). */
+  /**
+   * Marks the effects that stand on the function's way, unless they have only handled a failure
+   * (standing-effects-are-never-replaced).
+   */
   #expectStanding(reopened: readonly Entry[]): void {
     const failed = reopened.filter(({ step }) => step.state === 'failed')
     for (const each of this.#standing) {
@@ -492,7 +507,7 @@ class RepairPlanner {
     )
   }
 
-  /** Makes a step begin anew, with another idempotency key (F1). */
+  /** Makes a step begin anew, with another idempotency key (repairs-keep-idempotency-keys). */
   #renew(entry: Entry): Entry {
     return this.#repair.journal.set({
       ...this.#current(entry),
@@ -597,7 +612,7 @@ class RepairPlanner {
     )
   }
 
-  /** Plans the children of a step (F5), and returns how many run again. */
+  /** Plans the children of a step (descendants-share-repair-rules), and returns how many run again. */
   #repairChildren(entry: Entry, { runs, jobs }: StepChildren): number {
     const repair = this.#repair
     const isWanted = this.#isCause(entry) || this.#isRepeated(entry)
@@ -607,7 +622,7 @@ class RepairPlanner {
         this.#standing.some(
           (each) => each !== entry && (follows(each, entry) || each.delivery.state === 'detached'),
         ))
-    // The function has gone on without the children that had failed by themselves (F3).
+    // The function has gone on without the children that had failed by themselves (handled-failures-stay-in-place).
     const keepsFailed = !isWanted && (isResultUsed || entry.step.state === 'succeeded')
     const candidates = [...runs, ...jobs].filter(
       (child) =>

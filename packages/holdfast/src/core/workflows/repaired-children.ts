@@ -1,5 +1,6 @@
 /**
- * Applies the repairs that an operator has stored with the children of a step (G2 in `repair-store.ts`).
+ * Applies the repairs that an operator has stored with the children of a step (parents-apply-descendant-repairs in
+ * `repair-store.ts`).
  *
  * The steps before this one may have run again, and returned other results. A child therefore gets the input that the
  * function has computed now. Its old one could name a reservation that has been released.

@@ -7,10 +7,11 @@
  * renamed. A run with a mistake can still be canceled and compensated, but a run with a misfit cannot.
  *
  * Invariants:
- *   R1. Outcomes reach the function one at a time, in their stored order, by the same code when they are new and
- *       when they are replayed. `Promise.race` therefore has the same winner each time.
- *   R2. Nothing is thrown to suspend the function. Its promises are dropped, so no `catch` or `finally` runs.
- *   R3. The first mistake is final, even if the function catches its error.
+ *   outcomes-replay-in-stored-order: Outcomes reach the function one at a time, in their stored order, by the same code
+ *     when they are new and when they are replayed. `Promise.race` therefore has the same winner each time.
+ *   suspending-throws-nothing: Nothing is thrown to suspend the function. Its promises are dropped, so no `catch` or
+ *     `finally` runs.
+ *   first-mistake-is-final: The first mistake is final, even if the function catches its error.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { drainMicrotasks, rejectionWatcher } from '../base/world/promises.ts'
@@ -296,7 +297,10 @@ export class Replay {
     this.scope.mistake ??= mistake
   }
 
-  /** Gives the function the outcome of an open step, and lets it run until it waits again (R1). */
+  /**
+   * Gives the function the outcome of an open step, and lets it run until it waits again
+   * (outcomes-replay-in-stored-order).
+   */
   async deliver(entry: Entry): Promise<void> {
     const { name, step, target = name } = entry
     const failure = step.state === 'failed' ? step.failure : undefined

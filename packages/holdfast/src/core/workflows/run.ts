@@ -5,11 +5,12 @@
  * round before its commit, and saves it with its own writes. If it is rolled back, the function is replayed.
  *
  * Invariants:
- *   U1. A step or a call begins only after the save that records it.
- *   U2. A transaction commits exactly once. If that is in doubt, the next save decides it (S1 in `store.ts`).
- *   U3. Events cannot keep a transaction from committing. A cancellation rolls it back. So does the run's
- *       timeout, unless the transaction is the pivot or the last step.
- *   U4. Once a step has returned, trouble with the database repeats only the save.
+ *   steps-begin-after-their-save: A step or a call begins only after the save that records it.
+ *   step-transaction-commits-once: A transaction commits exactly once. If that is in doubt, the next save decides it
+ *     (saves-are-fenced in `store.ts`).
+ *   events-cannot-block-a-commit: Events cannot keep a transaction from committing. A cancellation rolls it back. So
+ *     does the run's timeout, unless the transaction is the pivot or the last step.
+ *   returned-step-repeats-only-save: Once a step has returned, trouble with the database repeats only the save.
  */
 import { AsyncResource } from 'node:async_hooks'
 import { Wakeup } from '../base/async/wakeup.ts'
@@ -242,7 +243,8 @@ export class WorkflowAttempt implements WorkAttempt {
       // A step can follow from an event or a child's result that has arrived since the claim.
       if (awaitCommits !== undefined && saved.actions.length > 0)
         await this.#retrier.persist(awaitCommits)
-      // A key can expire during a slow save or a pause. The next claim then halts its step (P10 in `planner.ts`).
+      // A key can expire during a slow save or a pause. The next claim then halts its step (no-resend-after-key-expiry
+      // in `planner.ts`).
       if (this.#now().latestMs >= saved.startByMs) throw new LeaseLost()
       for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
       this.#interruptUnneeded()
@@ -285,8 +287,8 @@ export class WorkflowAttempt implements WorkAttempt {
   }
 
   /**
-   * Fails the run in a transaction that also cancels its descendants, unless one of them has a pivot (T1 in
-   * `tree.ts`). Returns the next plan if the transaction has committed.
+   * Fails the run in a transaction that also cancels its descendants, unless one of them has a pivot
+   * (descendants-are-canceled-together in `tree.ts`). Returns the next plan if the transaction has committed.
    */
   async #decide(failure: StoredFailure): Promise<Prepared | undefined> {
     const { runtime, claimed } = this.#options
@@ -313,7 +315,8 @@ export class WorkflowAttempt implements WorkAttempt {
       return this.#accept(prepared, 1)
     } catch (error) {
       if (isFenced(error) && (await this.#refresh())) return undefined
-      // The next save finds out whether the transaction has committed (U2). If not, the failure is proposed again.
+      // The next save finds out whether the transaction has committed (step-transaction-commits-once). If not, the
+      // failure is proposed again.
       if (classifyError(error, 'write') !== 'waiting') throw error
       this.#proposeAtMs = this.#now().latestMs + PIVOT_RECHECK.msMin
       return undefined

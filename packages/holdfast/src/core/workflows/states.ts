@@ -246,7 +246,7 @@ export function isUnknownPivot(entry: Entry): boolean {
 
 /**
  * True for a step whose function may have taken effect, and that only an operator can continue. Until then, its run
- * undoes nothing (P11 in `planner.ts`).
+ * undoes nothing (unknown-outcome-holds-compensation in `planner.ts`).
  */
 export function isUnsettled({ kind, step, undo }: Entry): boolean {
   return (

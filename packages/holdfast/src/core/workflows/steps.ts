@@ -2,8 +2,9 @@
  * Runs one attempt of a step or a call, or of its compensation. They hold no transaction, and run concurrently.
  *
  * Invariants:
- *   A1. Every attempt has the same idempotency key, and a call the same JSON, in every process.
- *   A2. A key depends on no position and on no ID that a restore can change.
+ *   step-attempts-are-identical: Every attempt has the same idempotency key, and a call the same JSON, in every
+ *     process.
+ *   step-keys-survive-a-restore: A key depends on no position and on no ID that a restore can change.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { classifyError, unwrapError } from '../queue/classify-error.ts'
@@ -34,7 +35,7 @@ export interface StepEnvironment {
   readonly runId: string
   readonly output: OutputWriter
   readonly progress: RunProgress
-  /** Returns the key of a step in the current cycle (A2). */
+  /** Returns the key of a step in the current cycle (step-keys-survive-a-restore). */
   readonly keyOf: (step: string) => string
 }
 

@@ -2,13 +2,15 @@
  * Reads and saves the journal of a claimed run.
  *
  * Invariants:
- *   S1. A save applies only if the attempt still owns the row, and the row has exactly the saves that the attempt
- *       knows of. Repeating a save whose outcome is unknown is therefore safe.
- *   S2. A save applies only if the plan knew whether the run is canceled. So each race with a cancellation has one
- *       winner.
- *   S3. A run that was woken after its worker last read the inbox becomes ready instead of waiting. If the plan has
- *       decided a timeout, the save does not apply at all, because the awaited event may have arrived in time.
- *   S4. The row holds only the latest entries, so a step of a long run costs no more than the first one.
+ *   saves-are-fenced: A save applies only if the attempt still owns the row, and the row has exactly the saves that the
+ *     attempt knows of. Repeating a save whose outcome is unknown is therefore safe.
+ *   saves-notice-cancellation: A save applies only if the plan knew whether the run is canceled. So each race with a
+ *     cancellation has one winner.
+ *   saves-notice-wakeups: A run that was woken after its worker last read the inbox becomes ready instead of waiting.
+ *     If the plan has decided a timeout, the save does not apply at all, because the awaited event may have arrived in
+ *     time.
+ *   row-holds-only-latest-entries: The row holds only the latest entries, so a step of a long run costs no more than
+ *     the first one.
  */
 import { hash } from 'node:crypto'
 import { atMs, inMs } from '../db/sql-times.ts'
@@ -30,13 +32,13 @@ const CHECKPOINT_CHARS_MAX = 6_000
 
 /** The columns of one save. */
 interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
-  /** The number of saves before this one (S1). */
+  /** The number of saves before this one (saves-are-fenced). */
   readonly commits: number
-  /** The run's `wakes` when the worker last read the inbox (S3). */
+  /** The run's `wakes` when the worker last read the inbox (saves-notice-wakeups). */
   readonly seen_wakes: number
-  /** True if the plan knew of a cancellation (S2). */
+  /** True if the plan knew of a cancellation (saves-notice-cancellation). */
   readonly is_cancel_seen: boolean
-  /** True if the plan has decided a timeout (S3). */
+  /** True if the plan has decided a timeout (saves-notice-wakeups). */
   readonly depends_on_events: boolean
   readonly checkpoint: string
   readonly next_status: 'running' | 'ready' | 'scheduled' | 'parked' | 'completed'
@@ -110,7 +112,10 @@ export interface SaveOptions {
   readonly parked: { readonly sinceMs: number; readonly untilMs: number }
 }
 
-/** Stores entries outside the run's row (S4). $1 is the row's ID, and $2 and $3 have each entry's name and JSON. */
+/**
+ * Stores entries outside the run's row (row-holds-only-latest-entries). $1 is the row's ID, and $2 and $3 have each
+ * entry's name and JSON.
+ */
 const ARCHIVE = `
   insert into hf.workflow_step (run, name, entry)
   select $1::uuid, name, entry::json
@@ -120,7 +125,7 @@ const ARCHIVE = `
 
 /**
  * Fails unless the step $2 of the run $1 still has the $3 chunks that it wrote to the output stream. A failover can
- * lose chunks, and the step must then run again (W3 in `output-writer.ts`).
+ * lose chunks, and the step must then run again (result-needs-all-chunks in `output-writer.ts`).
  */
 const ASSERT_CHUNKS = `
   select hf.assert_job_held(count(*) >= $3::int)
@@ -330,7 +335,7 @@ function guardSql(given: Given): string {
   return `job.owner = ${given('owner')}
     and not job.is_canceled
     and (
-      -- Either the row is as the plan saw it (S1, S2, S3),
+      -- Either the row is as the plan saw it (saves-are-fenced, saves-notice-cancellation, saves-notice-wakeups),
       job.commits = ${given('commits')}
         and (job.cancel_reason is not null) = ${given('is_cancel_seen')}
         and (job.wakes = ${given('seen_wakes')} or not ${given('depends_on_events')})
@@ -410,7 +415,7 @@ export function toGroupWrite({ row }: Save): string {
  * Selects the `Inbox` of a run, or no row if the attempt can no longer save the run.
  *
  * - $1, $2, $3: the name, the tenant and the ID of the run's row.
- * - $4, $5: the owner of the lease, and the number of saves that it knows of (S1).
+ * - $4, $5: the owner of the lease, and the number of saves that it knows of (saves-are-fenced).
  * - $6: the `wakes` of the inbox that the worker has. If that is unchanged, the events are not read.
  */
 const READ_INBOX = `
@@ -422,7 +427,7 @@ const READ_INBOX = `
     and commits = $5
     and not is_canceled`
 
-/** Returns the current inbox of a run, or `undefined` if the attempt can no longer save the run (S1). */
+/** Returns the current inbox of a run, or `undefined` if the attempt can no longer save the run (saves-are-fenced). */
 export async function readInbox(
   database: Database,
   { name, tenant, id, owner }: Lease,

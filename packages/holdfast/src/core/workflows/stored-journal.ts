@@ -67,7 +67,8 @@ export interface Checkpoint extends Header, StoredPhase {
   readonly hasArchive?: boolean
   /**
    * A hash of the checkpoint before this save archived its entries. A repeated save is recognized by the text
-   * of its checkpoint (S1 in `store.ts`), and without the hash two different saves could have the same text.
+   * of its checkpoint (saves-are-fenced in `store.ts`), and without the hash two different saves could have the same
+   * text.
    */
   readonly digest?: string
   /** The number of this save, if it has parked the run (`parking.ts`). */

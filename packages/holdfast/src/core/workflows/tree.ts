@@ -2,12 +2,14 @@
  * Finds the pivots among the descendants of a run, and cancels those descendants if they have none.
  *
  * A run records a pivot in its own row before it sends it, and that save fails if the run has been canceled meanwhile
- * (S2 in `store.ts`). An ancestor that wants to compensate locks those rows, so one of the two always sees the other.
+ * (saves-notice-cancellation in `store.ts`). An ancestor that wants to compensate locks those rows, so one of the two
+ * always sees the other.
  *
  * Invariants:
- *   T1. Descendants are canceled all at once, and only if none has a pivot that may have taken effect. None of them
- *       starts a pivot afterward.
- *   T2. Children are locked before their parent, as they are when a child ends and wakes its parent.
+ *   descendants-are-canceled-together: Descendants are canceled all at once, and only if none has a pivot that may have
+ *     taken effect. None of them starts a pivot afterward.
+ *   children-are-locked-first: Children are locked before their parent, as they are when a child ends and wakes its
+ *     parent.
  *
  * The alternative is that each pivot updates its ancestors. All payments of a batch would then wait for one row.
  */
@@ -176,7 +178,7 @@ export async function eraseDescendants(query: Query, journal: Journal): Promise<
   return true
 }
 
-/** Locks the unfinished runs and jobs below a run (T2). */
+/** Locks the unfinished runs and jobs below a run (children-are-locked-first). */
 export async function lockAllBelow(query: Query, journal: Journal): Promise<void> {
   const levels: string[] = []
   for await (const level of levelsBelow(query, journal)) levels.push(level)
@@ -221,8 +223,9 @@ export async function readDescendants(
 }
 
 /**
- * Locks the unfinished runs among descendants that have just been read (T2), and returns their current state.
- * It repeats if a run has started children meanwhile. A locked run can start no more, so each round gets further.
+ * Locks the unfinished runs among descendants that have just been read (children-are-locked-first), and returns their
+ * current state. It repeats if a run has started children meanwhile. A locked run can start no more, so each round gets
+ * further.
  */
 export async function lockDescendants(query: Query, read: Descendants): Promise<Descendants> {
   for (let tree = read; ;) {
@@ -235,8 +238,8 @@ export async function lockDescendants(query: Query, read: Descendants): Promise<
 }
 
 /**
- * Cancels descendants that have just been read, unless they have a pivot (T1). Returns the state of that pivot, and the
- * names of the jobs that have new work.
+ * Cancels descendants that have just been read, unless they have a pivot (descendants-are-canceled-together). Returns
+ * the state of that pivot, and the names of the jobs that have new work.
  */
 export async function cancelDescendants(
   query: Query,

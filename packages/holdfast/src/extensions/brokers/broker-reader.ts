@@ -3,11 +3,14 @@
  * without a broker: each gets one attempt in order, and then waits on the work queue in this service's database.
  *
  * Invariants:
- *   I1. `deliver` resolves to true only when each event has been committed or is waiting.
- *   I2. A message that may have been in flight at a crash goes to the queue, which counts crashes.
- *   I3. No event is added once `backlog.maxEvents` of the edge are waiting. The broker then keeps it.
- *   I4. The queue determines the producer. A message with an event of another edge or producer is
- *       forged, and is discarded.
+ *   delivered-means-committed-or-waiting: `deliver` resolves to true only when each event has been committed or is
+ *     waiting.
+ *   crash-suspects-are-queued: A message that may have been in flight at a crash goes to the queue, which counts
+ *     crashes.
+ *   full-backlog-stays-in-broker: No event is added once `backlog.maxEvents` of the edge are waiting. The broker then
+ *     keeps it.
+ *   queue-determines-the-producer: The queue determines the producer. A message with an event of another edge or
+ *     producer is forged, and is discarded.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -176,7 +179,8 @@ function toReceivedEvent(envelope: Envelope, wallMs: number): ReceivedEvent {
 
 /**
  * Returns the events as they are stored. The application's code derives the account of a topic's message.
- * It does not run if it may have crashed the process (I2), and a message goes without an account if it is slow.
+ * It does not run if it may have crashed the process (crash-suspects-are-queued), and a message goes without an account
+ * if it is slow.
  */
 async function withAccounts(
   context: ServiceContext,
@@ -198,7 +202,10 @@ async function withAccounts(
   return stored
 }
 
-/** @throws HF_CALLER_DENIED (effect none) if an event does not belong in the edge's queue (I4). */
+/**
+ * @throws HF_CALLER_DENIED (effect none) if an event does not belong in the edge's queue
+ * (queue-determines-the-producer).
+ */
 function assertBelongTo(edge: string, envelopes: readonly Envelope[]): void {
   const eventPrefix = `${edge.slice(0, edge.indexOf('>'))}.`
   const forged = envelopes.find((each) => each.edge !== edge || !each.event.startsWith(eventPrefix))

@@ -2,8 +2,9 @@
  * Delivers messages through a message broker's queues. A delivery is complete once the broker has stored it.
  *
  * Invariants:
- *   E1. A given set of events has the same broker message ID on every attempt, so a broker can drop a repetition.
- *   E2. Events for the service itself are delivered in process.
+ *   broker-message-ids-are-stable: A given set of events has the same broker message ID on every attempt, so a broker
+ *     can drop a repetition.
+ *   own-events-bypass-the-broker: Events for the service itself are delivered in process.
  */
 import { createHash } from 'node:crypto'
 import { assert } from '../../core/base/errors/assert.ts'

@@ -6,10 +6,10 @@
  * adapters small.
  *
  * Invariants of every adapter (test/conformance):
- *   M1. `put` resolves only after the broker has stored the message.
- *   M2. The messages of a queue are taken in the order in which they were stored, each only after
- *       the previous one was acknowledged.
- *   M3. A message that was taken but not acknowledged is redelivered.
+ *   put-resolves-after-storing: `put` resolves only after the broker has stored the message.
+ *   queues-deliver-in-order: The messages of a queue are taken in the order in which they were stored, each only after
+ *     the previous one was acknowledged.
+ *   unacknowledged-messages-are-redelivered: A message that was taken but not acknowledged is redelivered.
  */
 import type { Statement } from '../../core/db/connection.ts'
 import type { BrokerGuarantees } from '../../core/model/broker-guarantees.ts'

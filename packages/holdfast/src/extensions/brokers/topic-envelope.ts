@@ -5,8 +5,10 @@
  * therefore be redriven after its decoder or its schema has been corrected.
  *
  * Invariants:
- *   T1. Any message yields a valid envelope that PostgreSQL can store, whatever its bytes are.
- *   T2. A message cannot set a principal, a clock or a version. Its age counts from when it was read.
+ *   any-message-yields-an-envelope: Any message yields a valid envelope that PostgreSQL can store, whatever its bytes
+ *     are.
+ *   topic-messages-set-no-metadata: A message cannot set a principal, a clock or a version. Its age counts from when it
+ *     was read.
  */
 import { isUtf8 } from 'node:buffer'
 import { hash } from 'node:crypto'

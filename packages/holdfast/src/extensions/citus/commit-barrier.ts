@@ -6,10 +6,10 @@
  * Citus's recovery, which runs once a minute. `hf.finish_commits` runs that recovery at once (`install.ts`).
  *
  * Invariants:
- *   V1. If `wait` resolves, every transaction that the coordinator had committed before the call is
- *       visible on all workers. A caller therefore never joins a round that has already begun.
- *   V2. An instance runs one round at a time, on a connection of its own. A transaction can therefore
- *       wait too, and a worker that is down does not exhaust the pool.
+ *   barrier-makes-commits-visible: If `wait` resolves, every transaction that the coordinator had committed before the
+ *     call is visible on all workers. A caller therefore never joins a round that has already begun.
+ *   barrier-uses-its-own-connection: An instance runs one round at a time, on a connection of its own. A transaction
+ *     can therefore wait too, and a worker that is down does not exhaust the pool.
  *
  * Rejected: a marker row beside the application's rows, on which later work waits. It needs the key of
  * every transaction, covers only that key, and has to be deleted again (ADR 0105).

@@ -2,13 +2,14 @@
  * Adapts the statements of a connection to Citus, without adding a round trip to a handler.
  *
  * Invariants:
- *   W1. Citus forwards every SET LOCAL of a transaction to the workers, which includes its timeouts.
- *   W2. A read-write transaction asks for two-phase commit before the application's first statement.
- *       The triggers in `install.ts` would miss one that writes none of Holdfast's tables.
- *   W3. The workers have the tenant of every statement that is confined to one. Citus does not
- *       forward `set_config`, so the application cannot use that function.
- *   W4. The statements of a script are sent one by one, because Citus forwards the whole text of a
- *       query for many kinds of DDL.
+ *   local-settings-reach-citus-workers: Citus forwards every SET LOCAL of a transaction to the workers, which includes
+ *     its timeouts.
+ *   writes-request-two-phase-commit: A read-write transaction asks for two-phase commit before the application's first
+ *     statement. The triggers in `install.ts` would miss one that writes none of Holdfast's tables.
+ *   citus-workers-know-the-tenant: The workers have the tenant of every statement that is confined to one. Citus does
+ *     not forward `set_config`, so the application cannot use that function.
+ *   scripts-are-sent-by-statement: The statements of a script are sent one by one, because Citus forwards the whole
+ *     text of a query for many kinds of DDL.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { isError } from '../../core/base/errors/is-error.ts'

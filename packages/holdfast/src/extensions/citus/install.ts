@@ -10,12 +10,14 @@
  * features. Only missing ones are created, so a release that changes a function must rename it.
  *
  * Invariants:
- *   T1. Each of Holdfast's tables has a trigger that calls `hf.use_two_phase`. It covers writers that
- *       know nothing about Citus, such as the application's own transactions.
- *   T2. The coordinator flushes its commit before it tells the workers, and its warnings reach the client.
- *   T3. Citus deletes a row of `pg_dist_transaction` only after that worker has committed. A commit is
- *       therefore finished if its rows are gone.
- *   T4. The objects also work without the extension, so that it can be added while the service runs.
+ *   triggers-force-two-phase-commit: Each of Holdfast's tables has a trigger that calls `hf.use_two_phase`. It covers
+ *     writers that know nothing about Citus, such as the application's own transactions.
+ *   coordinator-flushes-first: The coordinator flushes its commit before it tells the workers, and its warnings reach
+ *     the client.
+ *   deleted-rows-prove-the-commit: Citus deletes a row of `pg_dist_transaction` only after that worker has committed. A
+ *     commit is therefore finished if its rows are gone.
+ *   objects-work-without-citus: The objects also work without the extension, so that it can be added while the service
+ *     runs.
  */
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import { qualify } from '../../core/db/framework-schema.ts'

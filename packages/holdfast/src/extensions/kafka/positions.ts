@@ -5,9 +5,10 @@
  * when the consumer's database is restored. Either would skip or repeat messages silently.
  *
  * Invariants:
- *   O1. A position changes only from the value that the caller has read. A consumer that has lost its
- *       partition, or whose database has lost commits, therefore has to read it again.
- *   O2. The first positions of a topic are stored together. A partition that is added later starts at 0.
+ *   positions-change-by-comparison: A position changes only from the value that the caller has read. A consumer that
+ *     has lost its partition, or whose database has lost commits, therefore has to read it again.
+ *   first-positions-are-stored-together: The first positions of a topic are stored together. A partition that is added
+ *     later starts at 0.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import type { Database } from '../../core/db/database.ts'
@@ -89,7 +90,10 @@ export class TopicPositions {
     return row.accepted
   }
 
-  /** Adds the missing positions. A new subscription starts at `offsets` (O2), and the partitions now end at `ends`. */
+  /**
+   * Adds the missing positions. A new subscription starts at `offsets` (first-positions-are-stored-together), and the
+   * partitions now end at `ends`.
+   */
   async initialize(
     topicId: string,
     offsets: readonly bigint[],

@@ -5,11 +5,12 @@
  * token, so work that outlives its term is fenced even if the same process leads again.
  *
  * Invariants:
- *   C1. The term's signal aborts at the local deadline of the lease, even while a renewal hangs.
- *   C2. After a stop or a resignation, the lease is renewed until the work has ended, and is
- *       released only then. Work that ignores the signal for WORK_STOP_MS_MAX is abandoned, and its
- *       lease is left to expire.
- *   C3. A process whose term has ended competes again, after the others have had a turn.
+ *   term-ends-at-local-deadline: The term's signal aborts at the local deadline of the lease, even while a renewal
+ *     hangs.
+ *   lease-outlasts-the-work: After a stop or a resignation, the lease is renewed until the work has ended, and is
+ *     released only then. Work that ignores the signal for WORK_STOP_MS_MAX is abandoned, and its lease is left to
+ *     expire.
+ *   former-leaders-compete-again: A process whose term has ended competes again, after the others have had a turn.
  */
 import { pause } from '../../core/base/async/pause.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -47,7 +48,7 @@ export interface ElectionOptions extends Omit<LeaderStoreOptions, 'onRestore'> {
 /** How long work may take to end after its signal has aborted. */
 const WORK_STOP_MS_MAX = 30_000
 
-/** The pause after a term, as a fraction of the TTL. It exceeds the polling interval (C3). */
+/** The pause after a term, as a fraction of the TTL. It exceeds the polling interval (former-leaders-compete-again). */
 const REST_RATIO = 0.5
 
 /** Creates the error that ends a term. */
@@ -75,7 +76,7 @@ export class Election {
     this.#running ??= this.#run()
   }
 
-  /** Ends the current term, if any (C2), and stops competing. */
+  /** Ends the current term, if any (lease-outlasts-the-work), and stops competing. */
   async stop(): Promise<void> {
     this.#stopping.abort()
     await this.#running
@@ -200,7 +201,7 @@ class ActiveTerm implements Term {
     this.resign(leaseLostError(this.lease.name, 'the lease could not be renewed in time'))
   }
 
-  /** Sets the timer for the current deadline (C1). */
+  /** Sets the timer for the current deadline (term-ends-at-local-deadline). */
   watchDeadline(): void {
     this.#cancelDeadline?.()
     if (this.ended.aborted || !this.isHeld()) return

@@ -3,11 +3,11 @@
  * it, because that row is what the fence checks.
  *
  * Invariants:
- *   E1. A token from etcd is higher than the one in the row, and is used only after it has been
- *       written there. Tokens therefore increase across a change of store in either direction, and
- *       when etcd loses its data.
- *   E2. While instances with different stores run side by side, neither kind takes over an
- *       unexpired lease of the other.
+ *   tokens-increase-across-stores: A token from etcd is higher than the one in the row, and is used only after it has
+ *     been written there. Tokens therefore increase across a change of store in either direction, and when etcd loses
+ *     its data.
+ *   stores-respect-each-other: While instances with different stores run side by side, neither kind takes over an
+ *     unexpired lease of the other.
  */
 import type { Database } from '../../core/db/database.ts'
 import type { World } from '../../core/base/world/world.ts'

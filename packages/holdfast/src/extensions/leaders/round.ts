@@ -2,11 +2,11 @@
  * One round of a leader: read the progress, run the prepare phase, and commit a fenced transaction.
  *
  * Invariants:
- *   D1. The fence is the first statement of the transaction. The handler's rows, its events and the
- *       cursor commit together or not at all.
- *   D2. Each round number commits once. The fence alone does not ensure this, because a commit whose
- *       outcome is unknown can complete after the same leader has read the cursor again.
- *   D3. Every attempt at a round number generates the same idempotency keys, in any instance.
+ *   round-commits-behind-its-fence: The fence is the first statement of the transaction. The handler's rows, its events
+ *     and the cursor commit together or not at all.
+ *   round-commits-once: Each round number commits once. The fence alone does not ensure this, because a commit whose
+ *     outcome is unknown can complete after the same leader has read the cursor again.
+ *   round-keys-are-stable: Every attempt at a round number generates the same idempotency keys, in any instance.
  */
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import { fenceStatement } from '../../core/db/leases/fence.ts'

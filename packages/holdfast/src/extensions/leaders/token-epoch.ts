@@ -12,10 +12,10 @@
  * new tokens is also raised whenever the server's start time has changed.
  *
  * Invariants:
- *   R1. A new epoch revokes the leases of all leaders.
- *   R2. Its tokens have the current time in seconds in their high bits. They exceed those of every
- *       earlier epoch, even one that the backup does not know, if the database's clock is right.
- *   R3. A restart or a failover raises the base in the same way, but revokes no lease.
+ *   new-epoch-revokes-leases: A new epoch revokes the leases of all leaders.
+ *   new-epoch-has-higher-tokens: Its tokens have the current time in seconds in their high bits. They exceed those of
+ *     every earlier epoch, even one that the backup does not know, if the database's clock is right.
+ *   restart-revokes-no-lease: A restart or a failover raises the base in the same way, but revokes no lease.
  */
 import type { Database } from '../../core/db/database.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -93,7 +93,7 @@ const READ_STATE = `
   from hf.token_epoch left join hf.lease on name = $1`
 
 const INSERT_EPOCH = `
-  -- An emptied schema has lost the row. The start time makes the next check raise the base (R3).
+  -- An emptied schema has lost the row. The start time makes the next check raise the base (restart-revokes-no-lease).
   insert into hf.token_epoch (identity, token_base, server_started_at)
   select identity, 0, '-infinity'
   from hf.restore

@@ -2,9 +2,10 @@
  * A connection for one write, whose commit succeeds only if the synchronous standbys have it.
  *
  * Invariants:
- *   W1. Every commit is directly preceded by `REQUIRE_QUORUM` and followed by `CONFIRM_QUORUM`.
- *   W2. Any failure after COMMIT has succeeded has an unknown effect.
- *   W3. An abandoned connection is closed at once and sends nothing more.
+ *   commits-are-checked-for-quorum: Every commit is directly preceded by `REQUIRE_QUORUM` and followed by
+ *     `CONFIRM_QUORUM`.
+ *   failure-after-commit-is-unknown: Any failure after COMMIT has succeeded has an unknown effect.
+ *   abandoned-connections-send-nothing: An abandoned connection is closed at once and sends nothing more.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import type { RowMode, Rows } from '../../core/model/executor.ts'
@@ -92,7 +93,10 @@ export class QuorumConnection implements Connection {
     this.#gate.close(NOT_CONFIGURED)
   }
 
-  /** This is a round trip of its own, so that its failure is not taken for a rejected COMMIT (W2). */
+  /**
+   * This is a round trip of its own, so that its failure is not taken for a rejected COMMIT
+   * (failure-after-commit-is-unknown).
+   */
   async #confirm(): Promise<void> {
     const [result] = await this.#send([{ text: CONFIRM_QUORUM, params: [] }]).catch(
       (cause: unknown) => {

@@ -3,10 +3,10 @@
  * reads use the same pool directly.
  *
  * Invariants:
- *   U1. A write succeeds only if the synchronous standbys have it and everything that it has read,
- *       even if it changed nothing. A replayed response, a lease, a job's claim and the relay's
- *       fetch are all writes, so none of them depends on a commit that only the primary has.
- *   U2. Reads never wait for the quorum.
+ *   writes-need-the-quorum: A write succeeds only if the synchronous standbys have it and everything that it has read,
+ *     even if it changed nothing. A replayed response, a lease, a job's claim and the relay's fetch are all writes, so
+ *     none of them depends on a commit that only the primary has.
+ *   reads-never-wait-for-quorum: Reads never wait for the quorum.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'

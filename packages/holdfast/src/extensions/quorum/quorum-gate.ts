@@ -5,11 +5,11 @@
  * waiting after the client has left. Writes would therefore fill first the pool and then the server.
  *
  * Invariants:
- *   G1. The gate closes only on evidence from the server, never because of a local timeout.
- *   G2. Closing abandons all writes in progress, which frees their connections for reads.
- *   G3. The gate stays closed while any commit is overdue on the server. The backends that wait there
- *       are therefore at most those that were admitted before it closed.
- *   G4. While the gate is open and no commit is overdue, it runs no statement.
+ *   gate-closes-only-on-evidence: The gate closes only on evidence from the server, never because of a local timeout.
+ *   closing-abandons-writes: Closing abandons all writes in progress, which frees their connections for reads.
+ *   overdue-commits-keep-gate-closed: The gate stays closed while any commit is overdue on the server. The backends
+ *     that wait there are therefore at most those that were admitted before it closed.
+ *   open-gate-runs-no-statement: While the gate is open and no commit is overdue, it runs no statement.
  *
  * Rejected: canceling the waits, which would make unreplicated rows visible to reads (ADR 0053).
  */
@@ -95,7 +95,8 @@ export class QuorumGate {
   }
 
   async #runInspection(): Promise<void> {
-    // A server that does not respond is no evidence (G1). Requests report that failure themselves.
+    // A server that does not respond is no evidence (gate-closes-only-on-evidence). Requests report that failure
+    // themselves.
     await this.refresh().catch(() => undefined)
     this.#cancelInspection = undefined
     if (this.#reason !== undefined || this.#overdue.size > 0)

@@ -2,10 +2,10 @@
  * The calls of one comparison.
  *
  * Invariants:
- *   K1. They end shortly before the comparison's timeout. At the timeout the leader gives up its
- *       lease, and could no longer store that the comparison has failed.
- *   K2. A degraded response is a failure. The records of a fallback are not the owner's, and would be
- *       taken for drift.
+ *   calls-end-before-comparison-timeout: They end shortly before the comparison's timeout. At the timeout the leader
+ *     gives up its lease, and could no longer store that the comparison has failed.
+ *   degraded-response-fails-comparison: A degraded response is a failure. The records of a fallback are not the
+ *     owner's, and would be taken for drift.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import type { EdgeOperation } from '../../calls/model/edge.ts'

@@ -5,8 +5,9 @@
  * change while they are read, so a result can contain work in flight. `judge.ts` removes that.
  *
  * Invariants:
- *   C1. A difference that exists for the whole comparison is found, unless 64-bit sums collide.
- *   C2. Memory is bounded by `HELD_RECORDS` per side and `DIFFERENCES_MAX`.
+ *   lasting-differences-are-found: A difference that exists for the whole comparison is found, unless 64-bit sums
+ *     collide.
+ *   comparison-memory-is-bounded: Memory is bounded by `HELD_RECORDS` per side and `DIFFERENCES_MAX`.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { DIFFERENCES_MAX } from './declarations/reconciliation.ts'

@@ -6,7 +6,8 @@
  * so each side can read its pages in its own collation. XOR would be as cheap, but two copies of a
  * record would cancel out.
  *
- * Invariant D1: both forms hash the same UTF-8 bytes, whatever the database's encoding.
+ * Invariant:
+ *   digest-forms-hash-same-bytes: Both forms hash the same UTF-8 bytes, whatever the database's encoding.
  */
 import { hash } from 'node:crypto'
 import type { ComparedRecord } from './declarations/record-queries.ts'

@@ -1,9 +1,10 @@
 /**
  * Decides when to compare, which differences are drift, and whether there is too much of it.
  *
- * Invariant J1: a difference is drift only if a comparison that ended at least the grace period
- * before this one started found the same values on both sides. A change in flight resolves in that
- * time, and a record that keeps changing has other values. No clock of either owner is involved.
+ * Invariant:
+ *   drift-outlasts-the-grace-period: A difference is drift only if a comparison that ended at least the grace period
+ *     before this one started found the same values on both sides. A change in flight resolves in that time, and a
+ *     record that keeps changing has other values. No clock of either owner is involved.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Difference, Reconciliation } from './declarations/reconciliation.ts'
@@ -28,7 +29,10 @@ export function isDue({ everyMs, graceMs }: Reconciliation, progress: Progress):
   return elapsedMs(finishedAt, now) >= waitMs
 }
 
-/** Combines the mismatches of a comparison that started at `startedAt` with the earlier ones (J1). */
+/**
+ * Combines the mismatches of a comparison that started at `startedAt` with the earlier ones
+ * (drift-outlasts-the-grace-period).
+ */
 export function judge(
   mismatches: readonly Mismatch[],
   stored: readonly StoredDifference[],

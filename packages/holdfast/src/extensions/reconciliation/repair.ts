@@ -2,10 +2,10 @@
  * Calls the repair of one difference.
  *
  * Invariants:
- *   R1. The idempotency key is derived from the stored difference, which is committed by an earlier
- *       comparison. A repair that is repeated after a crash, or by another leader, has the same key.
- *   R2. The key contains the time at which the difference was found. It therefore differs from the
- *       key of the original call, and from that of an earlier repair of the same record.
+ *   repeated-repairs-share-a-key: The idempotency key is derived from the stored difference, which is committed by an
+ *     earlier comparison. A repair that is repeated after a crash, or by another leader, has the same key.
+ *   distinct-repairs-have-distinct-keys: The key contains the time at which the difference was found. It therefore
+ *     differs from the key of the original call, and from that of an earlier repair of the same record.
  */
 import { hash } from 'node:crypto'
 import { isError } from '../../core/base/errors/is-error.ts'

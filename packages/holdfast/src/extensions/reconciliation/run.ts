@@ -4,7 +4,8 @@
  * A run is the prepare phase of a leader's round. If the leader is replaced, its successor starts
  * the run again. That is safe because reads have no effect and repairs keep their keys.
  *
- * Invariant N1: a run that finds more drift than the limit calls no repair.
+ * Invariant:
+ *   excessive-drift-stops-repairs: A run that finds more drift than the limit calls no repair.
  */
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import { DIFFERENCES_MAX, type Reconciliation } from './declarations/reconciliation.ts'

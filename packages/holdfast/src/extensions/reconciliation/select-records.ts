@@ -2,10 +2,10 @@
  * The owner's side of a comparison: implements a records query with one SQL statement.
  *
  * Invariants:
- *   S1. A request reads a bounded range of keys, however large the table is.
- *   S2. The ranges of consecutive pages neither overlap nor leave a gap, and no page ends between
- *       two rows with the same key.
- *   S3. A row that cannot be compared fails the query. It is never left out.
+ *   page-range-is-bounded: A request reads a bounded range of keys, however large the table is.
+ *   pages-leave-no-gaps: The ranges of consecutive pages neither overlap nor leave a gap, and no page ends between two
+ *     rows with the same key.
+ *   incomparable-rows-fail-the-query: A row that cannot be compared fails the query. It is never left out.
  */
 import { HoldfastError, InvalidTokenError } from '../../core/base/errors/error.ts'
 import { isConversionError } from '../../core/db/sqlstate.ts'
@@ -132,7 +132,7 @@ async function digest(queryRange: QueryRange, range: KeyRange): Promise<RecordsP
       fix: "Select one expression, such as `tenant || '/' || id`, and create an index on it.",
     })
   }
-  // No range contains a null key, so the first page looks for one among all rows (S3).
+  // No range contains a null key, so the first page looks for one among all rows (incomparable-rows-fail-the-query).
   const nullKeys =
     range.after === null
       ? await queryRange(
@@ -150,7 +150,7 @@ async function digest(queryRange: QueryRange, range: KeyRange): Promise<RecordsP
   return { digests, records: [], next: range.last }
 }
 
-/** `with ties` keeps the rows of the last key together (S2). */
+/** `with ties` keeps the rows of the last key together (pages-leave-no-gaps). */
 const LIST = `
   select key::text as "keyText", value::text as "valueText" from records
   where ${PARTITION_SQL} = any(string_to_array($2, ',')::int[])

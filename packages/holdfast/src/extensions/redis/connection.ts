@@ -2,11 +2,11 @@
  * A Redis connection that opens on first use and reconnects after a failure.
  *
  * Invariants:
- *   R1. A command completes within REQUEST_MS_MAX and is sent only once. Commands in flight when
- *       the connection drops are rejected, and the caller decides whether to retry.
- *   R2. The connection is closed if the server has become a replica or a command times out, because
- *       the host name may now resolve to a new primary.
- *   R3. Subscriptions are restored after reconnecting.
+ *   redis-commands-are-sent-once: A command completes within REQUEST_MS_MAX and is sent only once. Commands in flight
+ *     when the connection drops are rejected, and the caller decides whether to retry.
+ *   suspect-redis-connections-are-closed: The connection is closed if the server has become a replica or a command
+ *     times out, because the host name may now resolve to a new primary.
+ *   reconnect-restores-subscriptions: Subscriptions are restored after reconnecting.
  */
 import { once } from 'node:events'
 import * as redis from '@redis/client'
@@ -75,8 +75,8 @@ export class RedisConnection {
       return await send()
     } catch (error) {
       const reason = isError(error) ? error.message || error.name : String(error)
-      // Disconnect explicitly (R2), which also rejects the other commands in flight. The socket
-      // timeout would not close a stalled connection, because every write counts as activity.
+      // Disconnect explicitly (suspect-redis-connections-are-closed), which also rejects the other commands in flight.
+      // The socket timeout would not close a stalled connection, because every write counts as activity.
       const shouldDisconnect =
         error instanceof redis.TimeoutReadError || reason.startsWith('READONLY')
       if (shouldDisconnect && this.#client.isOpen) this.#client.destroy()

@@ -4,11 +4,11 @@
  * As in the relay, polling guarantees delivery and notifications only reduce latency. A waiting
  * consumer is woken by Pub/Sub, but also polls twice per second.
  *
- * Invariants, in addition to M1 to M3 of `extensions/brokers/queues.ts`:
- *   S1. At most one message of a queue is claimed at a time, by one consumer. The claim expires
- *       after CLAIM_TIMEOUT_MS without a heartbeat.
- *   S2. Startup fails if the server could evict acknowledged messages, or if it would lose them on
- *       restart and `acceptDataLoss` is not set.
+ * Invariants, in addition to those of `extensions/brokers/queues.ts`:
+ *   one-claim-per-queue: At most one message of a queue is claimed at a time, by one consumer. The claim expires after
+ *     CLAIM_TIMEOUT_MS without a heartbeat.
+ *   lossy-redis-is-refused: Startup fails if the server could evict acknowledged messages, or if it would lose them on
+ *     restart and `acceptDataLoss` is not set.
  */
 import { Deadline } from '../../core/base/time/deadline.ts'
 import type { BrokerMessage, PulledQueues, ReceivedMessage } from '../brokers/queues.ts'

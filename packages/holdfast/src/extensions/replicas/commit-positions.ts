@@ -2,11 +2,11 @@
  * Reads the primary's position after each commit of a request.
  *
  * Invariants:
- *   C1. The position is read after COMMIT. Inside the transaction it would precede the commit record,
- *       and a replica could reach it without having the write.
- *   C2. It is read on the connection that committed. Another one could lead to a new primary that
- *       has lost the write.
- *   C3. It is a round trip of its own, so that its failure is not taken for a failed commit.
+ *   position-is-read-after-commit: The position is read after COMMIT. Inside the transaction it would precede the
+ *     commit record, and a replica could reach it without having the write.
+ *   position-uses-the-committing-connection: It is read on the connection that committed. Another one could lead to a
+ *     new primary that has lost the write.
+ *   position-has-own-round-trip: It is a round trip of its own, so that its failure is not taken for a failed commit.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Connection, ConnectionPool, Statement } from '../../core/db/connection.ts'

@@ -5,8 +5,8 @@
  * not in the pool, where they would delay commands and make the service shed those too.
  *
  * Invariants:
- *   L1. Such queries hold at most half of the primary's connections, or one of a single one.
- *   L2. At most `WAITERS_MAX` wait, in order of arrival, and each for a bounded time.
+ *   fallbacks-use-half-the-pool: Such queries hold at most half of the primary's connections, or one of a single one.
+ *   fallback-waits-are-bounded: At most `WAITERS_MAX` wait, in order of arrival, and each for a bounded time.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import type { Timers } from '../../core/base/world/world.ts'

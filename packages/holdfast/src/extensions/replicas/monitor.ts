@@ -2,8 +2,9 @@
  * Writes heartbeats and probes the replicas while the service is serving queries.
  *
  * Invariants:
- *   M1. It runs no statement once no query has needed a replica for `ACTIVE_MS`.
- *   M2. A server that does not respond delays neither the heartbeat nor the probes of the others.
+ *   unused-monitor-runs-no-statement: It runs no statement once no query has needed a replica for `ACTIVE_MS`.
+ *   servers-are-probed-independently: A server that does not respond delays neither the heartbeat nor the probes of the
+ *     others.
  */
 import type { Primary } from './primary.ts'
 import type { Replica } from './replica.ts'

@@ -19,7 +19,7 @@ const at = (timeline: number, lsn: bigint): WalPosition => ({
   lsn,
 })
 
-test('K1: a token keeps the 32 most recently changed services', () => {
+test('token-size-is-bounded: a token keeps the 32 most recently changed services', () => {
   const session = new PositionSession()
   session.setLatest(Array.from({ length: 40 }, (_, index) => `s${index}`))
 
@@ -30,7 +30,7 @@ test('K1: a token keeps the 32 most recently changed services', () => {
   assert.equal(parseToken(`${formatToken(session.token)},more=latest`), undefined)
 })
 
-test('K2: a position does not include one of another timeline or cluster, whatever their LSNs', () => {
+test('lsns-compare-within-one-timeline: a position does not include one of another timeline or cluster, whatever their LSNs', () => {
   const required = [at(2, 20n), at(1, 20n), at(3, 20n), { ...at(2, 20n), cluster: '8' }]
 
   assert.deepEqual(
@@ -39,7 +39,7 @@ test('K2: a position does not include one of another timeline or cluster, whatev
   )
 })
 
-test('N2: the slower response of a hedged call does not move the position back', () => {
+test('concurrent-reports-keep-later-position: the slower response of a hedged call does not move the position back', () => {
   const session = new PositionSession(token('a=7.1.1'))
   const sent = session.token
   session.absorb(token('a=7.1.20'), sent)
@@ -48,7 +48,7 @@ test('N2: the slower response of a hedged call does not move the position back',
   assert.equal(formatToken(session.token), 'a=7.1.20')
 })
 
-test('N2: a read does not resolve a write that ended after the read began', () => {
+test('concurrent-reports-keep-later-position: a read does not resolve a write that ended after the read began', () => {
   const session = new PositionSession(token('a=latest'))
   const sent = session.token
   session.absorb(token('a=latest'), sent)
@@ -57,7 +57,7 @@ test('N2: a read does not resolve a write that ended after the read began', () =
   assert.equal(formatToken(session.token), 'a=latest')
 })
 
-test("N3: a caller's own entries are not reported back", () => {
+test("caller-positions-are-never-echoed: a caller's own entries are not reported back", () => {
   const session = new PositionSession(token('a=7.1.ffff,b=7.1.1'))
   session.absorb(token('b=7.1.1'), session.token)
 

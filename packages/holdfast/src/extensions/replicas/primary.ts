@@ -2,10 +2,11 @@
  * The primary of a service that has replicas: writes heartbeats, and reports its position.
  *
  * Invariants:
- *   P1. A beat never waits for a standby, so it cannot hang when the quorum is missing.
- *   P2. At most one beat and one request for the position are in progress, however many callers ask.
- *   P3. Beats from before a restart of the primary prove nothing after it. It may have been restored
- *       from a snapshot, and then reuses the timeline, LSNs and beats that a replica already has.
+ *   beats-never-wait-for-standbys: A beat never waits for a standby, so it cannot hang when the quorum is missing.
+ *   concurrent-beats-are-shared: At most one beat and one request for the position are in progress, however many
+ *     callers ask.
+ *   restart-invalidates-earlier-beats: Beats from before a restart of the primary prove nothing after it. It may have
+ *     been restored from a snapshot, and then reuses the timeline, LSNs and beats that a replica already has.
  */
 import type { Connection, ConnectionPool } from '../../core/db/connection.ts'
 import { qualify } from '../../core/db/framework-schema.ts'

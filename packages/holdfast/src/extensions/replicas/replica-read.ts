@@ -2,12 +2,13 @@
  * Runs one read-only transaction on a replica, between two readings of the replica's state.
  *
  * Invariants:
- *   R1. Both readings are inside the transaction, so they describe the server that ran it, even
- *       behind a pooler or a load balancer. They add no round trip.
- *   R2. The first reading precedes the handler's statements. If it is not accepted, the handler gets
- *       no rows.
- *   R3. The last reading follows them, so it includes everything that the handler saw.
- *   R4. A failure that the primary would not have had ends the read, even if the handler catches it.
+ *   readings-are-inside-the-transaction: Both readings are inside the transaction, so they describe the server that ran
+ *     it, even behind a pooler or a load balancer. They add no round trip.
+ *   first-reading-precedes-the-handler: The first reading precedes the handler's statements. If it is not accepted, the
+ *     handler gets no rows.
+ *   last-reading-follows-the-handler: The last reading follows them, so it includes everything that the handler saw.
+ *   replica-failures-end-the-read: A failure that the primary would not have had ends the read, even if the handler
+ *     catches it.
  */
 import type { Connection, ConnectionPool, Statement } from '../../core/db/connection.ts'
 import { databaseError, isStalePreparedStatement } from '../../core/db/sqlstate.ts'

@@ -2,14 +2,15 @@
  * Routes the queries of a service that has replicas, and advances the position tokens of its callers.
  *
  * Invariants:
- *   T1. A read-your-writes query sees everything up to its token's position, or fails with
- *       HF_POSITION_LOST or HF_POSITION_INVALID. Its response reports a position that includes
- *       everything it saw, so reads are monotonic.
- *   T2. A position from a lost timeline is never satisfied by an LSN of another timeline, and it is
- *       replaced only by the response that reports the loss. A forged one costs a bounded wait.
- *   T3. A staleness bound is checked on the reading connection, and depends on no wall clock.
- *   T4. A query that the primary serves in place of a replica passes the `FallbackLimiter`.
- *   T5. A command never fails because of a position.
+ *   queries-see-their-token-position: A read-your-writes query sees everything up to its token's position, or fails
+ *     with HF_POSITION_LOST or HF_POSITION_INVALID. Its response reports a position that includes everything it saw, so
+ *     reads are monotonic.
+ *   lost-positions-are-never-satisfied: A position from a lost timeline is never satisfied by an LSN of another
+ *     timeline, and it is replaced only by the response that reports the loss. A forged one costs a bounded wait.
+ *   staleness-needs-no-wall-clock: A staleness bound is checked on the reading connection, and depends on no wall
+ *     clock.
+ *   primary-fallbacks-are-limited: A query that the primary serves in place of a replica passes the `FallbackLimiter`.
+ *   positions-never-fail-commands: A command never fails because of a position.
  *
  * Based on Terry et al., Session Guarantees for Weakly Consistent Replicated Data (1994). The
  * rejected alternatives are in ADR 0055.
@@ -158,7 +159,8 @@ export class ReplicaSet implements ReplicaRouter {
     if (!this.#primary.hasPositions) return LATEST
     const known = primaryPositionOf(this.#primary.state.wal)
     if (required.kind === 'wal' && known && isSameTimeline(required, known)) {
-      // Another instance may be the first to reach a primary that has restarted (P3 in `primary.ts`).
+      // Another instance may be the first to reach a primary that has restarted (restart-invalidates-earlier-beats in
+      // `primary.ts`).
       if ((required.server ?? known.server) === known.server) return required
     }
     return (await this.#verifyNow(session)) ?? LATEST
@@ -262,7 +264,10 @@ export class ReplicaSet implements ReplicaRouter {
       : { value: await work(), last: 'unknown' }
   }
 
-  /** A position that the primary lacks stays, so that a read-your-writes query reports it (T2). */
+  /**
+   * A position that the primary lacks stays, so that a read-your-writes query reports it
+   * (lost-positions-are-never-satisfied).
+   */
   async #advance(session: PositionSession, position: WalPosition | undefined): Promise<void> {
     const current = this.#positionIn(session)
     if (position !== undefined && current?.kind === 'wal') {

@@ -2,11 +2,11 @@
  * The table of pushed events.
  *
  * Invariants:
- *   S1. The events of a channel have consecutive numbers in the order of their commits, because a
- *       writer can insert a number only once it sees the previous one.
- *   S2. Rows are never updated, so reading a channel costs the same under an old snapshot.
- *   S3. A number is reused only after its event has expired or was lost in a failover or a restore.
- *       The number and the time together identify an event.
+ *   channel-numbers-are-consecutive: The events of a channel have consecutive numbers in the order of their commits,
+ *     because a writer can insert a number only once it sees the previous one.
+ *   channel-rows-are-never-updated: Rows are never updated, so reading a channel costs the same under an old snapshot.
+ *   number-and-time-identify-events: A number is reused only after its event has expired or was lost in a failover or a
+ *     restore. The number and the time together identify an event.
  */
 import { atMs, epochMs } from '../../core/db/sql-times.ts'
 import { BUCKET_COLUMN } from '../../core/db/tables/buckets.ts'

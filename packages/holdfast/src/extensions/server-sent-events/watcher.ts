@@ -5,11 +5,14 @@
  * notification to lose, so failovers, moves and connection poolers need no special handling.
  *
  * Invariants:
- *   W1. A watcher runs one statement at a time on each shard, and none while nothing waits.
- *   W2. Streams that have seen the same share one lookup.
- *   W3. A wait that was resolved returns to the end of the queue, so a busy channel starves no other.
- *   W4. Only the shard that owns a bucket responds for it.
- *   W5. During a backlog, the accounts that have received the least go first, and results stay small.
+ *   one-watcher-statement-per-shard: A watcher runs one statement at a time on each shard, and none while nothing
+ *     waits.
+ *   equal-streams-share-a-lookup: Streams that have seen the same share one lookup.
+ *   busy-channels-starve-no-other: A wait that was resolved returns to the end of the queue, so a busy channel starves
+ *     no other.
+ *   only-owners-respond-for-buckets: Only the shard that owns a bucket responds for it.
+ *   least-served-accounts-go-first: During a backlog, the accounts that have received the least go first, and results
+ *     stay small.
  */
 import type { Abort } from '../../core/base/world/network.ts'
 import { isOwnedSql } from '../../core/db/bucket-fence.ts'

@@ -2,11 +2,13 @@
  * Sends the output of a workflow's run to one client.
  *
  * Invariants:
- *   O1. The events since the last `reload` are a prefix of the stored output. A position proves that: it names a chunk
- *       by its number and its time, which differ after a restore and in another run, and it has the cycle and the epoch,
- *       which change whenever chunks are deleted.
- *   O2. `end` is sent only if one snapshot shows that the run has ended and that no chunk follows the position.
- *   O3. The repeat of a command does not run its handler, so it streams only the run that the handler saw.
+ *   streamed-output-is-a-prefix: The events since the last `reload` are a prefix of the stored output. A position
+ *     proves that: it names a chunk by its number and its time, which differ after a restore and in another run, and it
+ *     has the cycle and the epoch, which change whenever chunks are deleted.
+ *   end-follows-the-last-chunk: `end` is sent only if one snapshot shows that the run has ended and that no chunk
+ *     follows the position.
+ *   repeats-stream-the-original-run: The repeat of a command does not run its handler, so it streams only the run that
+ *     the handler saw.
  */
 import { frameworkExecutor } from '../../core/db/framework-schema.ts'
 import { OPTIMIZATION_FENCE } from '../../core/db/planner-hints.ts'
@@ -36,7 +38,7 @@ const PAGE = { chunks: 256, bytes: 16_384 }
 
 const UNVERSIONED = { version: 1, upcast: {} }
 
-/** What a handler has returned. `started` identifies the run of a command (O3). */
+/** What a handler has returned. `started` identifies the run of a command (repeats-stream-the-original-run). */
 type Watch = (WorkflowWatch<unknown> | MappedWorkflowWatch<unknown>) & { readonly started?: string }
 
 /** The chunks that follow a client's position, if the run has that position. */

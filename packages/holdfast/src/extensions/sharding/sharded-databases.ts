@@ -2,10 +2,12 @@
  * The databases of a running sharded service, one per shard.
  *
  * Invariants:
- *   D1. A shard serves nothing before it has been migrated and verified (H1 in `services/host/host.ts`).
- *   D2. A service starts if at least one shard can be used. The unreachable ones are tried again in
- *       the background. Any other failure of a shard prevents the start.
- *   D3. A service does not start while the reachable shards disagree about the owner of a bucket.
+ *   shards-serve-after-verification: A shard serves nothing before it has been migrated and verified
+ *     (nothing-is-served-before-activation in `services/host/host.ts`).
+ *   one-usable-shard-suffices: A service starts if at least one shard can be used. The unreachable ones are tried again
+ *     in the background. Any other failure of a shard prevents the start.
+ *   disputed-ownership-prevents-start: A service does not start while the reachable shards disagree about the owner of
+ *     a bucket.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
@@ -38,7 +40,7 @@ const RETRY_MS = 1_000
 /** A late shard can wait minutes for a migration, which must not delay a shutdown. */
 const RETRY_ABANDON_MS = 1_000
 
-/** The failures of a shard that do not prevent the start (D2). */
+/** The failures of a shard that do not prevent the start (one-usable-shard-suffices). */
 const OUTAGE = /^HF_DB_(UNREACHABLE|TIMEOUT|NO_QUORUM|COMMIT_UNKNOWN)$/
 
 interface Member {
@@ -55,7 +57,7 @@ export class ShardedDatabases implements ServiceDatabases {
   readonly router: ShardSet
   readonly #options: HostOptions
   readonly #members: readonly Member[]
-  /** Prepares the shards that were unreachable at the start (D2). */
+  /** Prepares the shards that were unreachable at the start (one-usable-shard-suffices). */
   readonly #retries: BackgroundLoop
   #operator: ShardOperator | undefined
 
@@ -147,7 +149,10 @@ export class ShardedDatabases implements ServiceDatabases {
     return combineShardSnapshots(await Promise.all(inspected))
   }
 
-  /** D3. If a shard fails meanwhile, `OwnerCheck` makes the comparison later (D2). */
+  /**
+   * See `disputed-ownership-prevents-start`. If a shard fails meanwhile, `OwnerCheck` makes the comparison later
+   * (one-usable-shard-suffices).
+   */
   async #verifyOwners(): Promise<void> {
     try {
       const findings = await compareOwners(await findReadable(this.router.all))

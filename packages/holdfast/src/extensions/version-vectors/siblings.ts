@@ -7,10 +7,11 @@
  * later writes at the same replica, and so either loses those or keeps a sibling for every write.
  *
  * Invariants:
- *   V1. The history contains the dot of every sibling.
- *   V2. Merging is commutative, associative and idempotent.
- *   V3. A write that was replaced or deleted never returns, because the history keeps its dot.
- *   V4. A write is kept until someone who has read it replaces or deletes it.
+ *   history-contains-every-sibling: The history contains the dot of every sibling.
+ *   merge-order-is-irrelevant: Merging is commutative, associative and idempotent.
+ *   replaced-writes-never-return: A write that was replaced or deleted never returns, because the history keeps its
+ *     dot.
+ *   unread-writes-are-kept: A write is kept until someone who has read it replaces or deletes it.
  *
  * Source: Preguiça, Baquero et al., "Dotted Version Vectors: Logical Clocks for Optimistic
  * Replication" (2010).

@@ -66,7 +66,7 @@ function runHistory(history: typeof steps extends fc.Arbitrary<infer T> ? T : ne
   return all
 }
 
-test('a value is kept until an author who read it replaces or deletes it, and never returns (V3, V4)', () => {
+test('a value is kept until an author who read it replaces or deletes it, and never returns (replaced-writes-never-return, unread-writes-are-kept)', () => {
   const property = fc.property(steps, (history) => {
     for (const { copy, written, removed } of runHistory(history))
       assert.deepEqual(
@@ -77,7 +77,7 @@ test('a value is kept until an author who read it replaces or deletes it, and ne
   fc.assert(property, { numRuns: 500 })
 })
 
-test('merging is commutative, associative and idempotent (V2)', () => {
+test('merging is commutative, associative and idempotent (merge-order-is-irrelevant)', () => {
   const property = fc.property(steps, fc.nat(), fc.nat(), fc.nat(), (history, i, j, k) => {
     const all = runHistory(history)
     const pick = (index: number) => all[index % all.length]?.copy ?? text.empty

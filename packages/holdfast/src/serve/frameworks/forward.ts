@@ -2,8 +2,9 @@
  * Converts a request that a framework has already processed into one for a mounted system.
  *
  * Invariants:
- *   W1. A body that the framework has read is subject to the same size limit as any other.
- *   W2. A webhook's signature is never checked against a body that was serialized again.
+ *   forwarded-bodies-keep-size-limit: A body that the framework has read is subject to the same size limit as any
+ *     other.
+ *   signatures-need-the-original-body: A webhook's signature is never checked against a body that was serialized again.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { isRawRoute } from '../../calls/model/streamed-routes.ts'
@@ -63,7 +64,10 @@ export function assertValidPrefix(prefix: string): void {
   })
 }
 
-/** Returns a function that tells whether a request is for a webhook (W2), an upload or a raw route. */
+/**
+ * Returns a function that tells whether a request is for a webhook (signatures-need-the-original-body), an upload or a
+ * raw route.
+ */
 export function rawBodyMatcher({
   services,
   http,

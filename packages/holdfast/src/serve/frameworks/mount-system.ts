@@ -2,9 +2,10 @@
  * Runs a system inside an existing application, whose server takes the place of the public port.
  *
  * Invariants:
- *   P1. The services drain only after every public request that they accepted has its response,
- *       because such a request may still call another service in this process.
- *   P2. The application's server closes after the shutdown delay and before the services.
+ *   drain-follows-public-responses: The services drain only after every public request that they accepted has its
+ *     response, because such a request may still call another service in this process.
+ *   server-closes-before-the-services: The application's server closes after the shutdown delay and before the
+ *     services.
  */
 import { Server } from 'node:net'
 import { assertRunsOnNode } from '../../core/base/modules/runtime-check.ts'

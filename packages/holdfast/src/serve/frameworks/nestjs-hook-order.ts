@@ -1,5 +1,7 @@
 /**
- * Orders the lifecycle hooks of a NestJS application, to implement N1, N2, N5 and N6 of `nestjs.ts`.
+ * Orders the lifecycle hooks of a NestJS application, to implement `system-starts-after-its-providers`,
+ * `drain-precedes-provider-destruction`, `worker-starts-after-bootstrap` and `client-works-in-lifecycle-hooks` of
+ * `nestjs.ts`.
  *
  * NestJS initializes modules by their distance from the root module, the farthest first. Version 10
  * destroys them in the same order, and later versions in the reverse order. A module at each end

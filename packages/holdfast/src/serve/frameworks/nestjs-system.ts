@@ -72,7 +72,9 @@ export async function mountOnPlatform(
   return { mounted, drain }
 }
 
-/** Implements N4 of `nestjs.ts`. A webhook is exempt, because its signature protects it. */
+/**
+ * Implements `global-guards-are-never-bypassed` of `nestjs.ts`. A webhook is exempt, because its signature protects it.
+ */
 function assertOpenOnPurpose(
   { services }: System,
   unguarded: readonly string[] | undefined,

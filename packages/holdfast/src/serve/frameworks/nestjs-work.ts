@@ -187,7 +187,7 @@ function withConcurrency(
   })
 }
 
-/** Implements N3 of `nestjs.ts`. @throws HF_CONFIG_INVALID (effect none) */
+/** Implements `request-scoped-providers-are-refused` of `nestjs.ts`. @throws HF_CONFIG_INVALID (effect none) */
 export function assertNotRequestScoped(
   modules: ModuleRef,
   inject: readonly InjectionToken[],

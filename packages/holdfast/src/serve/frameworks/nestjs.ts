@@ -2,12 +2,14 @@
  * `holdfast/nestjs` runs a worker or a system inside a NestJS application (docs/build/nestjs.md).
  *
  * Invariants:
- *   N1. A system starts after the providers that it injects have been initialized.
- *   N2. The worker or the system has drained before any provider's `onModuleDestroy` runs.
- *   N3. An application that gives Holdfast a request-scoped provider does not start.
- *   N4. An application with a global guard serves no route to anyone unless `unguarded` lists it.
- *   N5. A worker starts after every provider's `onApplicationBootstrap`.
- *   N6. Without a system, the client works in every lifecycle hook of every provider.
+ *   system-starts-after-its-providers: A system starts after the providers that it injects have been initialized.
+ *   drain-precedes-provider-destruction: The worker or the system has drained before any provider's `onModuleDestroy`
+ *     runs.
+ *   request-scoped-providers-are-refused: An application that gives Holdfast a request-scoped provider does not start.
+ *   global-guards-are-never-bypassed: An application with a global guard serves no route to anyone unless `unguarded`
+ *     lists it.
+ *   worker-starts-after-bootstrap: A worker starts after every provider's `onApplicationBootstrap`.
+ *   client-works-in-lifecycle-hooks: Without a system, the client works in every lifecycle hook of every provider.
  */
 /* oxlint-disable no-extraneous-class -- NestJS identifies a module by its class. */
 import type { DynamicModule, InjectionToken, ModuleMetadata, Type } from '@nestjs/common'
@@ -135,7 +137,10 @@ function createService(state: HoldfastState): HoldfastService {
   }
 }
 
-/** Only this module is global. NestJS initializes global modules first, which would break N1 for `HoldfastModule`. */
+/**
+ * Only this module is global. NestJS initializes global modules first, which would break
+ * `system-starts-after-its-providers` for `HoldfastModule`.
+ */
 const CLIENT_MODULE: DynamicModule = {
   module: class HoldfastClientModule {},
   global: true,
@@ -197,7 +202,7 @@ export class HoldfastModule {
         },
         {
           // It must not inject the options: NestJS calls no hooks of a provider that depends on a
-          // request-scoped one, so nothing would start, and without an error (N3).
+          // request-scoped one, so nothing would start, and without an error (request-scoped-providers-are-refused).
           provide: Lifecycle,
           inject: [HoldfastState, ModuleRef, ModulesContainer, HttpAdapterHost, ApplicationConfig],
           useFactory: (

@@ -7,13 +7,15 @@
  * transaction, and no rollback to a savepoint can leave a later statement with the wrong role.
  *
  * Invariants:
- *   T1. Every statement of a handler runs as the tenant role, with its principal's tenant.
- *   T2. Both settings are local to the transaction, so a pooled connection keeps neither.
- *   T3. A service does not start if its tenant role is exempt from row-level security, or if a cached
- *       plan could contain one tenant.
- *   T4. A statement runs without a tenant only for an entry point that is in `withoutTenant`.
- *   T5. Any other way to other tenants' rows is reported, but does not stop the service: a migration
- *       that opens one would also keep the previous release from starting.
+ *   handlers-run-as-their-tenant: Every statement of a handler runs as the tenant role, with its principal's tenant.
+ *   tenant-settings-are-transaction-local: Both settings are local to the transaction, so a pooled connection keeps
+ *     neither.
+ *   unsafe-tenant-role-prevents-start: A service does not start if its tenant role is exempt from row-level security,
+ *     or if a cached plan could contain one tenant.
+ *   tenantless-entry-points-are-declared: A statement runs without a tenant only for an entry point that is in
+ *     `withoutTenant`.
+ *   tenant-leaks-are-only-reported: Any other way to other tenants' rows is reported, but does not stop the service: a
+ *     migration that opens one would also keep the previous release from starting.
  */
 import type { Database, Transaction } from '../../core/db/database.ts'
 import { isRollbackToSavepoint } from '../../core/db/transaction.ts'
@@ -63,7 +65,10 @@ export function confineToTenant(
   }
 }
 
-/** Throws synchronously, so that a statement that is not awaited also fails its handler (T4). */
+/**
+ * Throws synchronously, so that a statement that is not awaited also fails its handler
+ * (tenantless-entry-points-are-declared).
+ */
 function refuseStatements(entryPoint: string): HandlerExecutor {
   const refuse = (): never => {
     throw new HoldfastError('HF_HANDLER_FAILED', {
@@ -106,7 +111,7 @@ interface RoleRow {
 
 /** The result of `inspectTenancy`. */
 export interface TenancyReport extends TenantAccess {
-  /** Why the service cannot start with this role (T3). */
+  /** Why the service cannot start with this role (unsafe-tenant-role-prevents-start). */
   readonly problem: string | undefined
 }
 
@@ -123,8 +128,9 @@ export async function inspectTenancy(database: Database, role: string): Promise<
 }
 
 /**
- * Checks that row-level security applies to the tenant role (T3). Returns one error to report for
- * each other way to the rows of all tenants (T5), because a log line has a limited length.
+ * Checks that row-level security applies to the tenant role (unsafe-tenant-role-prevents-start). Returns one error to
+ * report for each other way to the rows of all tenants (tenant-leaks-are-only-reported), because a log line has a
+ * limited length.
  *
  * @throws HF_CONFIG_INVALID
  */

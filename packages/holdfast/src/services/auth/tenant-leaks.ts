@@ -6,9 +6,9 @@
  * So do its partitions, its parents and the tables with a foreign key to it.
  *
  * Invariants:
- *   L1. An object that cannot be analyzed, such as a function or a foreign table, is reported.
- *   L2. Only a comment in the database marks an object as intended. The mark then arrives with the
- *       migration that creates the object, and also applies to the previous release.
+ *   opaque-objects-are-reported: An object that cannot be analyzed, such as a function or a foreign table, is reported.
+ *   only-comments-mark-intended-objects: Only a comment in the database marks an object as intended. The mark then
+ *     arrives with the migration that creates the object, and also applies to the previous release.
  */
 import type { Database } from '../../core/db/database.ts'
 

@@ -36,7 +36,7 @@ test('all invalid variables are reported in one error', () => {
   )
 })
 
-test('F1: an invalid DATABASE_URL is rejected without showing its password', () => {
+test('config-errors-omit-passwords: an invalid DATABASE_URL is rejected without showing its password', () => {
   assert.throws(
     () => readConfig({ DATABASE_URL: 'mysql://me:hunter2@db/shop' }, shop),
     (error) => isHoldfastError(error, 'HF_CONFIG_INVALID') && !error.message.includes('hunter2'),

@@ -5,7 +5,7 @@
  * The variables are documented in `docs/reference/configuration.md`.
  *
  * Invariants:
- *   F1. An error message never includes the value of a variable that may contain a password.
+ *   config-errors-omit-passwords: An error message never includes the value of a variable that may contain a password.
  */
 import type { AccessMode, PublicOptions } from '../context/service-context.ts'
 import type { Credentials } from '../../calls/client/types.ts'

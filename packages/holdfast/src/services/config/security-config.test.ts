@@ -32,7 +32,7 @@ const starts = (internalHost: string, nodeEnv?: string, environment = {}): boole
   }
 }
 
-test('S1: incomplete or contradictory settings are errors', () => {
+test('incomplete-security-config-fails: incomplete or contradictory settings are errors', () => {
   assert.deepEqual([read(TLS).problems, read(MESH).problems], ['', ''])
   const cases = [
     [{ ...TLS, HOLDFAST_TLS_CA: '' }, /also needs HOLDFAST_TLS_CA/],

@@ -2,7 +2,8 @@
  * Reads the settings that protect the internal ports: mutual TLS, a service mesh, or neither.
  *
  * Invariants:
- *   S1. An incomplete or contradictory set of variables is an error. It never results in plain text.
+ *   incomplete-security-config-fails: An incomplete or contradictory set of variables is an error. It never results in
+ *     plain text.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import {

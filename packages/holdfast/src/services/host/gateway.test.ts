@@ -57,7 +57,7 @@ async function send(method: string, path: string): Promise<string> {
   return status === 200 ? Buffer.from(body).toString() : String(status)
 }
 
-test('G2: the gateway uses the public handler, even if the path is also an internal route', async () => {
+test('gateway-exposes-only-public-routes: the gateway uses the public handler, even if the path is also an internal route', async () => {
   assert.equal(await send('GET', '/orders/7'), 'orders (public)')
   assert.equal(await send('POST', '/orders/cancel'), 'orders (public)')
   assert.equal(await send('POST', '/prices/newest'), '404')
@@ -70,7 +70,7 @@ test('a literal path segment takes precedence over a parameter in another servic
   assert.equal(await send('DELETE', '/orders/newest'), 'orders (public)')
 })
 
-test('G3: the root and a 404 list the routes only in development', async () => {
+test('route-list-is-development-only: the root and a 404 list the routes only in development', async () => {
   const shop = { http: { basePath: '', cors: undefined }, name: 'shop', services: [orders] }
   const read = async (path: string, options?: { isDevelopment: boolean }): Promise<string> => {
     const request = { method: 'GET', path, headers: {} } as unknown as IncomingRequest

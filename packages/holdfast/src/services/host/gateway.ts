@@ -3,11 +3,10 @@
  * declares the route.
  *
  * Invariants:
- *   G1. The gateway does not modify a request.
- *   G2. Events, and operations without an `http` route, are not public. The gateway always uses a
- *       service's public handler, because the same path can mean something else to internal
- *       callers.
- *   G3. The gateway lists the routes only in development.
+ *   gateway-modifies-no-request: The gateway does not modify a request.
+ *   gateway-exposes-only-public-routes: Events, and operations without an `http` route, are not public. The gateway
+ *     always uses a service's public handler, because the same path can mean something else to internal callers.
+ *   route-list-is-development-only: The gateway lists the routes only in development.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { createRouter, type Router } from '../server/router.ts'

@@ -5,7 +5,7 @@ import { HoldfastError } from '../../core/base/errors/error.ts'
 import { ManualWorld } from '../../../../../test/support/manual-world.ts'
 import { createHealth } from './health.ts'
 
-test('L1: only one probe runs, however long the database takes to respond', async () => {
+test('health-probes-are-cached: only one probe runs, however long the database takes to respond', async () => {
   const world = new ManualWorld()
   const { promise, resolve } = Promise.withResolvers<never>()
   let queries = 0

@@ -11,9 +11,9 @@
  * reported but does not make the producer unready.
  *
  * Invariants:
- *   L1. At most one probe of each kind runs at a time, and its result is cached for one second, so
- *       that health checks cannot overload the database.
- *   L2. `/readyz` writes no row.
+ *   health-probes-are-cached: At most one probe of each kind runs at a time, and its result is cached for one second,
+ *     so that health checks cannot overload the database.
+ *   readiness-writes-nothing: `/readyz` writes no row.
  */
 import type { RelayHealth } from '../../core/events/delivery/health.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
@@ -141,7 +141,7 @@ export function serveHealth(checks: HealthChecks, phase: () => Phase): Health {
   }
 }
 
-/** Implements L1. */
+/** Implements `health-probes-are-cached`. */
 function cacheProbe(
   { clock }: World,
   probe: () => Promise<DatabaseStatus>,

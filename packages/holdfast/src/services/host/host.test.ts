@@ -14,7 +14,7 @@ import { paymentsService, paymentsSystem } from '../../../../../test/support/pay
 import { z } from 'zod'
 import { assembleHost } from '../../serve/assemble-host.ts'
 
-test('H1: no internal or public request is served before the migrations are applied', async () => {
+test('nothing-is-served-before-activation: no internal or public request is served before the migrations are applied', async () => {
   const service = paymentsService()
   const host = assembleHost({
     service,

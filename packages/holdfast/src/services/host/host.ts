@@ -5,11 +5,11 @@
  * so the simulator runs the same code as production.
  *
  * Invariants:
- *   H1. Nothing is served before the migrations are applied and the declared subscriptions are
- *       active.
- *   H2. Draining happens in order: new work is rejected, in-flight work finishes, the relay
- *       releases its leases, and only then are the broker connection and the database closed. The
- *       response to an accepted request is never cut off.
+ *   nothing-is-served-before-activation: Nothing is served before the migrations are applied and the declared
+ *     subscriptions are active.
+ *   host-drains-in-order: Draining happens in order: new work is rejected, in-flight work finishes, the relay releases
+ *     its leases, and only then are the broker connection and the database closed. The response to an accepted request
+ *     is never cut off.
  */
 import { Deadline } from '../../core/base/time/deadline.ts'
 import { SHUTDOWN_GRACE_MS } from '../../core/worker/worker-config.ts'

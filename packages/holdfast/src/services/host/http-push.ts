@@ -7,9 +7,9 @@
  * intermediary has stored the message.
  *
  * Invariants:
- *   H1. Only a 2xx response is an acknowledgment.
- *   H2. HF_CALL_NOT_SENT is reported only if the network layer, or a proxy in front of the
- *       consumer, knows that nothing was sent.
+ *   only-2xx-acknowledges: Only a 2xx response is an acknowledgment.
+ *   push-not-sent-needs-proof: HF_CALL_NOT_SENT is reported only if the network layer, or a proxy in front of the
+ *     consumer, knows that nothing was sent.
  */
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import { HTTP_PUSH } from '../../core/model/broker-guarantees.ts'

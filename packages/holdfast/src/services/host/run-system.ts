@@ -6,16 +6,19 @@
  * an `http` route.
  *
  * Invariants:
- *   Y1. The public port opens only when the services are ready, because a proxy tries another
- *       instance after a refused connection, but not after a 503. The other ports, and in development
- *       all of them, are bound before any database is opened, so a port conflict fails fast.
- *   Y2. If a service cannot start, all started services are drained and the first error is thrown.
- *   Y3. Draining closes the public port first and then the services, callers before their
- *       callees, so accepted requests finish.
- *   Y4. The configurations of all services are checked together, before anything is started.
- *   Y5. Before draining, readiness fails and requests are still served for the shutdown delay.
- *   Y6. A process that serves no requests has no public routes. Its internal ports
- *       stay open, because its own services reach each other through them.
+ *   public-port-opens-when-ready: The public port opens only when the services are ready, because a proxy tries another
+ *     instance after a refused connection, but not after a 503. The other ports, and in development all of them, are
+ *     bound before any database is opened, so a port conflict fails fast.
+ *   failed-start-drains-all-services: If a service cannot start, all started services are drained and the first error
+ *     is thrown.
+ *   callers-drain-before-callees: Draining closes the public port first and then the services, callers before their
+ *     callees, so accepted requests finish.
+ *   configurations-are-checked-together: The configurations of all services are checked together, before anything is
+ *     started.
+ *   readiness-fails-before-draining: Before draining, readiness fails and requests are still served for the shutdown
+ *     delay.
+ *   background-processes-have-no-routes: A process that serves no requests has no public routes. Its internal ports
+ *     stay open, because its own services reach each other through them.
  */
 import type { BrokerFactory } from '../context/broker-factory.ts'
 import { type Lookup, ServiceDiscovery } from '../../calls/discovery/discovery.ts'

@@ -2,10 +2,10 @@
  * The signing keys of a token issuer, fetched from its JWKS URL through the `World`.
  *
  * Invariants:
- *   J1. At most one fetch is in flight, and fetches start at least `COOLDOWN_MS` apart (or
- *       `FIRST_COOLDOWN_MS` until one has succeeded), whatever key IDs clients send.
- *   J2. A failed fetch keeps the previous keys, however old they are.
- *   J3. A successful fetch replaces all keys, so a removed key stops working.
+ *   key-fetches-are-rate-limited: At most one fetch is in flight, and fetches start at least `COOLDOWN_MS` apart (or
+ *     `FIRST_COOLDOWN_MS` until one has succeeded), whatever key IDs clients send.
+ *   failed-fetch-keeps-the-keys: A failed fetch keeps the previous keys, however old they are.
+ *   successful-fetch-replaces-all-keys: A successful fetch replaces all keys, so a removed key stops working.
  *
  * Rejected: `createRemoteJWKSet` from jose, which uses the real clock and rejects all tokens when
  * its cache expires during an outage.
@@ -75,7 +75,7 @@ export class RemoteKeySet {
     cancel()
   }
 
-  /** Returns the fetch in flight, after starting one if J1 allows it. It never rejects. */
+  /** Returns the fetch in flight, after starting one if `key-fetches-are-rate-limited` allows it. It never rejects. */
   #refresh(): Promise<void> | undefined {
     const cooldownMs = this.#keys === undefined ? FIRST_COOLDOWN_MS : COOLDOWN_MS
     if (this.#fetching === undefined && this.#nowMs() - this.#attemptedAtMs >= cooldownMs) {

@@ -2,10 +2,10 @@
  * Decides which telemetry events are good or bad for an objective.
  *
  * Invariants:
- *   O1. A business error is good. A shed or failed request is bad, also for latency, so that failing
- *       fast does not improve an objective.
- *   O2. A request that is rejected through its caller's fault is neither, so that a caller can
- *       neither use up an error budget nor hide an outage.
+ *   shed-requests-are-bad: A business error is good. A shed or failed request is bad, also for latency, so that failing
+ *     fast does not improve an objective.
+ *   caller-faults-are-neutral: A request that is rejected through its caller's fault is neither, so that a caller can
+ *     neither use up an error budget nor hide an outage.
  */
 import type { Objective } from '../model/objective.ts'
 import type { System } from '../model/system.ts'

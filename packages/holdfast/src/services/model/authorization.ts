@@ -3,11 +3,12 @@
  * route.
  *
  * Invariants:
- *   U1. Each operation with a public route has exactly one rule, and no other operation has one.
- *   U2. A public command whose idempotency keys are shared by all users has a rule that examines
- *       the request, because the key alone no longer separates them.
- *   U6. With `tenancy`, no idempotency key is shared by tenants, because a replay bypasses row-level
- *       security. A webhook's event ID is exempt, because only its sender receives the response.
+ *   one-rule-per-public-operation: Each operation with a public route has exactly one rule, and no other operation has
+ *     one.
+ *   shared-keys-need-request-rules: A public command whose idempotency keys are shared by all users has a rule that
+ *     examines the request, because the key alone no longer separates them.
+ *   tenants-never-share-keys: With `tenancy`, no idempotency key is shared by tenants, because a replay bypasses
+ *     row-level security. A webhook's event ID is exempt, because only its sender receives the response.
  */
 import type { Authenticator } from './authenticator.ts'
 import type { Contract, HandlerInput } from '../../calls/model/contract.ts'
@@ -96,7 +97,11 @@ export interface ServiceAuth {
   readonly tenancy: ServiceTenancy | undefined
 }
 
-/** Checks the end-user options of a service (U1, U2, U7). @throws HF_DECLARATION_INVALID */
+/**
+ * Checks the end-user options of a service (one-rule-per-public-operation, shared-keys-need-request-rules,
+ * anonymous-entry-points-are-listed).
+ * @throws HF_DECLARATION_INVALID
+ */
 export function resolveAuth(
   contract: Contract,
   options: Pick<AuthenticationOptions, 'authenticate'> &

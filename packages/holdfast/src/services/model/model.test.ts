@@ -73,7 +73,7 @@ test('a service rejects two routes that differ only in their parameter names', (
   assert.doesNotThrow(() => declareService('GET /orders/newest'))
 })
 
-test('G2: by default only queries and commands with an idempotency key are retried', () => {
+test('only-idempotent-operations-are-retried: by default only queries and commands with an idempotency key are retried', () => {
   const pay = edge(payments, { only: 'all', deadline: '2s' })
   assert.equal(pay.charge.policy.attemptsMax, 3)
   assert.equal(pay.balance.policy.attemptsMax, 3)
@@ -95,7 +95,7 @@ test("an operation's deadline can shorten the edge's deadline but not extend it"
 const declareEdge = (options: object): unknown =>
   edge(payments, { only: 'all', deadline: '2s', ...options })
 
-test('G3: an option that cannot be enforced is rejected by name', () => {
+test('accepted-options-are-enforced: an option that cannot be enforced is rejected by name', () => {
   for (const [options, part] of [
     [{ ops: { charge: { hedge: '80ms' } } }, /charge.*'hedge'/],
     [{ ops: { note: { cache: { maxAge: '1s' } } } }, /note.*'cache'/],
@@ -220,7 +220,7 @@ test('a system derives one event edge for each pair of producer and consumer', (
   ])
 })
 
-test('S2: a service whose handlers do not match its contract is rejected', () => {
+test('one-handler-per-operation: a service whose handlers do not match its contract is rejected', () => {
   // Bypasses the types, as plain JavaScript would.
   const handlers = { charge: () => {}, note: () => {}, nonsense: () => {} } as never
   assert.throws(

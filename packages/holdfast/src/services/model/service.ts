@@ -4,8 +4,8 @@
  * Each handler runs in one transaction on that database. A change that spans two services uses an
  * event.
  *
- * Invariants (S1 is in `handler.ts`):
- *   S2. Each command and query of the contract has exactly one handler.
+ * Invariant, in addition to that of `handler.ts`:
+ *   one-handler-per-operation: Each command and query of the contract has exactly one handler.
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import {
@@ -185,7 +185,8 @@ export interface Service extends ServiceAuth {
  * type-checked. If it were an option, the type of `tx` could not be inferred through `withPrepare`
  * and `subscribe` (ADR 0014).
  *
- * @throws HF_DECLARATION_INVALID if a handler is missing or matches no command or query (S2), or if
+ * @throws HF_DECLARATION_INVALID if a handler is missing or matches no command or query (one-handler-per-operation), or
+ * if
  *   two routes differ only in the names of their parameters, or if a public route has no rule in `authorize`,
  *   or if `tenancy` does not cover a webhook, an `'anyone'` route, a schedule or a leader.
  */

@@ -5,9 +5,9 @@
  * changes nothing. A service must therefore state which of its entry points may run that way.
  *
  * Invariants:
- *   U7. Each webhook derives a principal or is listed in `withoutTenant`. Each other `'anyone'`
- *       route, schedule and leader is listed. Other entry points usually have a tenant, so they are
- *       checked when they run (T4 in `services/auth/tenancy.ts`).
+ *   anonymous-entry-points-are-listed: Each webhook derives a principal or is listed in `withoutTenant`. Each other
+ *     `'anyone'` route, schedule and leader is listed. Other entry points usually have a tenant, so they are checked
+ *     when they run (tenantless-entry-points-are-declared in `services/auth/tenancy.ts`).
  */
 import type { Contract, HandlerInput } from '../../calls/model/contract.ts'
 import type { SqlExecutor } from '../../core/model/executor.ts'
@@ -89,7 +89,7 @@ export function entryPointOf(operation: string, { workflows = [] }: BackgroundWo
   return `workflow:${workflow?.name ?? name}`
 }
 
-/** Checks that the service states what its work without a user does (U7). */
+/** Checks that the service states what its work without a user does (anonymous-entry-points-are-listed). */
 export function findTenantProblems(
   contract: Contract,
   { webhooks = {}, withoutTenant = [] }: ServiceTenancy,

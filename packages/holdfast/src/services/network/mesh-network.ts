@@ -2,8 +2,8 @@
  * The `Network` of a service behind a sidecar that terminates mutual TLS, such as Istio or Linkerd.
  *
  * Invariants:
- *   E1. A request is served only if it comes from the sidecar's address with an identity of this
- *       system, or from the service itself.
+ *   only-sidecar-requests-are-served: A request is served only if it comes from the sidecar's address with an identity
+ *     of this system, or from the service itself.
  */
 import { timingSafeEqual } from 'node:crypto'
 import { HoldfastError } from '../../core/base/errors/error.ts'

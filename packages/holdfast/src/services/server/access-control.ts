@@ -6,16 +6,16 @@
  * security boundary (ADR 0043).
  *
  * Invariants:
- *   A1. A call is accepted if and only if its caller declares an edge to the operation. The check
- *       reads the route that is then executed, so no encoding of a path can separate the two.
- *   A2. An event is accepted only from its producer, or from the consumer itself, which redelivers
- *       the events that wait in its own database.
- *   A3. A denied request has no effect, uses no quota or idempotency key, and reveals no stored
- *       response.
- *   A4. A caller that has no edge to the service gets the same response for every path.
- *   A5. Each pair of caller and operation is reported at most once per REPORT_INTERVAL_MS, and so
- *       are at most UNKNOWN_CALLERS_MAX names that the system does not declare.
- *   A6. A client states a principal only if its declaration allows that.
+ *   calls-need-a-declared-edge: A call is accepted if and only if its caller declares an edge to the operation. The
+ *     check reads the route that is then executed, so no encoding of a path can separate the two.
+ *   events-come-from-their-producer: An event is accepted only from its producer, or from the consumer itself, which
+ *     redelivers the events that wait in its own database.
+ *   denied-calls-have-no-effect: A denied request has no effect, uses no quota or idempotency key, and reveals no
+ *     stored response.
+ *   unknown-callers-learn-no-paths: A caller that has no edge to the service gets the same response for every path.
+ *   denial-reports-are-rate-limited: Each pair of caller and operation is reported at most once per REPORT_INTERVAL_MS,
+ *     and so are at most UNKNOWN_CALLERS_MAX names that the system does not declare.
+ *   stating-principals-needs-permission: A client states a principal only if its declaration allows that.
  */
 import type { ServiceContext } from '../context/service-context.ts'
 import { HoldfastError, type HoldfastErrorOptions } from '../../core/base/errors/error.ts'
@@ -102,7 +102,10 @@ export class AccessControl {
     return this.#deny(request, this.#notProducer()) ? this.#reject() : undefined
   }
 
-  /** @throws HF_CALLER_DENIED (effect none) unless the caller may deliver all of the events (A2). */
+  /**
+   * @throws HF_CALLER_DENIED (effect none) unless the caller may deliver all of the events
+   * (events-come-from-their-producer).
+   */
   assertMayDeliver(request: Sender, events: readonly EventOrigin[]): void {
     const caller = identifyCaller(request)
     const { name } = this.#serviceContext.service
@@ -153,7 +156,7 @@ export class AccessControl {
     return this.#services.has(caller) || this.#clients.has(caller)
   }
 
-  /** Reports a denial (A5), and returns true if it is enforced. */
+  /** Reports a denial (denial-reports-are-rate-limited), and returns true if it is enforced. */
   #deny(request: Sender, { kind, operation, reason }: Denial): boolean {
     const { service, world, access, onTelemetry } = this.#serviceContext
     const enforced = access !== 'audit'

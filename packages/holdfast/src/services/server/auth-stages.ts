@@ -5,10 +5,12 @@
  * an operation's internal route comes from a service, which states the principal that it acts for.
  *
  * Invariants:
- *   U3. On a declared route, the principal comes only from an authenticator, or from the verified
- *       payload of a webhook.
- *   U4. A denied request has no effect, claims no idempotency key and receives no stored response.
- *   U5. A request that needs a credential and has none is rejected before admission, without I/O.
+ *   principals-come-from-authenticators: On a declared route, the principal comes only from an authenticator, or from
+ *     the verified payload of a webhook.
+ *   unauthorized-requests-have-no-effect: A denied request has no effect, claims no idempotency key and receives no
+ *     stored response.
+ *   missing-credentials-are-rejected-early: A request that needs a credential and has none is rejected before
+ *     admission, without I/O.
  */
 import type { ServiceContext } from '../context/service-context.ts'
 import { routeRequest } from './shard-routing.ts'
@@ -204,7 +206,10 @@ function isOnDeclaredRoute({ route }: RequestContext): boolean {
 
 function ruleOf(service: Service, incoming: RequestContext): AuthorizationRule {
   const rule = service.authorize[operationOf(incoming).name]
-  assert(rule !== undefined, 'U1: an operation with a public route has a rule')
+  assert(
+    rule !== undefined,
+    'one-rule-per-public-operation: an operation with a public route has a rule',
+  )
   return rule
 }
 

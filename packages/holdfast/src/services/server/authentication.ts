@@ -7,9 +7,10 @@
  * exempt from the budget. They are still verified on every request.
  *
  * Invariants:
- *   A1. Only a hash of a credential outlives its request.
- *   A2. Once an address has used its budget, its unknown credentials are not verified.
- *   A3. A valid credential neither hides an invalid one in the same request nor saves its cost.
+ *   only-credential-hashes-are-kept: Only a hash of a credential outlives its request.
+ *   verification-has-an-address-budget: Once an address has used its budget, its unknown credentials are not verified.
+ *   every-credential-is-verified: A valid credential neither hides an invalid one in the same request nor saves its
+ *     cost.
  */
 import { hash as digest } from 'node:crypto'
 import { isCrossOrigin, readCredential } from '../auth/credential.ts'
@@ -110,7 +111,10 @@ export class Authentication {
     return this.#accounts.get(hash)
   }
 
-  /** Returns how long an address must wait before it may present unknown credentials (A2). */
+  /**
+   * Returns how long an address must wait before it may present unknown credentials
+   * (verification-has-an-address-budget).
+   */
   blockedMs(address: string): number {
     return this.#failures.waitMs(address, this.#serviceContext.world.clock.monotonicMs())
   }
@@ -153,7 +157,9 @@ export class Authentication {
     if (this.#accounts.size > REMEMBERED_MAX) this.#accounts.delete(oldest)
   }
 
-  /** The first valid credential gives the principal, unless a token or key is rejected (A3). */
+  /**
+   * The first valid credential gives the principal, unless a token or key is rejected (every-credential-is-verified).
+   */
   async #verifyAll(presented: readonly Presented[], lookup: Lookup): Promise<Verdict> {
     let principal: Principal | undefined
     let hasUnknownSession = false

@@ -2,7 +2,7 @@
  * Reads the body of a request. `http/route-input.ts` adds the other parts of a declared route.
  *
  * Invariant:
- *   B1. At most 1 MiB is read, and a body is parsed as JSON only if its content type is JSON.
+ *   request-body-is-bounded: At most 1 MiB is read, and a body is parsed as JSON only if its content type is JSON.
  */
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'

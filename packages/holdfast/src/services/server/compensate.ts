@@ -3,16 +3,19 @@
  * run. The row and its invariants are in `services/server/compensation.ts`.
  *
  * Invariants:
- *   X1. The transaction phase runs only if the original call succeeded with the same input, and it
- *       commits at most once.
- *   X2. The prepare phase runs only after the key's cancellation has committed. It runs even if the
- *       original never committed, because the original's prepare phase may have had effects.
- *   X3. The compensation is recorded as finished only after its prepare phase has succeeded.
- *   X4. Neither phase runs while a call with a different input holds the key. The prepare phases of
- *       both calls may share downstream keys, so it could undo the effects of that call.
- *   X5. The response is marked as replayed unless this request finished the compensation.
- *   X6. The response says whether a successful call with this input was undone, also on a replay.
- *   X7. A key that the caller chose identifies one call, so a different input is an error.
+ *   only-successful-calls-are-undone: The transaction phase runs only if the original call succeeded with the same
+ *     input, and it commits at most once.
+ *   cancellation-precedes-compensation-prepare: The prepare phase runs only after the key's cancellation has committed.
+ *     It runs even if the original never committed, because the original's prepare phase may have had effects.
+ *   compensation-finishes-after-prepare: The compensation is recorded as finished only after its prepare phase has
+ *     succeeded.
+ *   different-input-blocks-compensation: Neither phase runs while a call with a different input holds the key. The
+ *     prepare phases of both calls may share downstream keys, so it could undo the effects of that call.
+ *   repeated-compensation-is-marked-replayed: The response is marked as replayed unless this request finished the
+ *     compensation.
+ *   response-says-whether-undone: The response says whether a successful call with this input was undone, also on a
+ *     replay.
+ *   chosen-key-identifies-one-call: A key that the caller chose identifies one call, so a different input is an error.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -119,7 +122,10 @@ function reportUnmatched(
   })
 }
 
-/** Commits the cancellation of the key, so that the original can no longer commit (X2). */
+/**
+ * Commits the cancellation of the key, so that the original can no longer commit
+ * (cancellation-precedes-compensation-prepare).
+ */
 async function cancelOriginal(
   serviceContext: ServiceContext,
   { claim, remainingMs }: CompensationRequest,
@@ -147,12 +153,12 @@ function hasSucceeded(call: CompensatedCall): call is CompensatedCall & { kind: 
   return call.kind === 'committed' && call.status !== REFUSED_STATUS
 }
 
-/** True if this compensation, or an earlier attempt of it, undoes a successful call (X6). */
+/** True if this compensation, or an earlier attempt of it, undoes a successful call (response-says-whether-undone). */
 function endsUndone(call: CompensatedCall): boolean {
   return call.kind === 'compensated' ? call.isSameInput && call.wasUndone : hasSucceeded(call)
 }
 
-/** @throws HF_IDEMPOTENCY_KEY_MISMATCH (X7) */
+/** @throws HF_IDEMPOTENCY_KEY_MISMATCH (chosen-key-identifies-one-call) */
 function rejectOtherInput(request: CompensationRequest, call: CompensatedCall): void {
   if (call.kind !== 'other' || !request.isKeyFromCaller) return
   throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', {
@@ -168,7 +174,10 @@ async function parseOutput(
   body: string,
 ): Promise<unknown> {
   const original = service.contract['~contract'].operations[compensates]
-  assert(original?.kind === 'command', 'C3: a compensation names a command')
+  assert(
+    original?.kind === 'command',
+    'compensation-names-a-keyed-command: a compensation names a command',
+  )
   const result = await validate(original.output, JSON.parse(bodyFor(body, false)))
   if (result.issues === undefined) return result.value
   throw new HoldfastError('HF_HANDLER_FAILED', {

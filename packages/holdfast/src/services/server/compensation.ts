@@ -14,13 +14,13 @@
  * | cancelled | 404    | null     | The compensation has finished, and no call had succeeded |
  *
  * Invariants:
- *   U1. A compensation's transaction begins with `lockCompensated`. It fails while an original or a
- *       compensation is in progress, so each sees the result of the one before.
- *   U2. It always writes the row, so the commit waits for replication even if the compensation has
- *       nothing to do (I4 in `inbox.ts`). With a snapshot from before another writer's commit,
- *       PostgreSQL raises a serialization failure and the transaction is retried.
- *   U3. A canceled key stays canceled, and its retention starts again at each step.
- *   U4. A call with a different input is never changed.
+ *   compensation-locks-the-key-first: A compensation's transaction begins with `lockCompensated`. It fails while an
+ *     original or a compensation is in progress, so each sees the result of the one before.
+ *   compensation-always-writes-the-row: It always writes the row, so the commit waits for replication even if the
+ *     compensation has nothing to do (replay-locks-the-earlier-claim in `inbox.ts`). With a snapshot from before
+ *     another writer's commit, PostgreSQL raises a serialization failure and the transaction is retried.
+ *   canceled-key-stays-canceled: A canceled key stays canceled, and its retention starts again at each step.
+ *   other-inputs-are-never-changed: A call with a different input is never changed.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import type { Statement } from '../../core/db/connection.ts'
@@ -41,7 +41,7 @@ export type CompensatedCall =
   | { readonly kind: 'committed'; readonly status: number; readonly body: string }
   /** No call has committed, and none can from now on. */
   | { readonly kind: 'absent' }
-  /** A call with a different input holds the key (U4). */
+  /** A call with a different input holds the key (other-inputs-are-never-changed). */
   | { readonly kind: 'other' }
   /** A compensation has finished. `isSameInput` is false if it had a different input. */
   | { readonly kind: 'compensated'; readonly isSameInput: boolean; readonly wasUndone: boolean }
@@ -62,7 +62,8 @@ const LOCK_SQL = `
   returning fingerprint, status, response`
 
 /**
- * Locks the original call's row, or inserts a tombstone if there is none (U1, U2).
+ * Locks the original call's row, or inserts a tombstone if there is none (compensation-locks-the-key-first,
+ * compensation-always-writes-the-row).
  *
  * @throws HF_IDEMPOTENCY_KEY_IN_PROGRESS if another transaction holds the key. Use `whenKeyIsFree`.
  */

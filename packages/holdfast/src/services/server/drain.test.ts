@@ -5,7 +5,7 @@ import { isHoldfastError } from '../../core/base/errors/error.ts'
 import { ManualWorld, settle } from '../../../../../test/support/manual-world.ts'
 import { DrainState } from './drain.ts'
 
-test('G1: no request is accepted after drain is called', async () => {
+test('no-request-starts-after-drain: no request is accepted after drain is called', async () => {
   const drainState = new DrainState(new ManualWorld())
 
   await drainState.drain()
@@ -16,7 +16,7 @@ test('G1: no request is accepted after drain is called', async () => {
   )
 })
 
-test('G2: drain resolves when the last request ends, and leaves no timer behind', async () => {
+test('drain-ends-by-longest-deadline: drain resolves when the last request ends, and leaves no timer behind', async () => {
   const world = new ManualWorld()
   const drainState = new DrainState(world)
   drainState.enter()
@@ -36,7 +36,7 @@ test('G2: drain resolves when the last request ends, and leaves no timer behind'
   assert.equal(world.timersPending, 0)
 })
 
-test('G2: drain does not wait longer than the longest deadline that was accepted', async () => {
+test('drain-ends-by-longest-deadline: drain does not wait longer than the longest deadline that was accepted', async () => {
   const world = new ManualWorld()
   const drainState = new DrainState(world)
   drainState.enter()

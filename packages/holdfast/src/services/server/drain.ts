@@ -2,9 +2,9 @@
  * Tracks a service's in-flight requests for graceful shutdown.
  *
  * Invariants:
- *   G1. No request starts after `drain` is called.
- *   G2. `drain` resolves when all in-flight requests have ended, or at the latest when the longest
- *       accepted deadline has passed. After that, no caller is waiting for a response.
+ *   no-request-starts-after-drain: No request starts after `drain` is called.
+ *   drain-ends-by-longest-deadline: `drain` resolves when all in-flight requests have ended, or at the latest when the
+ *     longest accepted deadline has passed. After that, no caller is waiting for a response.
  */
 import { Deadline } from '../../core/base/time/deadline.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'

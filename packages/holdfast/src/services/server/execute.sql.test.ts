@@ -340,7 +340,7 @@ if (engines.includes(pglite)) {
     assert.equal(await shop.queryNumber('select count(*) from charge'), 0)
   })
 
-  test("Q2: a transaction that fails after a dependency's command ran reports the effect as unknown", async () => {
+  test("downstream-commands-make-effect-unknown: a transaction that fails after a dependency's command ran reports the effect as unknown", async () => {
     const shop = await paymentsShop(pglite, {
       beforePay: async (call) => call(audit.note, { orderId: 'o1' }),
     })

@@ -3,11 +3,11 @@
  * builds the response.
  *
  * Invariants:
- *   E1. The prepare phase holds no transaction, and is skipped if the idempotency key already has a
- *       stored response.
- *   E2. The response is serialized once, inside the transaction, so the same bytes are sent, stored
- *       and replayed.
- *   E3. An output or business error that violates the contract rolls the transaction back.
+ *   prepare-holds-no-transaction: The prepare phase holds no transaction, and is skipped if the idempotency key already
+ *     has a stored response.
+ *   response-is-serialized-once: The response is serialized once, inside the transaction, so the same bytes are sent,
+ *     stored and replayed.
+ *   contract-violations-roll-back: An output or business error that violates the contract rolls the transaction back.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { catalog } from '../../core/base/errors/catalog.ts'
@@ -78,7 +78,10 @@ export function execution(shared: ServerContext): Interceptor {
     onRequest: (incoming) => {
       const operation = operationOf(incoming)
       const handler = handlers[operation.name]
-      assert(handler !== undefined, `S2: ${operation.contract}.${operation.name} has a handler`)
+      assert(
+        handler !== undefined,
+        `one-handler-per-operation: ${operation.contract}.${operation.name} has a handler`,
+      )
       const compensates = operation.kind === 'command' ? operation.compensates : undefined
       const read = handler.scatter === undefined ? handleQuery : handleScatterGather
       const serviceContext = routeRequest(shared.serviceContext, incoming)
@@ -246,7 +249,10 @@ async function handleCompensation(
   const { serviceContext } = server
   const operation = operationOf(incoming)
   const claim = await buildClaim(server, incoming, compensates)
-  assert(claim !== undefined, 'C3: a compensation has an idempotency key')
+  assert(
+    claim !== undefined,
+    'compensation-names-a-keyed-command: a compensation has an idempotency key',
+  )
   if (needsBinding(serviceContext, claim)) await bindKey(serviceContext, incoming, claim)
   const response = await compensate(serviceContext, {
     compensates,

@@ -80,7 +80,7 @@ async function runUntilIdle(loop: ReturnType<typeof createLoop>): Promise<readon
   const counts: number[] = []
   while (loop.scheduled() > 0) {
     counts.push(await loop.tick())
-    assert.ok(counts.length < 1_000, 'T4: the loop becomes idle')
+    assert.ok(counts.length < 1_000, 'idle-scheduler-schedules-nothing: the loop becomes idle')
   }
   return counts
 }
@@ -94,7 +94,7 @@ async function warmUp(loop: ReturnType<typeof createLoop>): Promise<void> {
   loop.begun.length = 0
 }
 
-test('T1, T2: handlers that take 10 ms start one per tick, in order of arrival', async () => {
+test('slices-bound-handler-starts, handlers-start-in-arrival-order: handlers that take 10 ms start one per tick, in order of arrival', async () => {
   const loop = createLoop(10)
   await warmUp(loop)
 
@@ -109,7 +109,7 @@ test('T1, T2: handlers that take 10 ms start one per tick, in order of arrival',
   assert.ok(counts.filter((count) => count === 1).length >= 15, counts.join())
 })
 
-test('T3: each tick that runs handlers is followed by one that does not, so responses can be sent', async () => {
+test('scheduler-yields-between-slices: each tick that runs handlers is followed by one that does not, so responses can be sent', async () => {
   const loop = createLoop(10)
   loop.arrive(numbers(0, 10))
   await runUntilIdle(loop)
@@ -123,7 +123,7 @@ test('T3: each tick that runs handlers is followed by one that does not, so resp
   )
 })
 
-test('T3: the scheduler keeps yielding while requests arrive, up to a time limit', async () => {
+test('scheduler-yields-between-slices: the scheduler keeps yielding while requests arrive, up to a time limit', async () => {
   const loop = createLoop(10, 0.1)
   await warmUp(loop)
 
@@ -134,7 +134,7 @@ test('T3: the scheduler keeps yielding while requests arrive, up to a time limit
   assert.ok(ticks > 45 && ticks < 55, `${ticks} ticks before the second handler started`)
 })
 
-test('T1: any number of very fast handlers start immediately', async () => {
+test('slices-bound-handler-starts: any number of very fast handlers start immediately', async () => {
   const loop = createLoop(0.01)
   loop.arrive(numbers(0, 200))
   await runUntilIdle(loop)
@@ -145,7 +145,7 @@ test('T1: any number of very fast handlers start immediately', async () => {
   await runUntilIdle(loop)
 })
 
-test('T2: a dropped request uses no slot, and is woken so that it can be rejected', async () => {
+test('handlers-start-in-arrival-order: a dropped request uses no slot, and is woken so that it can be rejected', async () => {
   const loop = createLoop(10)
   await warmUp(loop)
 
@@ -158,7 +158,7 @@ test('T2: a dropped request uses no slot, and is woken so that it can be rejecte
   assert.ok(counts.length < 10, counts.join())
 })
 
-test('T1: a request that replaces the last waiting one does not corrupt the duration estimate', async () => {
+test('slices-bound-handler-starts: a request that replaces the last waiting one does not corrupt the duration estimate', async () => {
   const loop = createLoop(4)
   await warmUp(loop)
   loop.setHandlerMs(0.1)
@@ -180,7 +180,7 @@ test('T1: a request that replaces the last waiting one does not corrupt the dura
   await runUntilIdle(loop)
 })
 
-test('T4: nothing is scheduled when idle, and a world without event loop ticks never delays a handler', async () => {
+test('idle-scheduler-schedules-nothing: nothing is scheduled when idle, and a world without event loop ticks never delays a handler', async () => {
   const loop = createLoop(10)
   loop.arrive([0])
   await runUntilIdle(loop)

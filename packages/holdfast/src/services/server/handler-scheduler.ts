@@ -9,12 +9,12 @@
  * can measure the backlog and reject requests in time.
  *
  * Invariants:
- *   T1. Each slice starts at least one handler, and no more than recently fit into `SLICE_MS`.
- *   T2. Handlers start in order of arrival. A dropped request uses no slot.
- *   T3. Between two slices, the scheduler yields to the event loop so that responses are sent and
- *       requests are received. It keeps yielding while requests arrive, for at most `SLICE_MS`.
- *   T4. Nothing is scheduled while there is no work. In a world whose handlers take no time,
- *       handlers never wait.
+ *   slices-bound-handler-starts: Each slice starts at least one handler, and no more than recently fit into `SLICE_MS`.
+ *   handlers-start-in-arrival-order: Handlers start in order of arrival. A dropped request uses no slot.
+ *   scheduler-yields-between-slices: Between two slices, the scheduler yields to the event loop so that responses are
+ *     sent and requests are received. It keeps yielding while requests arrive, for at most `SLICE_MS`.
+ *   idle-scheduler-schedules-nothing: Nothing is scheduled while there is no work. In a world whose handlers take no
+ *     time, handlers never wait.
  *
  * Rejected alternatives: checking the clock before each handler (all requests in a chunk pass that
  * check before the first one runs), and running handlers in a worker thread (they could not share

@@ -6,11 +6,11 @@
  * That record is an inbox row, so it moves and expires like the others.
  *
  * Invariants:
- *   B1. Of two requests with one idempotency key and different buckets, at most one runs, provided
- *       that the shard with the record is available.
- *   B2. If that shard is unavailable, the request runs and the omission is reported. Otherwise one
- *       shard's outage would fail commands on all shards. Retries are deduplicated either way.
- *   B3. A key that Holdfast has generated belongs to one input, so it needs no record.
+ *   key-binds-to-one-bucket: Of two requests with one idempotency key and different buckets, at most one runs, provided
+ *     that the shard with the record is available.
+ *   unavailable-binding-fails-open: If that shard is unavailable, the request runs and the omission is reported.
+ *     Otherwise one shard's outage would fail commands on all shards. Retries are deduplicated either way.
+ *   generated-keys-need-no-binding: A key that Holdfast has generated belongs to one input, so it needs no record.
  */
 import { createHash } from 'node:crypto'
 import type { ServiceContext } from '../context/service-context.ts'
@@ -26,7 +26,7 @@ const DEADLINE_RATIO = 0.5
 /** A shard that is down, or cannot write. A lock timeout or a cut-over is not an outage. */
 const OUTAGE = /^HF_DB_(UNREACHABLE|TIMEOUT|READ_ONLY|FULL|NO_QUORUM|COMMIT_UNKNOWN)$/
 
-/** Returns true if the claim of this request must be bound before the request runs (B3). */
+/** Returns true if the claim of this request must be bound before the request runs (generated-keys-need-no-binding). */
 export function needsBinding({ bucket }: ServiceContext, { origin }: Claim): boolean {
   return bucket !== undefined && origin !== 'generated' && origin !== 'transient'
 }

@@ -10,7 +10,7 @@ import { type PendingRequest, LoadMonitor } from './load-monitor.ts'
 /** Creates a request whose deadline is at one minute. */
 const balance = (): PendingRequest => ({ operation: 'balance', untilMs: 60_000, importance: 0 })
 
-test('Q1, Q2: the required time is learned from solo requests, and is 0 for the only request of an operation', async () => {
+test('only-lone-requests-are-sampled, first-request-is-always-admitted: the required time is learned from solo requests, and is 0 for the only request of an operation', async () => {
   const world = new ManualWorld()
   const monitor = new LoadMonitor(world)
   for (let index = 0; index < 30; index += 1) {
@@ -60,7 +60,7 @@ test('the estimate for a new request depends on the queue that it would join, an
   assert.ok(Math.abs(behindTen - behindTwenty / 2) < 1e-9, `${behindTen} ms`)
 })
 
-test('Q4: when the queue is full, the oldest request is evicted only for one that has more time', async () => {
+test('evicted-requests-leave-immediately: when the queue is full, the oldest request is evicted only for one that has more time', async () => {
   const world = new ManualWorld()
   const monitor = new LoadMonitor(world)
   const evicted: string[] = []
@@ -147,7 +147,7 @@ test('an event loop stall is detected while it lasts, and the lag resets when th
   assert.equal(world.timersPending, 0)
 })
 
-test('Q2: a request that runs alone is never too late, and otherwise only its remaining work counts', async () => {
+test('first-request-is-always-admitted: a request that runs alone is never too late, and otherwise only its remaining work counts', async () => {
   const world = new ManualWorld()
   const monitor = new LoadMonitor(world)
   for (let index = 0; index < 30; index += 1) {

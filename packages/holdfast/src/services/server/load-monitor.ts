@@ -9,13 +9,14 @@
  * on the longest of the three delays.
  *
  * Invariants:
- *   Q1. Service times are sampled only from requests that ran alone from start to finish. Other
- *       samples include time spent waiting for concurrent requests, so a target based on them would
- *       rise with the overload that it is meant to detect.
- *   Q2. A request is rejected for lack of time only while another request for the same operation is
- *       in flight. The first one is always admitted, so a wrong estimate gets corrected.
- *   Q3. No timer runs while there is no work, except for one final `PROBE_MS` interval.
- *   Q4. An evicted request stops counting as in flight immediately, and is notified once.
+ *   only-lone-requests-are-sampled: Service times are sampled only from requests that ran alone from start to finish.
+ *     Other samples include time spent waiting for concurrent requests, so a target based on them would rise with the
+ *     overload that it is meant to detect.
+ *   first-request-is-always-admitted: A request is rejected for lack of time only while another request for the same
+ *     operation is in flight. The first one is always admitted, so a wrong estimate gets corrected.
+ *   idle-monitor-runs-no-timer: No timer runs while there is no work, except for one final `PROBE_MS` interval.
+ *   evicted-requests-leave-immediately: An evicted request stops counting as in flight immediately, and is notified
+ *     once.
  *
  * Based on the overload study for ADR 0009. Under overload, only 1 or 2 requests were in flight
  * while callers timed out. At 1.2 times capacity, 94% of admitted requests met their deadline when
@@ -138,7 +139,7 @@ export class LoadMonitor {
 
   /**
    * Estimates the time that a new request needs, in milliseconds. Returns 0 if there is no data, or
-   * if no request for this operation is in flight (Q2).
+   * if no request for this operation is in flight (first-request-is-always-admitted).
    */
   neededMs(operation: string, nowMs: number): number {
     if ((this.#inFlightByOperation.get(operation) ?? 0) === 0) return 0
@@ -155,7 +156,7 @@ export class LoadMonitor {
 
   /**
    * Estimates the remaining work of an admitted request, in milliseconds. Returns 0 if it is the
-   * only one for its operation (Q2).
+   * only one for its operation (first-request-is-always-admitted).
    */
   remainingWorkMs({ operation, prepareMs }: AdmittedRequest, nowMs: number): number {
     if ((this.#inFlightByOperation.get(operation) ?? 0) < 2) return 0

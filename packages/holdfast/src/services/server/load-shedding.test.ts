@@ -343,7 +343,7 @@ test('the handler of an evicted request never runs', { timeout: 5_000 }, async (
   assert.equal(hasRun, false)
 })
 
-test('F1, F2: a prebuilt rejection shares its body between responses, but not its headers', () => {
+test('prebuilt-bytes-match-problem-document, prebuilt-body-is-request-independent: a prebuilt rejection shares its body between responses, but not its headers', () => {
   const reject = prepared('HF_OVERLOADED', { detail: 'too many requests', retryHint: 'elsewhere' })
 
   const one = reject(2_001)
@@ -376,7 +376,10 @@ test('a shed request serializes nothing, sets no timer, reads no body, and emits
         method: 'POST',
         path: '/payments/authorize',
         headers: {},
-        readBody: () => assert.fail('N1: the body of a rejected request must not be read'),
+        readBody: () =>
+          assert.fail(
+            'admission-precedes-the-body: the body of a rejected request must not be read',
+          ),
         signal: new AbortController().signal,
       }),
     )

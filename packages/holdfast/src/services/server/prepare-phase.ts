@@ -3,14 +3,14 @@
  * open.
  *
  * Invariants:
- *   Q1. A dependency's error is not reported as this service's own. Its "invalid input" is a bug in
- *       this service, and its "draining" does not mean that this service is draining.
- *   Q2. Once a dependency's command has been called, no failure of the request has the effect
- *       'none', including a failure of the later transaction. A rollback here does not undo what
- *       the dependency did.
- *   Q3. The "do not retry" hint propagates to callers, so only the service closest to the failure
- *       retries.
- *   Q4. A response that is based on a degraded response is also marked as degraded, transitively.
+ *   dependency-errors-are-not-ours: A dependency's error is not reported as this service's own. Its "invalid input" is
+ *     a bug in this service, and its "draining" does not mean that this service is draining.
+ *   downstream-commands-make-effect-unknown: Once a dependency's command has been called, no failure of the request has
+ *     the effect 'none', including a failure of the later transaction. A rollback here does not undo what the
+ *     dependency did.
+ *   no-retry-hint-propagates: The "do not retry" hint propagates to callers, so only the service closest to the failure
+ *     retries.
+ *   degradation-propagates: A response that is based on a degraded response is also marked as degraded, transitively.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { catalog } from '../../core/base/errors/catalog.ts'
@@ -67,7 +67,7 @@ export async function runPreparePhase(
   }
 }
 
-/** Converts an error of code that has the context of a prepare phase (Q1). */
+/** Converts an error of code that has the context of a prepare phase (dependency-errors-are-not-ours). */
 export function toPrepareError(
   error: unknown,
   detail = 'the handler threw in its prepare phase',

@@ -125,7 +125,7 @@ test("a dependency's hint to retry elsewhere is passed on as a hint to retry lat
   assert.equal(response.headers['holdfast-retry'], 'later')
 })
 
-test("P3: a dependency's address and error reach internal callers and the log, but not public clients", async () => {
+test("public-clients-see-no-dependencies: a dependency's address and error reach internal callers and the log, but not public clients", async () => {
   const detail = 'connect ECONNREFUSED 10.0.3.7:4002'
   const down: WireHandler = () => {
     const body = Buffer.from(JSON.stringify({ detail, code: 'HF_CALL_FAILED', effect: 'unknown' }))

@@ -7,9 +7,10 @@
  * Even under a flood, each instance queries the database at no more than the declared rate.
  *
  * Invariants:
- *   Q1. A rejected request's body is not read, and the response reports that it had no effect.
- *   Q2. If the global count cannot be read in time, only the per-instance limit applies. No request
- *       is rejected because the count is unavailable.
+ *   rate-limited-bodies-stay-unread: A rejected request's body is not read, and the response reports that it had no
+ *     effect.
+ *   global-rate-limit-fails-open: If the global count cannot be read in time, only the per-instance limit applies. No
+ *     request is rejected because the count is unavailable.
  */
 import { RateLimiter } from '../../core/runtime/rate-limit.ts'
 import { takeQuota } from '../../core/db/rate-limit-store.ts'

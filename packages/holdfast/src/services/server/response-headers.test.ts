@@ -1,6 +1,6 @@
 /**
- * Tests T2 by running callers that send at random times allowed by `RateLimit-Policy` against the
- * real rate limiter.
+ * Tests `advertised-policy-is-sufficient` by running callers that send at random times allowed by `RateLimit-Policy`
+ * against the real rate limiter.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,7 +8,7 @@ import fc from 'fast-check'
 import { RateLimiter } from '../../core/runtime/rate-limit.ts'
 import { formatRateLimitPolicy } from './response-headers.ts'
 
-test('T2: a caller that follows the advertised policy is never rate limited', () => {
+test('advertised-policy-is-sufficient: a caller that follows the advertised policy is never rate limited', () => {
   const quotas = fc.record({
     perSecond: fc.double({ min: 0.1, max: 500, noNaN: true }),
     burst: fc.integer({ min: 1, max: 20 }),

@@ -5,10 +5,10 @@
  * sent whenever the service has a quota.
  *
  * Invariants:
- *   T1. A service without a quota skips the headers stage and sends no extra headers.
- *   T2. A caller that follows `RateLimit-Policy` is never rate limited.
- *   T3. Jitter never shortens `Retry-After`, and it spreads callers that were rejected together
- *       over different seconds.
+ *   no-quota-means-no-headers: A service without a quota skips the headers stage and sends no extra headers.
+ *   advertised-policy-is-sufficient: A caller that follows `RateLimit-Policy` is never rate limited.
+ *   jitter-never-shortens-retry-after: Jitter never shortens `Retry-After`, and it spreads callers that were rejected
+ *     together over different seconds.
  *
  * Based on draft-ietf-httpapi-ratelimit-headers-12, whose section on resource
  * exhaustion recommends the jitter.

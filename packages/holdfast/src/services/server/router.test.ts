@@ -48,11 +48,11 @@ test('a declared route extracts its path parameters', () => {
   assert.deepEqual(match('GET', '/items/7/parts/8?all'), ['part', { id: '7', part: '8' }])
 })
 
-test('R1: a literal segment wins over a parameter', () => {
+test('routing-ignores-declaration-order: a literal segment wins over a parameter', () => {
   assert.deepEqual(match('GET', '/items/newest'), ['newest', {}])
 })
 
-test('R2: public clients can reach only declared routes, not internal ones', () => {
+test('only-declared-routes-are-public: public clients can reach only declared routes, not internal ones', () => {
   const findPublic = createRouter(shopService, 'public')
   const matchPublic = (method: string, path: string): unknown => {
     const route = findPublic(method, path)

@@ -3,12 +3,12 @@
  * contract declares.
  *
  * Invariants:
- *   R1. The result does not depend on the order of declaration. A literal segment takes precedence
- *       over a parameter.
- *   R2. Public clients can reach only the routes that contracts declare, even if the same path has
- *       another meaning internally.
- *   R3. A target that a proxy or a framework could read as another path has no route, because rules
- *       and middleware for the route's path may not have seen it.
+ *   routing-ignores-declaration-order: The result does not depend on the order of declaration. A literal segment takes
+ *     precedence over a parameter.
+ *   only-declared-routes-are-public: Public clients can reach only the routes that contracts declare, even if the same
+ *     path has another meaning internally.
+ *   ambiguous-targets-have-no-route: A target that a proxy or a framework could read as another path has no route,
+ *     because rules and middleware for the route's path may not have seen it.
  */
 import { matchRoute, methodsOf } from '../../calls/model/route.ts'
 import type { Operation } from '../../calls/model/contract.ts'

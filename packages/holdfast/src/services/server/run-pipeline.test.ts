@@ -70,7 +70,7 @@ const behaviors = fc.array(
   { maxLength: 8 },
 )
 
-test('P1, P2: each stage that passed the request on is unwound once, in reverse order', async () => {
+test('server-stages-unwind-in-reverse, response-skips-later-stages: each stage that passed the request on is unwound once, in reverse order', async () => {
   await fc.assert(
     fc.asyncProperty(behaviors, async (chosen) => {
       const seen: string[] = []
@@ -93,7 +93,7 @@ test('P1, P2: each stage that passed the request on is unwound once, in reverse 
   )
 })
 
-test('P3: an error is handled by the nearest outer onError hook, or is thrown if there is none', async () => {
+test('nearest-hook-handles-the-error: an error is handled by the nearest outer onError hook, or is thrown if there is none', async () => {
   await fc.assert(
     fc.asyncProperty(behaviors, async (above) => {
       const all: readonly Behavior[] = [
@@ -115,7 +115,7 @@ test('P3: an error is handled by the nearest outer onError hook, or is thrown if
   )
 })
 
-test('P4: an early response unwinds the outer stages at once, and the inner stages unwind when the work ends', async () => {
+test('one-response-per-request: an early response unwinds the outer stages at once, and the inner stages unwind when the work ends', async () => {
   const seen: string[] = []
   const work = Promise.withResolvers<undefined>()
   const passed: Continuation[] = []

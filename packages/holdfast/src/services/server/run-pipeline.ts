@@ -11,12 +11,12 @@
  * unwinds in two parts: the outer stages immediately, and the inner stages when their work ends.
  *
  * Invariants:
- *   P1. `onResponse` runs once for each `onRequest` that passed the request on, in reverse order,
- *       even if an inner stage threw.
- *   P2. After a stage responds, no later stage runs. Only the unwinding remains.
- *   P3. An error is handled by the nearest outer `onError` hook and by no other.
- *   P4. A request gets one response, even if the inner stages produce another after an early
- *       response.
+ *   server-stages-unwind-in-reverse: `onResponse` runs once for each `onRequest` that passed the request on, in reverse
+ *     order, even if an inner stage threw.
+ *   response-skips-later-stages: After a stage responds, no later stage runs. Only the unwinding remains.
+ *   nearest-hook-handles-the-error: An error is handled by the nearest outer `onError` hook and by no other.
+ *   one-response-per-request: A request gets one response, even if the inner stages produce another after an early
+ *     response.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { isError } from '../../core/base/errors/is-error.ts'

@@ -2,13 +2,13 @@
  * Validates a handler's result against the contract and serializes it as the response body.
  *
  * Invariants:
- *   R1. A result is a business error only if this run's `refuse` created it. Data that merely
- *       resembles one is ordinary output.
- *   R2. Holdfast callers receive the schema's input and parse it. Clients of the public route
- *       receive the parsed result. A stored response holds both forms if they differ, because
- *       either kind of client may request a replay.
- *   R3. The status, headers and cookies of the public route are stored with the body, and internal
- *       callers never receive them.
+ *   only-refuse-creates-business-errors: A result is a business error only if this run's `refuse` created it. Data that
+ *     merely resembles one is ordinary output.
+ *   stored-response-holds-both-forms: Holdfast callers receive the schema's input and parse it. Clients of the public
+ *     route receive the parsed result. A stored response holds both forms if they differ, because either kind of client
+ *     may request a replay.
+ *   http-metadata-stays-public: The status, headers and cookies of the public route are stored with the body, and
+ *     internal callers never receive them.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -152,7 +152,9 @@ function refusalSchema(operation: CallableOperation, refusal: Refusal): Schema {
 /** Separates the internal body, the public body and the public head. JSON has no line breaks. */
 const SEPARATOR = '\n'
 
-/** Returns the response body for one client, from the `body` of an `EncodedResult` (R2). */
+/**
+ * Returns the response body for one client, from the `body` of an `EncodedResult` (stored-response-holds-both-forms).
+ */
 export function bodyFor(reply: string, isPublic: boolean): string {
   const at = reply.indexOf(SEPARATOR)
   if (at === -1) return reply

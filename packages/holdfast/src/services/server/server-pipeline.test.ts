@@ -298,7 +298,11 @@ test('a draining service rejects new requests, and finishes draining when runnin
   for (const { status, json } of rejected)
     assert.deepEqual([status, json['code']], [503, 'HF_DRAINING'])
   const seconds = new Set(rejected.map(({ headers }) => headers['retry-after']))
-  assert.deepEqual(seconds, new Set(['1', '2']), 'T3: the callers do not all retry at once')
+  assert.deepEqual(
+    seconds,
+    new Set(['1', '2']),
+    'jitter-never-shortens-retry-after: the callers do not all retry at once',
+  )
   assert.equal(wasDrained, false)
   assert.equal((await work).status, 200)
   await drained

@@ -9,10 +9,10 @@
  * then the database.
  *
  * Invariants:
- *   N1. The body is not read until the request has been admitted and can meet its deadline.
- *   N2. A failure produces one problem document, which contains only information that is intended
- *       for the caller.
- *   N3. A request can have an effect only after it has passed every stage before `execution`.
+ *   admission-precedes-the-body: The body is not read until the request has been admitted and can meet its deadline.
+ *   one-problem-document-per-failure: A failure produces one problem document, which contains only information that is
+ *     intended for the caller.
+ *   effects-follow-every-stage: A request can have an effect only after it has passed every stage before `execution`.
  */
 import {
   DEADLINE_MS_DEFAULT,

@@ -2,10 +2,13 @@
  * The `holdfast/drizzle` entry point. It runs Drizzle on a handler's transaction.
  *
  * Invariants:
- *   D1. Every statement from the query builder goes to the handler's executor.
- *   D2. The builder's `transaction()` is a savepoint, because the handler already runs in a transaction.
- *   D3. The builder is that of node-postgres, so results and errors have the forms that its users know.
- *   D4. If a rollback to that savepoint would undo a write through the outer builder, the handler fails.
+ *   drizzle-uses-the-handler-executor: Every statement from the query builder goes to the handler's executor.
+ *   drizzle-transaction-is-a-savepoint: The builder's `transaction()` is a savepoint, because the handler already runs
+ *     in a transaction.
+ *   drizzle-behaves-like-node-postgres: The builder is that of node-postgres, so results and errors have the forms that
+ *     its users know.
+ *   savepoints-never-undo-outer-writes: If a rollback to that savepoint would undo a write through the outer builder,
+ *     the handler fails.
  */
 import { type DrizzleConfig } from 'drizzle-orm'
 import {
@@ -79,7 +82,10 @@ function createTransaction<Schema extends Record<string, unknown>>(
 /** The handler's transaction fails with this statement, whatever its code catches. */
 const LOST_WRITE = `do $$ begin raise exception 'a nested transaction was rolled back, which would also undo a write of the outer tx. Inside it, use the transaction that it passes to you, and run nothing beside it'; end $$`
 
-/** Turns the statements of Drizzle's outermost `transaction()` into those of a savepoint (D2, D4). */
+/**
+ * Turns the statements of Drizzle's outermost `transaction()` into those of a savepoint
+ * (drizzle-transaction-is-a-savepoint, savepoints-never-undo-outer-writes).
+ */
 class Savepoints {
   readonly #executor: HandlerExecutor
   readonly #options: DatabaseOptions

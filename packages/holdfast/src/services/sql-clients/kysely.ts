@@ -3,9 +3,10 @@
  * runs them.
  *
  * Invariants:
- *   K1. Every statement goes to the handler's executor. There is no second connection.
- *   K2. The builder's `transaction()` throws, because the handler already runs in a transaction.
- *   K3. `execute` reaches the executor before it returns, so a later `defer` cannot overtake it.
+ *   kysely-uses-the-handler-executor: Every statement goes to the handler's executor. There is no second connection.
+ *   kysely-transaction-throws: The builder's `transaction()` throws, because the handler already runs in a transaction.
+ *   kysely-executes-before-returning: `execute` reaches the executor before it returns, so a later `defer` cannot
+ *     overtake it.
  */
 import {
   type Compilable,
@@ -66,7 +67,7 @@ function createBuilder<DB>(executor: SqlExecutor): Kysely<DB> {
     createIntrospector: (db) => new PostgresIntrospector(db),
     createQueryCompiler: () => new PostgresQueryCompiler(),
   }
-  // Kysely's own provider would first await the driver (K3).
+  // Kysely's own provider would first await the driver (kysely-executes-before-returning).
   const immediate = new DefaultQueryExecutor(
     dialect.createQueryCompiler(),
     dialect.createAdapter(),

@@ -2,8 +2,8 @@
  * Decides when the checks of a scenario run.
  *
  * Invariants:
- *   L1. No check runs before the workload has started. A workload resets its variables when it
- *       starts, so until then they hold the values of the previous run.
+ *   checks-start-after-workload: No check runs before the workload has started. A workload resets its variables when it
+ *     starts, so until then they hold the values of the previous run.
  */
 import type { ExecutionContext } from '../../kernel/current-process.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'

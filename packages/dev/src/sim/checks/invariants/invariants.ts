@@ -5,13 +5,12 @@
  * while it runs, and faults do not affect it. It fails by throwing or by returning `false`.
  *
  * Invariants:
- *   C1. A check reads only committed rows. It runs when no database has an open transaction. If a
- *       transaction stays open for long, the check runs when the databases that it last read have
- *       none.
- *   C2. A check that waits for time to pass fails, because simulated time is stopped.
- *   C3. A check runs after each commit that may have changed a table in a database that it reads,
- *       at least every `FULL_CHECK_COMMITS` commits, and at the end of the run. A check that reads
- *       a stub's state also runs after each request to a stub.
+ *   checks-read-committed-rows: A check reads only committed rows. It runs when no database has an open transaction. If
+ *     a transaction stays open for long, the check runs when the databases that it last read have none.
+ *   checks-cannot-wait: A check that waits for time to pass fails, because simulated time is stopped.
+ *   checks-follow-relevant-commits: A check runs after each commit that may have changed a table in a database that it
+ *     reads, at least every `FULL_CHECK_COMMITS` commits, and at the end of the run. A check that reads a stub's state
+ *     also runs after each request to a stub.
  */
 import { AssertionError } from 'node:assert'
 import { inspect } from 'node:util'

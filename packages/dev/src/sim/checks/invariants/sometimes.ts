@@ -6,9 +6,9 @@
  * that no seed satisfied are reported at the end.
  *
  * Invariants:
- *   M1. Once a check has passed in a run, it is not evaluated again in that run.
- *   M2. A check that reads no database is evaluated after each commit. All remaining checks are
- *       evaluated at the end.
+ *   passed-check-is-not-repeated: Once a check has passed in a run, it is not evaluated again in that run.
+ *   remaining-checks-run-last: A check that reads no database is evaluated after each commit. All remaining checks are
+ *     evaluated at the end.
  */
 import type { ExecutionContext } from '../../kernel/current-process.ts'
 import { type Checks, type CheckSources, runCheck, NO_DETAIL, ReadSet } from './invariants.ts'

@@ -6,8 +6,8 @@
  * acquired while serving requests.
  *
  * Invariants:
- *   B1. Connections acquired before the workload started are not leaks. Neither is a single
- *       connection, which may belong to a leader or be opened lazily and shared.
+ *   early-connections-are-not-leaks: Connections acquired before the workload started are not leaks. Neither is a
+ *     single connection, which may belong to a leader or be opened lazily and shared.
  */
 import type { DatabaseServer } from '../../database/server.ts'
 import type { Process } from '../../kernel/process.ts'

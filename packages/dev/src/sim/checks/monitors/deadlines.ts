@@ -7,15 +7,15 @@
  * clock of the service in the middle, so skew and drift do not matter.
  *
  * Invariants:
- *   D1. If a process receives several requests with one trace ID, the latest deadline applies.
- *   D2. Calls without an incoming request, such as those of a client or a job, are not checked.
- *       That also holds once their trace has come back to the process, as a callback or misrouted.
- *   D3. Cached queries are not checked. They are fetched on behalf of all callers and use the
- *       edge's deadline.
- *   D4. The calls of a workflow are not checked. A workflow continues the trace of the request
- *       that started it, and outlives that request.
- *   D5. A call from a process to itself sets no deadline. It comes from a job, whose other calls
- *       have the same trace ID and are not caused by that request.
+ *   latest-deadline-applies: If a process receives several requests with one trace ID, the latest deadline applies.
+ *   unprompted-calls-are-unchecked: Calls without an incoming request, such as those of a client or a job, are not
+ *     checked. That also holds once their trace has come back to the process, as a callback or misrouted.
+ *   cached-queries-are-unchecked: Cached queries are not checked. They are fetched on behalf of all callers and use the
+ *     edge's deadline.
+ *   workflow-calls-are-unchecked: The calls of a workflow are not checked. A workflow continues the trace of the
+ *     request that started it, and outlives that request.
+ *   self-calls-set-no-deadline: A call from a process to itself sets no deadline. It comes from a job, whose other
+ *     calls have the same trace ID and are not caused by that request.
  */
 import { header, type System, EVENTS_PATH } from 'holdfast/internal'
 import { findOperationByRoute } from '../operations.ts'

@@ -7,16 +7,17 @@
  * Responses are observed when they are sent, so lost responses count too.
  *
  * Invariants:
- *   E1. Only Holdfast services are checked. External services may treat keys differently.
- *   E2. A key chosen by the caller is scoped to that caller. A derived key is scoped to the
- *       operation. Both are also scoped to the end user, as the command's `idempotencyScope` says.
- *       A key that Holdfast generated is scoped only to its caller.
- *   E3. A refusal does not count as an effect.
- *   E4. After a failover, only work that started later counts. Earlier work may have been lost,
- *       even if a paused process responds to it afterward.
- *   E5. Once a compensation has finished, no later request for its command succeeds with that key.
- *   E6. The workload may use a key again once its retention has passed. A service that does so has
- *       retried for longer than the callee can deduplicate, which is a violation.
+ *   external-keys-are-unchecked: Only Holdfast services are checked. External services may treat keys differently.
+ *   monitor-follows-key-scope: A key chosen by the caller is scoped to that caller. A derived key is scoped to the
+ *     operation. Both are also scoped to the end user, as the command's `idempotencyScope` says. A key that Holdfast
+ *     generated is scoped only to its caller.
+ *   refusal-is-not-an-effect: A refusal does not count as an effect.
+ *   failover-resets-counted-effects: After a failover, only work that started later counts. Earlier work may have been
+ *     lost, even if a paused process responds to it afterward.
+ *   compensated-key-never-succeeds: Once a compensation has finished, no later request for its command succeeds with
+ *     that key.
+ *   retries-end-within-retention: The workload may use a key again once its retention has passed. A service that does
+ *     so has retried for longer than the callee can deduplicate, which is a violation.
  */
 import {
   decodePrincipal,

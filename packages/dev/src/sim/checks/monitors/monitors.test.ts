@@ -114,7 +114,7 @@ function attemptHeaders(call: string, attempt: number): Record<string, string> {
   return { 'holdfast-call-id': callId, 'holdfast-attempt': String(attempt) }
 }
 
-test('R1: a misrouted first attempt counts as a call on the intended edge', () => {
+test('retries-are-counted-per-process: a misrouted first attempt counts as a call on the intended edge', () => {
   const { monitors, violations, createMessage } = createFixture()
   const wrongTarget = { name: 'ledger', service: 'ledger' }
   for (let call = 0; call < 11; call += 1) {
@@ -128,7 +128,7 @@ test('R1: a misrouted first attempt counts as a call on the intended edge', () =
   assert.deepEqual(violations, [])
 })
 
-test('R1: retries are a violation only when they exceed the budget', async () => {
+test('retries-are-counted-per-process: retries are a violation only when they exceed the budget', async () => {
   const { monitors, violations, createMessage } = createFixture()
   const fail = (callId: string, attempt: number): void => {
     const seen = createMessage(attemptHeaders(callId, attempt))
@@ -146,7 +146,7 @@ test('R1: retries are a violation only when they exceed the budget', async () =>
   assert.match(violations[0]?.detail ?? '', /^orders>payments sent 12 retries with 10 calls/)
 })
 
-test('R2: each call gets one free retry of an attempt that was not sent', async () => {
+test('retry-counts-favor-the-caller: each call gets one free retry of an attempt that was not sent', async () => {
   const { monitors, violations, createMessage } = createFixture()
 
   for (let call = 0; call < 100; call += 1) {
@@ -162,7 +162,7 @@ test('R2: each call gets one free retry of an attempt that was not sent', async 
   assert.equal(violations.length, 0)
 })
 
-test('R3: a retry is a violation only before the Retry-After delay ends', async () => {
+test('retry-after-binds-one-call: a retry is a violation only before the Retry-After delay ends', async () => {
   const { monitors, violations, createMessage, advance } = createFixture()
   const refused = createResponse(503, { 'retry-after': '2' })
   const [first, second, third] = [1, 2, 3].map((attempt) =>
@@ -183,7 +183,7 @@ test('R3: a retry is a violation only before the Retry-After delay ends', async 
   assert.equal(violations.length, 1)
 })
 
-test("D1: a deadline that exceeds the caller's remaining time is a violation", async () => {
+test("latest-deadline-applies: a deadline that exceeds the caller's remaining time is a violation", async () => {
   const { monitors, violations, createMessage, orders: process, advance } = createFixture()
   monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
   await advance(300)
@@ -196,7 +196,7 @@ test("D1: a deadline that exceeds the caller's remaining time is a violation", a
   assert.match(violations[0]?.detail ?? '', /702 ms, but the caller of orders has only 700 ms left/)
 })
 
-test('D2: a trace that returns to the process that started it sets no deadline', () => {
+test('unprompted-calls-are-unchecked: a trace that returns to the process that started it sets no deadline', () => {
   const { monitors, violations, createMessage, orders: process } = createFixture()
   monitors.onSend(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '3000' }))
   monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
@@ -206,7 +206,7 @@ test('D2: a trace that returns to the process that started it sets no deadline',
   assert.deepEqual(violations, [])
 })
 
-test('D3: a cached query may use the full deadline of its edge', () => {
+test('cached-queries-are-unchecked: a cached query may use the full deadline of its edge', () => {
   const { monitors, violations, createMessage, orders: process } = createFixture()
   monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
 
@@ -217,7 +217,7 @@ test('D3: a cached query may use the full deadline of its edge', () => {
   assert.deepEqual(violations, [])
 })
 
-test('D1: an event delivery with the trace ID in its header also counts as a caller', () => {
+test('latest-deadline-applies: an event delivery with the trace ID in its header also counts as a caller', () => {
   const { monitors, violations, createMessage, orders: process } = createFixture()
   monitors.onServe(createMessage({ traceparent: TRACE, 'holdfast-deadline-ms': '1000' }), process)
   const event = { traceparent: TRACE, 'holdfast-deadline-ms': '10000' }
@@ -228,7 +228,7 @@ test('D1: an event delivery with the trace ID in its header also counts as a cal
   assert.deepEqual(violations, [])
 })
 
-test('E2: executing a key twice is a violation, but replaying its response is not', () => {
+test('monitor-follows-key-scope: executing a key twice is a violation, but replaying its response is not', () => {
   const { monitors, violations, createMessage } = createFixture()
   const keyed = createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'orders' })
   monitors.onResponse(keyed, createResponse(204))
@@ -244,7 +244,7 @@ test('E2: executing a key twice is a violation, but replaying its response is no
   assert.equal(violations[0]?.check, 'each idempotency key has at most one effect')
 })
 
-test('E2: a key chosen by the caller is scoped to that caller', () => {
+test('monitor-follows-key-scope: a key chosen by the caller is scoped to that caller', () => {
   const { monitors, violations, createMessage } = createFixture()
   const by = (caller: string): ObservedMessage =>
     createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': caller }, '/payments/book')
@@ -266,7 +266,7 @@ test('consuming an event twice is a violation, but a detected duplicate is not',
   assert.match(violations[0]?.detail ?? '', /ledger consumed the event charged 7 twice/)
 })
 
-test('E4: work that started before a failover does not count, even if it is reported later', async () => {
+test('failover-resets-counted-effects: work that started before a failover does not count, even if it is reported later', async () => {
   const { monitors, violations, createMessage, orders: process, advance } = createFixture()
   const keyed = (): ObservedMessage =>
     createMessage({ 'idempotency-key': '"k"', 'holdfast-caller': 'orders' })
@@ -302,7 +302,7 @@ function createConsumedEvent(duplicate: boolean): TelemetryEvent {
   }
 }
 
-test('E5: a success is a violation only if its request began after the compensation', async () => {
+test('compensated-key-never-succeeds: a success is a violation only if its request began after the compensation', async () => {
   const { monitors, violations, createMessage, orders: server, advance } = createFixture()
   const serve = (name: string): ObservedMessage => {
     const message = createMessage({ 'idempotency-key': '"a"' }, `/payments/${name}`)

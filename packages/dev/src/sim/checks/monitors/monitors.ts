@@ -8,8 +8,9 @@
  * monitored.
  *
  * Invariants:
- *   G1. Monitors draw no random numbers, set no timers and modify no messages.
- *   G2. Monitors are conservative. A reported violation is real, regardless of the injected faults.
+ *   monitors-only-observe: Monitors draw no random numbers, set no timers and modify no messages.
+ *   monitors-are-conservative: Monitors are conservative. A reported violation is real, regardless of the injected
+ *     faults.
  */
 import type { System, TelemetryEvent, WireResponse } from 'holdfast/internal'
 import { DeadlineMonitor } from './deadlines.ts'

@@ -6,12 +6,12 @@
  * callee, independently of the caller's own accounting.
  *
  * Invariants:
- *   R1. Counts are per process, because each process has its own budget. Edges to one callee are
- *       counted together.
- *   R2. Counts favor the caller. A retry is not counted if the first attempt was not seen to fail
- *       or may not have been sent, and every call counts as a success.
- *   R3. `Retry-After` applies to the call that received it and the instance that sent it. It does
- *       not apply if the response says to retry elsewhere and the service has other instances.
+ *   retries-are-counted-per-process: Counts are per process, because each process has its own budget. Edges to one
+ *     callee are counted together.
+ *   retry-counts-favor-the-caller: Counts favor the caller. A retry is not counted if the first attempt was not seen to
+ *     fail or may not have been sent, and every call counts as a success.
+ *   retry-after-binds-one-call: `Retry-After` applies to the call that received it and the instance that sent it. It
+ *     does not apply if the response says to retry elsewhere and the service has other instances.
  *
  * Based on Finagle's retry budgets, as in `policy/retry-budget.ts`, and on RFC 9110, section
  * 10.2.3.

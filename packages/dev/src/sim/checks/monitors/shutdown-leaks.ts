@@ -6,11 +6,12 @@
  * leak.
  *
  * Invariants:
- *   S1. Only live processes are checked. A crashed process does not need to release anything.
- *   S2. The check runs after the recovery phase, so no work is in flight that would have finished
- *       by itself.
- *   S3. Timers set by the program's own code are ignored, because an unused `AbortSignal.timeout`
- *       is harmless. Messages in transit to the process are also ignored.
+ *   crashed-processes-cannot-leak: Only live processes are checked. A crashed process does not need to release
+ *     anything.
+ *   leak-check-follows-recovery: The check runs after the recovery phase, so no work is in flight that would have
+ *     finished by itself.
+ *   program-timers-are-not-leaks: Timers set by the program's own code are ignored, because an unused
+ *     `AbortSignal.timeout` is harmless. Messages in transit to the process are also ignored.
  */
 import type { RunningService } from '../../cluster/cluster.ts'
 import type { DatabaseServer } from '../../database/server.ts'

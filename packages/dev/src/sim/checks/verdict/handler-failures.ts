@@ -6,8 +6,9 @@
  * without this check.
  *
  * Invariants:
- *   H1. A failure is reported in the service where it originates, not in the services that call it.
- *   H2. The check draws no random numbers and sets no timers, so it does not change a run.
+ *   failure-is-reported-at-origin: A failure is reported in the service where it originates, not in the services that
+ *     call it.
+ *   failure-check-only-observes: The check draws no random numbers and sets no timers, so it does not change a run.
  */
 import { inspect } from 'node:util'
 import {

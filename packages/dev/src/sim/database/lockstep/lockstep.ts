@@ -5,10 +5,10 @@
  * when it waits. The seed decides only which session takes the next step.
  *
  * Invariants:
- *   L1. A step lasts until its statement ends or waits. No other backend runs meanwhile.
- *   L2. A statement whose lock has been granted continues only when it is attempted again.
- *   L3. The commit of an application's writes takes time, during which they are invisible and their
- *       locks are held. So even two statements outside any transaction can overlap.
+ *   one-backend-runs-per-step: A step lasts until its statement ends or waits. No other backend runs meanwhile.
+ *   granted-lock-awaits-next-step: A statement whose lock has been granted continues only when it is attempted again.
+ *   commits-take-time: The commit of an application's writes takes time, during which they are invisible and their
+ *     locks are held. So even two statements outside any transaction can overlap.
  */
 import { RandomStream } from '../../kernel/prng.ts'
 import { classifyStatement } from '../classify-statement.ts'
@@ -315,7 +315,7 @@ export class Lockstep implements Engine {
     }
   }
 
-  /** Marks the waiting statements that can continue (L2). */
+  /** Marks the waiting statements that can continue (granted-lock-awaits-next-step). */
   #findGranted(): void {
     const links = [...this.#links.values()]
     const waiting = links.filter(({ pending }) => pending?.isGranted === false)

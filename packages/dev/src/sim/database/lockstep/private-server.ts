@@ -2,10 +2,10 @@
  * A temporary PostgreSQL server that only this process uses (ADR 0087).
  *
  * Invariants:
- *   V1. It listens only on a socket in its own folder, which only its user can read.
- *   V2. `restore` starts it again from the snapshot's files, so transaction IDs, OIDs and the
- *       positions of rows repeat.
- *   V3. It does nothing in the background that a statement could notice.
+ *   server-socket-is-private: It listens only on a socket in its own folder, which only its user can read.
+ *   restore-repeats-identifiers: `restore` starts it again from the snapshot's files, so transaction IDs, OIDs and the
+ *     positions of rows repeat.
+ *   no-visible-background-work: It does nothing in the background that a statement could notice.
  */
 import { randomUUID } from 'node:crypto'
 import fs from 'node:fs'
@@ -47,7 +47,7 @@ const SETTINGS = {
   full_page_writes: 'off',
   wal_level: 'minimal',
   max_wal_senders: '0',
-  // V3
+  // See `no-visible-background-work`.
   autovacuum: 'off',
   bgwriter_lru_maxpages: '0',
   checkpoint_timeout: '1d',

@@ -3,10 +3,10 @@
  * for them synchronously. It handles one request at a time.
  *
  * Invariants:
- *   T1. A backend that waits for a lock is stopped, once it has checked for a deadlock. It keeps its
- *       snapshot and its place in the queue, and continues only when it is resumed.
- *   T2. Each server and the folder belong to a shell that removes them when its input is closed,
- *       which also happens if this process is killed.
+ *   waiting-backend-is-stopped: A backend that waits for a lock is stopped, once it has checked for a deadlock. It
+ *     keeps its snapshot and its place in the queue, and continues only when it is resumed.
+ *   servers-end-with-this-process: Each server and the folder belong to a shell that removes them when its input is
+ *     closed, which also happens if this process is killed.
  */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'

@@ -6,11 +6,12 @@
  * parameters, and PostgreSQL's own descriptions and rows are passed on byte for byte.
  *
  * Invariants:
- *   X1. Responses are in the order of the messages. After an error, messages are skipped until Sync.
- *   X2. Outside a transaction, the statements of one Query, and those executed before one Sync, run
- *       in an implicit transaction.
- *   X3. A statement is parsed at the latest when the client waits for a response. If that fails,
- *       the client gets no ParseComplete and the statement does not exist.
+ *   responses-follow-message-order: Responses are in the order of the messages. After an error, messages are skipped
+ *     until Sync.
+ *   statements-share-an-implicit-transaction: Outside a transaction, the statements of one Query, and those executed
+ *     before one Sync, run in an implicit transaction.
+ *   parsing-precedes-the-response: A statement is parsed at the latest when the client waits for a response. If that
+ *     fails, the client gets no ParseComplete and the statement does not exist.
  *
  * Source: PostgreSQL 18, section 54.2, "Message Flow".
  */
@@ -228,7 +229,7 @@ export class QueryProtocol {
     return portal.result
   }
 
-  /** Adds the BEGIN of each implicit transaction (X2), if `isGrouped`. */
+  /** Adds the BEGIN of each implicit transaction (statements-share-an-implicit-transaction), if `isGrouped`. */
   #plan(commands: readonly Command[], isGrouped: boolean): Step[] {
     const steps: Step[] = []
     const open = this.#isImplicit ? 'implicit' : 'explicit'
@@ -313,7 +314,7 @@ export class QueryProtocol {
   }
 }
 
-/** Returns true if the next messages take the statement to the database anyway (X3). */
+/** Returns true if the next messages take the statement to the database anyway (parsing-precedes-the-response). */
 function isUsedNext(name: string, [first, second]: readonly FrontendMessage[]): boolean {
   if (first?.kind === 'describe') return !first.isPortal && first.name === name
   if (first?.kind !== 'bind' || first.statement !== name) return false

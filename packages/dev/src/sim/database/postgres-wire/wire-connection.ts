@@ -5,10 +5,11 @@
  * take no simulated time, because the session adds latency and faults to each statement.
  *
  * Invariants:
- *   C1. Messages are handled one at a time, and only once the client waits for a response.
- *   C2. A lost session closes the socket without a message, as a network failure does. If a limit
- *       of the simulation caused it, the client first gets an error that names the limit.
- *   C3. Notifications are delivered only between transactions.
+ *   wire-messages-are-handled-serially: Messages are handled one at a time, and only once the client waits for a
+ *     response.
+ *   lost-session-closes-silently: A lost session closes the socket without a message, as a network failure does. If a
+ *     limit of the simulation caused it, the client first gets an error that names the limit.
+ *   notifications-arrive-between-transactions: Notifications are delivered only between transactions.
  */
 import type { EncodedMessage } from '../postgres.ts'
 import { type Login, SUPERUSER } from '../roles.ts'

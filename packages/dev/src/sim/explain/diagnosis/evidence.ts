@@ -2,8 +2,10 @@
  * The evidence from which a failure is explained, and the wording that all findings share.
  *
  * Invariants:
- *   B1. A finding states only what happened in the two runs. The reader decides whether it is a bug.
- *   B2. A finding concerns data that the failed check read, and does not also apply to the passing run.
+ *   findings-state-only-facts: A finding states only what happened in the two runs. The reader decides whether it is a
+ *     bug.
+ *   findings-distinguish-the-failing-run: A finding concerns data that the failed check read, and does not also apply
+ *     to the passing run.
  */
 import type { Violation } from '../../checks/violation.ts'
 import type { TraceStep } from '../../kernel/trace.ts'

@@ -3,11 +3,10 @@
  * marks on them.
  *
  * Invariants:
- *   V1. Every message shown was sent. A message without an arrival is lost, and a second arrival is
- *       a duplicate.
- *   V2. At most `MESSAGES_MAX` messages are shown: those affected by a fault, those near the time
- *       of a fault, and the last ones in the run. The last two groups include only requests that
- *       were handled.
+ *   shown-messages-were-sent: Every message shown was sent. A message without an arrival is lost, and a second arrival
+ *     is a duplicate.
+ *   shown-messages-are-bounded: At most `MESSAGES_MAX` messages are shown: those affected by a fault, those near the
+ *     time of a fault, and the last ones in the run. The last two groups include only requests that were handled.
  */
 import { describeWorkflowChange } from '../../features/workflows/describe.ts'
 import type { TraceStep } from '../../kernel/trace.ts'

@@ -3,8 +3,8 @@
  * one, and a long interval becomes a row that states its length.
  *
  * Invariants:
- *   D1. A row has at most one label, so labels cannot overlap.
- *   D2. Labels use a monospaced font, so their width is known and the diagram contains them.
+ *   one-label-per-row: A row has at most one label, so labels cannot overlap.
+ *   labels-fit-the-diagram: Labels use a monospaced font, so their width is known and the diagram contains them.
  */
 import { formatSpan } from '../../kernel/format-span.ts'
 import type { DiagramModel, Mark, Message } from './diagram-model.ts'
@@ -181,7 +181,7 @@ class Drawing {
     this.#labels.push(group(atUs, kind, (kind === 'gap' ? '' : tooltip(text)) + rule + label))
   }
 
-  /** Renders a label above the current row's line, and widens the diagram to contain it (D2). */
+  /** Renders a label above the current row's line, and widens the diagram to contain it (labels-fit-the-diagram). */
   #text({ text, aside, x, isLeftward = false }: Label): string {
     const suffix = aside === undefined ? '' : `  ${truncate(aside, LENGTH_MAX.aside)}`
     const width = Math.ceil((text.length + suffix.length) * CHARACTER_PX)

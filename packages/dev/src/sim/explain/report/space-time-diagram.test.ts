@@ -26,7 +26,7 @@ const STEPS: readonly TraceStep[] = [
   step(901, '*', 'violation', 'always: <once>: twice'),
 ]
 
-test('V1: marks lost and late messages, and puts a database next to its service', () => {
+test('shown-messages-were-sent: marks lost and late messages, and puts a database next to its service', () => {
   const { lines, messages, marks } = buildDiagramModel(STEPS)
 
   const statuses = messages.map(({ text, status }) => `${text} ${status}`)
@@ -38,7 +38,7 @@ test('V1: marks lost and late messages, and puts a database next to its service'
   )
 })
 
-test('V1: a request that waits to be handled is not lost, but a duplicate that is never handled is', () => {
+test('shown-messages-were-sent: a request that waits to be handled is not lost, but a duplicate that is never handled is', () => {
   const { messages } = buildDiagramModel([
     step(0, 'a>b#0', 'send', 'POST /pay 2 B 00000000'),
     step(2, '*', 'event', 'arrive a>b#0'),
@@ -54,7 +54,7 @@ test('V1: a request that waits to be handled is not lost, but a duplicate that i
   )
 })
 
-test('U1: the report loads no external resources and escapes all text', () => {
+test('report-is-self-contained: the report loads no external resources and escapes all text', () => {
   const replayCommand = 'holdfast replay hf1.1.none "a&b"'
   const html = renderReport({ title: 'x: <once>', steps: STEPS, summary: ['a > b'], replayCommand })
 

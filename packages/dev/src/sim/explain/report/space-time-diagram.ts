@@ -5,7 +5,7 @@
  * The arrow keys step through both diagrams, and tooltips show the details.
  *
  * Invariants:
- *   U1. The report loads no external resources, and all text in it is escaped.
+ *   report-is-self-contained: The report loads no external resources, and all text in it is escaped.
  *
  * Based on Lamport's space-time diagrams (1978), with Maelstrom's compressed time axis.
  */

@@ -15,7 +15,7 @@ const subsetArbitrary = fc.record({
   database: fc.constantFrom('pglite', 'postgres'),
 })
 
-test('K1: parsing a token returns what was formatted', () => {
+test('repro-token-round-trips: parsing a token returns what was formatted', () => {
   fc.assert(
     fc.property(subsetArbitrary, ({ faults, clients, operations, times, seed, database }) => {
       const halvings = Object.fromEntries(faults.map((name) => [name, times]))
@@ -49,7 +49,7 @@ test('a token contains no characters that a shell interprets', () => {
   assert.match(formatReproToken(7, subset, 'planned'), /^hf1p\.7\.[0-9a-f]{8}~2\.c0-1\.o3$/)
 })
 
-test('K1: a token can include the hash of the code that failed', () => {
+test('repro-token-round-trips: a token can include the hash of the code that failed', () => {
   const subset = { faults: ['process-pause:a#1'], halvings: {}, clients: [0, 1], operations: 3 }
   const token = formatReproToken(7, subset, 'planned')
 

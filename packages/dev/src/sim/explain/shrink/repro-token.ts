@@ -7,8 +7,8 @@
  * the hash of the code that failed, and `.pg` means a run on PostgreSQL. A token needs no quoting in a shell.
  *
  * Invariants:
- *   K1. `parseReproToken(formatReproToken(subset))` returns the subset, with hashes in place of
- *       fault names.
+ *   repro-token-round-trips: `parseReproToken(formatReproToken(subset))` returns the subset, with hashes in place of
+ *     fault names.
  */
 import { formatHalvings, shortHash } from '../../kernel/faults/fault.ts'
 

@@ -31,7 +31,7 @@ async function shrinkWithCheck(check: (ran: readonly number[]) => boolean): Prom
   return shrunk
 }
 
-test('K3: an invariant that counts the clients keeps all of them', async () => {
+test('reduced-workload-passes-without-faults: an invariant that counts the clients keeps all of them', async () => {
   const { clients, passing } = await shrinkWithCheck((ran) => ran.length === 9)
 
   assert.deepEqual([clients, passing], [undefined, undefined])
@@ -54,7 +54,7 @@ test('a failure caused by several clients passes without the last of them', asyn
   )
 })
 
-test('K4: a condition that is only slow to become true is not a failure', async () => {
+test('shortened-timeout-proves-nothing: a condition that is only slow to become true is not a failure', async () => {
   let isOn = false
   const options: SimulateOptionsWithEngine = {
     postgres: openPgliteMemory,

@@ -7,18 +7,18 @@
  * next subset is tried.
  *
  * Invariants:
- *   K1. The shrunk run fails the same check as the original. If the original now passes, there is
- *       no result.
- *   K2. Shrinking takes at most `RUNS_MAX` runs, and each phase has a budget that grows with the
- *       size of the run. When the budget runs out, the smallest failure so far is returned.
- *   K3. Clients and operations are removed only if the remainder passes without faults, because a
- *       check that counts them would fail merely because they are missing. If no fault is needed
- *       and the run also fails with no clients, all clients are kept.
- *   K4. A failure caused only by a shortened timeout does not count. The final run has the original
- *       recovery timeout, or several minutes with so much unproductive activity that more time
- *       would change nothing.
- *   K5. For a violation that is detected immediately, a trial stops at 1.5 times the time of the
- *       original violation.
+ *   shrunk-run-fails-same-check: The shrunk run fails the same check as the original. If the original now passes, there
+ *     is no result.
+ *   shrinking-is-bounded: Shrinking takes at most `RUNS_MAX` runs, and each phase has a budget that grows with the size
+ *     of the run. When the budget runs out, the smallest failure so far is returned.
+ *   reduced-workload-passes-without-faults: Clients and operations are removed only if the remainder passes without
+ *     faults, because a check that counts them would fail merely because they are missing. If no fault is needed and
+ *     the run also fails with no clients, all clients are kept.
+ *   shortened-timeout-proves-nothing: A failure caused only by a shortened timeout does not count. The final run has
+ *     the original recovery timeout, or several minutes with so much unproductive activity that more time would change
+ *     nothing.
+ *   trials-stop-early: For a violation that is detected immediately, a trial stops at 1.5 times the time of the
+ *     original violation.
  */
 import type { Duration, System } from 'holdfast/internal'
 import { kindOf } from '../../kernel/faults/coverage.ts'
@@ -92,7 +92,7 @@ const FAULT_KINDS_WITH_DURATION: ReadonlySet<string> = new Set([
 
 /**
  * Violations that are detected only when the recovery timeout expires, after minutes without change
- * (K4).
+ * (shortened-timeout-proves-nothing).
  */
 const TIMEOUT_VIOLATIONS: ReadonlySet<ViolationKind> = new Set(['eventually', 'liveness'])
 const RECOVERY_TIMEOUT_SHORT = '60s' as const
@@ -276,7 +276,7 @@ export class ShrinkSearch {
 
   /**
    * Confirms the result with a longer recovery timeout. If it then passes, shrinks again with the
-   * full timeout (K4).
+   * full timeout (shortened-timeout-proves-nothing).
    */
   async #confirmWithLongerTimeout(shrunk: ShrinkResult): Promise<ShrinkResult | undefined> {
     const withTimeout = (recoveryTimeout: Duration): SimulateOptionsWithEngine => ({
@@ -296,7 +296,7 @@ export class ShrinkSearch {
 
 /**
  * Shortens the recovery timeout for violations that would otherwise wait for minutes without change
- * (K4).
+ * (shortened-timeout-proves-nothing).
  */
 export function withShortRecoveryTimeout(
   options: SimulateOptionsWithEngine,
@@ -306,7 +306,7 @@ export function withShortRecoveryTimeout(
   return shouldShorten ? { ...options, recoveryTimeout: RECOVERY_TIMEOUT_SHORT } : options
 }
 
-/** Ends runs soon after the time of the original violation, if it is detected immediately (K5). */
+/** Ends runs soon after the time of the original violation, if it is detected immediately (trials-stop-early). */
 function withCutoff(
   options: SimulateOptionsWithEngine,
   { kind, atMs }: Violation,
@@ -379,8 +379,8 @@ async function shortenFaults(
 }
 
 /**
- * Finds the operation limit by binary search. Without faults K3 cannot be checked, so all
- * operations are kept.
+ * Finds the operation limit by binary search. Without faults `reduced-workload-passes-without-faults` cannot be
+ * checked, so all operations are kept.
  */
 async function minimizeOperations(
   runner: TrialRunner,

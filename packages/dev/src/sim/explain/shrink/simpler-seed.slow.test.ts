@@ -55,7 +55,7 @@ test('violations of user-defined invariants are explained first', () => {
   assert.equal(selectSimplestViolation([createViolation(1, 1), userViolation])?.seed, 5)
 })
 
-test('W1: if no single fault is sufficient, the next seed that fails without faults is returned', async () => {
+test('simpler-seed-fails-same-check: if no single fault is sufficient, the next seed that fails without faults is returned', async () => {
   // The first two runs have no faults and show that none of them would fire. Seeds 2 and 3 run
   // next.
   const { shrunk } = await shrinkWithFailingRuns([4, 5, 6], 100)
@@ -64,14 +64,14 @@ test('W1: if no single fault is sufficient, the next seed that fails without fau
   assert.equal(shrunk.faults.length, 0)
 })
 
-test('W2: a failure that needs no fault is shrunk in its original seed', async () => {
+test('extra-seeds-are-bounded: a failure that needs no fault is shrunk in its original seed', async () => {
   const { shrunk, runs } = await shrinkWithFailingRuns([1], 100)
 
   assert.equal(shrunk?.seed, 1)
   assert.equal(runs, 1)
 })
 
-test('W2: if no other seed fails, 20 seeds are tried before the search for multiple faults', async () => {
+test('extra-seeds-are-bounded: if no other seed fails, 20 seeds are tried before the search for multiple faults', async () => {
   // Two runs of seed 1 have no faults, 20 runs use other seeds, and the next run has all four
   // faults.
   const { shrunk, runs } = await shrinkWithFailingRuns([23], 4)
@@ -80,13 +80,13 @@ test('W2: if no other seed fails, 20 seeds are tried before the search for multi
   assert.ok(runs > 20, String(runs))
 })
 
-test('K1: a failure that cannot be reproduced has no result', async () => {
+test('shrunk-run-fails-same-check: a failure that cannot be reproduced has no result', async () => {
   const { shrunk } = await shrinkWithFailingRuns([], 4)
 
   assert.equal(shrunk, undefined)
 })
 
-test('W2: planned faults are shrunk without trying other seeds', async () => {
+test('extra-seeds-are-bounded: planned faults are shrunk without trying other seeds', async () => {
   const { shrunk, runs } = await shrinkWithFailingRuns([1], 100, {
     plan: ['process-pause:orders#1'],
   })

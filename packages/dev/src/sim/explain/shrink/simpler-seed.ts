@@ -6,11 +6,11 @@
  * combination of faults.
  *
  * Invariants:
- *   W1. The result fails the same check, in the seed of `violation` or a later one. The exception
- *       is a check that needs more than a few faults: a different check that needs fewer is then
- *       preferred, because one bug often fails several checks.
- *   W2. At most `SEEDS_MAX` other seeds are run. None are run if `shrinkToSingleFault` succeeds or
- *       if the faults were planned.
+ *   simpler-seed-fails-same-check: The result fails the same check, in the seed of `violation` or a later one. The
+ *     exception is a check that needs more than a few faults: a different check that needs fewer is then preferred,
+ *     because one bug often fails several checks.
+ *   extra-seeds-are-bounded: At most `SEEDS_MAX` other seeds are run. None are run if `shrinkToSingleFault` succeeds or
+ *     if the faults were planned.
  */
 import type { System } from 'holdfast/internal'
 import type { SimulateOptionsWithEngine } from '../../run/options.ts'
@@ -97,7 +97,7 @@ async function* findSameViolations(
 
 /**
  * Shrinks the first violation that can be reproduced. A violation that was caused only by the
- * shortened recovery timeout is not reproducible (K4 in `shrink.ts`).
+ * shortened recovery timeout is not reproducible (shortened-timeout-proves-nothing in `shrink.ts`).
  */
 async function shrinkFirstReproducible(
   searches: readonly ShrinkSearch[],

@@ -8,13 +8,12 @@
  * injection points, and each point that resembles an original fault is tried.
  *
  * Invariants:
- *   O1. The single-client run passes without the fault, and is returned for comparison with the
- *       failing run.
- *   O2. There are at most `CLIENTS_TRIED * (1 + POINTS_MAX)` runs, and none after the budget is
- *       exceeded. The full workload is then tried in the same way, with its own limits.
- *   O3. When several seeds have the same violation, each later seed tries only new injection points
- *       and has half the event budget, because a point that passed in one seed usually passes in
- *       the next.
+ *   single-client-passes-without-fault: The single-client run passes without the fault, and is returned for comparison
+ *     with the failing run.
+ *   single-client-runs-are-bounded: There are at most `CLIENTS_TRIED * (1 + POINTS_MAX)` runs, and none after the
+ *     budget is exceeded. The full workload is then tried in the same way, with its own limits.
+ *   later-seeds-try-new-points: When several seeds have the same violation, each later seed tries only new injection
+ *     points and has half the event budget, because a point that passed in one seed usually passes in the next.
  */
 import type { System } from 'holdfast/internal'
 import { kindOf, parseFaultTargets } from '../../kernel/faults/coverage.ts'
@@ -53,7 +52,7 @@ const FULL_WORKLOAD_EVENTS_MAX = { manyClients: 2_500, oneClient: 12_000 }
 /** The number of injection points to try for each fault kind with the full workload. */
 const FULL_WORKLOAD_POINTS = 12
 
-/** The injection points that have been tried for one violation, across all seeds (O3). */
+/** The injection points that have been tried for one violation, across all seeds (later-seeds-try-new-points). */
 export class TriedPoints {
   /** The number of seeds that have been started. */
   seeds = 0

@@ -6,9 +6,9 @@
  * check does not. Budgets count scheduler events (`SeedResult.events`).
  *
  * Invariants:
- *   A1. `findInvolvedFaults` skips a trial that would repeat an earlier run that did not reproduce
- *       the violation. Two subsets give the same run if they differ only in faults that never fire.
- *   A2. The search does not retry a subset that did not reproduce the violation.
+ *   equivalent-trials-are-skipped: `findInvolvedFaults` skips a trial that would repeat an earlier run that did not
+ *     reproduce the violation. Two subsets give the same run if they differ only in faults that never fire.
+ *   passed-subsets-are-not-retried: The search does not retry a subset that did not reproduce the violation.
  */
 import type { System } from 'holdfast/internal'
 import { formatHalvings } from '../../kernel/faults/fault.ts'
@@ -125,9 +125,9 @@ export class TrialRunner {
   }
 
   /**
-   * Like `fails`, but also requires that the same clients and operations pass without faults (K3 in
-   * `shrink.ts`). If they do not, some check depends on the size of the workload. Every later call
-   * then returns false at once, instead of spending two runs to find the same.
+   * Like `fails`, but also requires that the same clients and operations pass without faults
+   * (reduced-workload-passes-without-faults in `shrink.ts`). If they do not, some check depends on the size of the
+   * workload. Every later call then returns false at once, instead of spending two runs to find the same.
    */
   async failsOnlyWithFaults(subset: RunSubset): Promise<boolean> {
     const result = this.#isWorkloadShrinkable ? await this.#runIfNeeded(subset) : undefined
@@ -180,8 +180,8 @@ export class TrialRunner {
 
   /**
    * True if a run with these faults would repeat an earlier run of the full workload that did not
-   * reproduce the violation (A1). That is the case if `faults` includes every fault that fired in
-   * the earlier run and none that was suppressed in it.
+   * reproduce the violation (equivalent-trials-are-skipped). That is the case if `faults` includes every fault that
+   * fired in the earlier run and none that was suppressed in it.
    */
   #isKnownNotToReproduce(faults: readonly string[]): boolean {
     const included = new Set(faults)
@@ -216,7 +216,7 @@ export class TrialRunner {
   /**
    * Records a run that did not reproduce the violation. If it failed a different check, that
    * violation may become `otherViolation`, but only if the full workload ran: a reduced workload
-   * can fail a check merely because operations are missing (K3 in `shrink.ts`).
+   * can fail a check merely because operations are missing (reduced-workload-passes-without-faults in `shrink.ts`).
    */
   #recordNotReproduced(subset: RunSubset, result: SeedResult): void {
     this.#negativeTrials.push({ subset, result })

@@ -4,9 +4,10 @@
  * A job is about to commit when it asks for a connection. Its reads therefore get the same faults.
  *
  * Invariants:
- *   T1. The nth job of a name gets at most one fault, which depends only on the seed and n.
- *   T2. As for workflows, these faults are also injected after the fault phase, and each ends by itself.
- *   T3. A run without jobs is not changed.
+ *   one-fault-per-job: The nth job of a name gets at most one fault, which depends only on the seed and n.
+ *   job-faults-outlast-fault-phase: As for workflows, these faults are also injected after the fault phase, and each
+ *     ends by itself.
+ *   runs-without-jobs-are-unchanged: A run without jobs is not changed.
  */
 import {
   currentContext,

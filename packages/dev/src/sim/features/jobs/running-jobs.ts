@@ -3,8 +3,9 @@
  * only that a job has a lease, and neither whether its holder is alive nor what it waits for.
  *
  * Invariants:
- *   J1. An attempt is next due at the earliest timer that it has set, which includes its `timeout`.
- *   J2. A skip extends only the leases of live attempts. The others expire on time.
+ *   attempt-wakes-at-earliest-timer: An attempt is next due at the earliest timer that it has set, which includes its
+ *     `timeout`.
+ *   skips-extend-only-live-leases: A skip extends only the leases of live attempts. The others expire on time.
  */
 import { JOB_SIMULATOR_SQL, type TelemetryEvent } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'

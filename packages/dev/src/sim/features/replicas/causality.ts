@@ -6,14 +6,14 @@
  * commits that the simulated databases really made and showed.
  *
  * Invariants:
- *   K1. A caller knows a commit only if it has received an intact, successful response from the
- *       request that made it, or from one that knew it. A workload client also knows what its
- *       read-your-writes queries have shown it.
- *   K2. A subscription or a workflow knows the commits that its trace has already made.
- *   K3. Any response may tell a caller that a failover lost a commit, so afterward the caller no
- *       longer expects to read it.
- *   K4. A caller knows events as it knows commits. A query passes them on to its calls only if it is
- *       read-your-writes itself.
+ *   responses-make-commits-known: A caller knows a commit only if it has received an intact, successful response from
+ *     the request that made it, or from one that knew it. A workload client also knows what its read-your-writes
+ *     queries have shown it.
+ *   background-work-knows-its-trace: A subscription or a workflow knows the commits that its trace has already made.
+ *   lost-commits-are-not-expected: Any response may tell a caller that a failover lost a commit, so afterward the
+ *     caller no longer expects to read it.
+ *   events-are-known-like-commits: A caller knows events as it knows commits. A query passes them on to its calls only
+ *     if it is read-your-writes itself.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import {
@@ -40,7 +40,7 @@ import type { Commit } from './commit-log.ts'
 export interface Known {
   readonly commit: Commit
   readonly by: 'write' | 'read' | 'trace'
-  /** True once the caller may have been notified that the commit was lost (K3). */
+  /** True once the caller may have been notified that the commit was lost (lost-commits-are-not-expected). */
   isExcused?: boolean
 }
 
@@ -233,7 +233,10 @@ export class Causality {
     })
   }
 
-  /** Returns what the running subscription or workflow step knew when it made its first call (K2). */
+  /**
+   * Returns what the running subscription or workflow step knew when it made its first call
+   * (background-work-knows-its-trace).
+   */
   #findTriggers(): Knowledge {
     const context = currentContext()
     if (context === undefined) return new Map()

@@ -6,10 +6,10 @@
  * costs about as much as the statement itself, whereas swapping database snapshots copies 20 MB.
  *
  * Invariants:
- *   L1. Positions increase within a timeline. A failover starts a new timeline at the standby's
- *       position, so the positions of lost commits are used again.
- *   L2. A commit's snapshot can be read for as long as someone who called `retain` at or before that
- *       commit has not called `release`.
+ *   positions-increase-within-a-timeline: Positions increase within a timeline. A failover starts a new timeline at the
+ *     standby's position, so the positions of lost commits are used again.
+ *   retained-snapshots-stay-readable: A commit's snapshot can be read for as long as someone who called `retain` at or
+ *     before that commit has not called `release`.
  */
 import type { WalState } from 'holdfast/internal'
 import type { QueryRunner } from '../../database/execute.ts'
@@ -118,9 +118,9 @@ export class CommitLog {
   }
 
   /**
-   * Keeps the head and all later entries readable (L2). Returns false if it must be tried again,
-   * because a transaction is in the way. An imported snapshot cannot hide a transaction that is older
-   * than the pin and commits later, so there must be none.
+   * Keeps the head and all later entries readable (retained-snapshots-stay-readable). Returns false if it must be tried
+   * again, because a transaction is in the way. An imported snapshot cannot hide a transaction that is older than the
+   * pin and commits later, so there must be none.
    */
   retain(holder: object): boolean {
     if (!this.server.tryMakeIdle()) return false
@@ -151,7 +151,10 @@ export class CommitLog {
     }
   }
 
-  /** Starts a new timeline after the database has been restored to its state at `fork` (L1). */
+  /**
+   * Starts a new timeline after the database has been restored to its state at `fork`
+   * (positions-increase-within-a-timeline).
+   */
   promote(fork: Commit): void {
     for (const lost of this.#entries.splice(fork.position + 1))
       lost.lostAtUs = this.#scheduler.nowUs

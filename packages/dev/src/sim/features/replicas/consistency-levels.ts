@@ -2,12 +2,12 @@
  * Decides whether a read satisfies the level that its query declares, and explains why not.
  *
  * Invariants that are checked:
- *   Y1. Only a query that allows it reads a replica.
- *   Y2. A read-your-writes query sees every commit that its caller knew of (`causality.ts`). If a
- *       failover has lost one, the caller is notified before a query succeeds without it.
- *   Y3. A query with a staleness bound sees every commit that was older than the bound when the
- *       request arrived, measured in true simulated time.
- *   Y4. No failover loses a commit that a linearizable query has returned.
+ *   replica-reads-are-opt-in: Only a query that allows it reads a replica.
+ *   queries-see-known-commits: A read-your-writes query sees every commit that its caller knew of (`causality.ts`). If
+ *     a failover has lost one, the caller is notified before a query succeeds without it.
+ *   queries-meet-their-staleness-bound: A query with a staleness bound sees every commit that was older than the bound
+ *     when the request arrived, measured in true simulated time.
+ *   linearizable-reads-survive-failover: No failover loses a commit that a linearizable query has returned.
  */
 import { formatDuration, levelOf, stalenessBoundMs } from 'holdfast/internal'
 import type { MonitorViolation } from '../../kernel/monitor.ts'
@@ -30,7 +30,7 @@ const HOW_KNOWN: Readonly<Record<Known['by'], string>> = {
   trace: 'That write is part of the trace that led to this call',
 }
 
-/** Checks Y1 to Y3. */
+/** Checks the invariants of this module, except `linearizable-reads-survive-failover`. */
 export function checkRead(read: Read): MonitorViolation | undefined {
   const { request, replica } = read
   const { operation } = request
@@ -49,7 +49,7 @@ export function checkRead(read: Read): MonitorViolation | undefined {
   return violate(request, 'reads the primary', replica && `it read ${replica}`)
 }
 
-/** Checks Y4 for a query that has returned a response. */
+/** Checks `linearizable-reads-survive-failover` for a query that has returned a response. */
 export function checkLinearizable(request: ServedRequest): MonitorViolation | undefined {
   const { seen } = request
   if (seen?.lostAtUs === undefined) return undefined

@@ -6,10 +6,10 @@
  * that the scenario declares. The nemesis makes those lag, and their reads have no level to check.
  *
  * Invariants:
- *   X1. If every query reads the primary, nothing here runs or wraps anything, so the system's
- *       traces do not depend on this folder.
- *   X2. The checks use only what the simulated servers did, and never the token or the telemetry of
- *       the router.
+ *   unused-replicas-change-no-trace: If every query reads the primary, nothing here runs or wraps anything, so the
+ *     system's traces do not depend on this folder.
+ *   replica-checks-ignore-the-router: The checks use only what the simulated servers did, and never the token or the
+ *     telemetry of the router.
  */
 import {
   assert,

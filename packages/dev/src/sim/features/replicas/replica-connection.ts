@@ -5,9 +5,9 @@
  * runs in a transaction of its own, after the settings that preceded it have been repeated.
  *
  * Invariants:
- *   C1. Under READ COMMITTED, a statement sees the replica's position when it runs. Under REPEATABLE
- *       READ, it sees that of the transaction's first query.
- *   C2. Writes fail with SQLSTATE 25006, and SERIALIZABLE with 0A000, as on a hot standby.
+ *   replica-snapshots-follow-isolation-level: Under READ COMMITTED, a statement sees the replica's position when it
+ *     runs. Under REPEATABLE READ, it sees that of the transaction's first query.
+ *   replica-rejects-writes: Writes fail with SQLSTATE 25006, and SERIALIZABLE with 0A000, as on a hot standby.
  */
 import {
   type Connection,
@@ -198,7 +198,10 @@ export class ReplicaConnection implements Connection {
     return result
   }
 
-  /** Frees the backend, and returns the position that the next statement sees (C1). */
+  /**
+   * Frees the backend, and returns the position that the next statement sees
+   * (replica-snapshots-follow-isolation-level).
+   */
   #takeView(): Commit | typeof BUSY {
     const { replica } = this.#server
     const transaction = this.#transaction

@@ -2,9 +2,9 @@
  * A streaming replica of a database: its replay position and its outages.
  *
  * Invariants:
- *   P1. Without an outage, the replica has replayed every commit.
- *   P2. Its position never moves backward, except that it is rebuilt after a failover.
- *   P3. It has at most one outage at a time, and catches up when that ends.
+ *   healthy-replica-is-current: Without an outage, the replica has replayed every commit.
+ *   replica-never-moves-backward: Its position never moves backward, except that it is rebuilt after a failover.
+ *   one-replica-outage-at-once: It has at most one outage at a time, and catches up when that ends.
  */
 import type { WalState } from 'holdfast/internal'
 import type { Scheduler } from '../../kernel/scheduler.ts'

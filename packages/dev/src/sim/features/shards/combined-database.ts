@@ -5,9 +5,9 @@
  * therefore copied to a separate instance with the same schema, where any query works unchanged.
  *
  * Invariants:
- *   D1. Each row of a bucket comes from the one shard that holds the bucket, also during a move.
- *       Other rows, and tables without a bucket, come from the first shard.
- *   D2. Copying happens only when a check reads, and does not change the shards.
+ *   rows-come-from-their-owner: Each row of a bucket comes from the one shard that holds the bucket, also during a
+ *     move. Other rows, and tables without a bucket, come from the first shard.
+ *   combining-changes-no-shard: Copying happens only when a check reads, and does not change the shards.
  */
 import { bucketTablesOf, type Sharding } from 'holdfast/internal'
 import type { QueryRunner } from '../../database/execute.ts'

@@ -6,8 +6,10 @@
  * takes the move over. Both are injection points, so they can be planned, shrunk and replayed.
  *
  * Invariants:
- *   N1. A run has at most `MOVES_MAX` moves per fault window, and at most one waits for another.
- *   N2. A refusal is reported only if it persists without faults and without another move.
+ *   injected-moves-are-bounded: A run has at most `MOVES_MAX` moves per fault window, and at most one waits for
+ *     another.
+ *   only-lasting-refusals-are-reported: A refusal is reported only if it persists without faults and without another
+ *     move.
  */
 import { isHoldfastError, type Move, type Mover } from 'holdfast/internal'
 import type { Faults } from '../../kernel/faults/fault.ts'

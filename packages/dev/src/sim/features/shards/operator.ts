@@ -5,8 +5,8 @@
  * are kept outside that process, so they survive its crashes.
  *
  * Invariants:
- *   O1. A request is finished only when no move of the service is unfinished.
- *   O2. A request records at most one move, however often it is retried.
+ *   move-request-awaits-all-moves: A request is finished only when no move of the service is unfinished.
+ *   one-move-per-request: A request records at most one move, however often it is retried.
  */
 import { isHoldfastError, type Move, type Mover, sleep } from 'holdfast/internal'
 import { describeError, type Incarnation, type Process } from '../../kernel/process.ts'

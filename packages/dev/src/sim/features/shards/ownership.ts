@@ -2,8 +2,8 @@
  * Follows which shard owns each bucket, and makes the built-in checks of a sharded service.
  *
  * Invariants:
- *   W1. Ownership is read from a shard at each of its commits, so no moment is missed.
- *   W2. Owners are what the fence reads, whatever the directory or the mover has recorded.
+ *   ownership-is-read-every-commit: Ownership is read from a shard at each of its commits, so no moment is missed.
+ *   owners-come-from-the-fence: Owners are what the fence reads, whatever the directory or the mover has recorded.
  */
 import { bucketTablesOf, SHARD_SIMULATOR_SQL as SQL, type Sharding } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'

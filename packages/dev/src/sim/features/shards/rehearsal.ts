@@ -5,11 +5,11 @@
  * and the backend, so it examines a statement in the transaction and state in which it really runs.
  *
  * Invariants:
- *   R1. Every write is examined. A statement is probed for reads the first `PROBES_FULL` times that
- *       foreign rows exist, and then every `PROBE_INTERVAL`th time.
- *   R2. A statement of a read-only transaction is probed as soon as that transaction has left the
- *       backend, because a probe deletes rows. No other transaction has run in between.
- *   R3. The rehearsal takes no simulated time, and the handler receives the real result.
+ *   every-write-is-examined: Every write is examined. A statement is probed for reads the first `PROBES_FULL` times
+ *     that foreign rows exist, and then every `PROBE_INTERVAL`th time.
+ *   reads-are-probed-immediately-afterward: A statement of a read-only transaction is probed as soon as that
+ *     transaction has left the backend, because a probe deletes rows. No other transaction has run in between.
+ *   rehearsal-is-invisible: The rehearsal takes no simulated time, and the handler receives the real result.
  */
 import type { BucketTable } from 'holdfast/internal'
 import { classifyStatement, hasTag } from '../../database/classify-statement.ts'

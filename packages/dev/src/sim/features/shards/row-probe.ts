@@ -7,10 +7,10 @@
  * This also covers views, functions, triggers, foreign keys and unique indexes.
  *
  * Invariants:
- *   P1. A probe leaves no change behind: no rows, locks, settings or sequence values.
- *   P2. A dependency is reported only if the statement is repeatable, and its outcome changes when
- *       nothing but rows of other buckets is removed.
- *   P3. A probe that meets another transaction's lock has no result.
+ *   probe-leaves-no-change: A probe leaves no change behind: no rows, locks, settings or sequence values.
+ *   reported-dependencies-are-proven: A dependency is reported only if the statement is repeatable, and its outcome
+ *     changes when nothing but rows of other buckets is removed.
+ *   blocked-probe-has-no-result: A probe that meets another transaction's lock has no result.
  *
  * Row-level security and triggers were rejected (ADR 0063).
  */

@@ -5,10 +5,10 @@
  * mover. Nothing here exists for a service that is not sharded, so its seeds are not affected.
  *
  * Invariants:
- *   S1. With an odd seed, the first shard starts with all buckets, as after an existing service has
- *       been declared as sharded. The rehearsal sees the most then. An even seed starts with the
- *       buckets spread, as in a new service.
- *   S2. A crashed database loses its connections and open transactions, but no commit.
+ *   seed-decides-initial-placement: With an odd seed, the first shard starts with all buckets, as after an existing
+ *     service has been declared as sharded. The rehearsal sees the most then. An even seed starts with the buckets
+ *     spread, as in a new service.
+ *   database-crash-loses-no-commit: A crashed database loses its connections and open transactions, but no commit.
  */
 import {
   type ConnectionPool,
@@ -138,7 +138,10 @@ export class ShardedService {
     return this.shards.every(({ server }) => server.isIdle && !server.hasUncommittedWrites)
   }
 
-  /** Sets the initial placement (S1). Call it after the service has started, before the workload. */
+  /**
+   * Sets the initial placement (seed-decides-initial-placement). Call it after the service has started, before the
+   * workload.
+   */
   begin(): void {
     const [first, ...others] = this.shards
     if (first !== undefined && others.length > 0 && this.#run.seed % 2 === 1) {

@@ -4,11 +4,13 @@
  * A workflow declares no steps, so each seed learns them as its runs reach them, and numbers their cases in that order.
  *
  * Invariants:
- *   C1. The choice depends only on what happens in this seed, never on another seed.
- *   C2. A seed forces every nth case, each in the first run that gets there and is not yet refused or canceled.
- *   C3. Consecutive seeds shift that selection by one, and then double n, from 4 to 64. So later seeds reach
- *       the later steps of a workload with few runs.
- *   C4. The first four seeds leave out the cases that need two faults, since the others find the most bugs.
+ *   case-choice-is-per-seed: The choice depends only on what happens in this seed, never on another seed.
+ *   every-nth-case-is-forced: A seed forces every nth case, each in the first run that gets there and is not yet
+ *     refused or canceled.
+ *   consecutive-seeds-shift-cases: Consecutive seeds shift that selection by one, and then double n, from 4 to 64. So
+ *     later seeds reach the later steps of a workload with few runs.
+ *   first-seeds-use-single-faults: The first four seeds leave out the cases that need two faults, since the others find
+ *     the most bugs.
  */
 import {
   type EdgeOperation,

@@ -2,8 +2,9 @@
  * Workflow coverage: which cases were observed at each step.
  *
  * Invariants:
- *   V1. A case counts when it happens, not when its fault is injected.
- *   V2. Every declared workflow is listed. A step that no run has reached is unknown, and so is not.
+ *   cases-count-when-they-happen: A case counts when it happens, not when its fault is injected.
+ *   every-workflow-is-listed: Every declared workflow is listed. A step that no run has reached is unknown, and so is
+ *     not.
  */
 import { addRows, type CaseCoverage, rateCase } from '../case-coverage.ts'
 import { type TestedStep, WORKFLOW_CASES, type WorkflowCase } from './cases.ts'

@@ -5,8 +5,8 @@
  * checks do not rely on what the run believes.
  *
  * Invariants:
- *   H1. The checks are conservative. A crash can lose a telemetry event, so a missing event never
- *       fails a check.
+ *   missing-telemetry-fails-no-check: The checks are conservative. A crash can lose a telemetry event, so a missing
+ *     event never fails a check.
  */
 import type { TestedStep, WorkflowEvent } from './cases.ts'
 

@@ -2,9 +2,9 @@
  * One run of a workflow: its history, and the faults that the seed directs at it.
  *
  * Invariants:
- *   S1. Each fault is injected at most once per run, so the run can always finish.
- *   S2. A fault changes only what the outside world could change: a message, a process, the success of
- *       an attempt, or the request to cancel that an operator can make at any time.
+ *   each-fault-is-injected-once: Each fault is injected at most once per run, so the run can always finish.
+ *   workflow-faults-are-external: A fault changes only what the outside world could change: a message, a process, the
+ *     success of an attempt, or the request to cancel that an operator can make at any time.
  */
 import type { Faults } from '../../kernel/faults/fault.ts'
 import type { Incarnation } from '../../kernel/process.ts'

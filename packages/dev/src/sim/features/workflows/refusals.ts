@@ -2,8 +2,8 @@
  * Builds the responses with which a callee would return its declared business errors.
  *
  * Invariants:
- *   B1. The data of each response has passed the error's own schema. An error for which no valid
- *       data can be generated is never forced.
+ *   forced-refusals-match-their-schema: The data of each response has passed the error's own schema. An error for which
+ *     no valid data can be generated is never forced.
  */
 import {
   createReply,

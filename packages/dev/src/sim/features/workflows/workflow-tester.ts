@@ -3,11 +3,11 @@
  * and counts the coverage. `cases.ts` decides which faults each run gets.
  *
  * Invariants:
- *   T1. A business error is forced only for a key that was never sent, and every later request with
- *       that key receives it too, as it would from the callee's inbox.
- *   T2. A run usually outlives the request that started it, so these faults are also injected after
- *       the fault phase. Each ends by itself.
- *   T3. A system without workflows is not changed.
+ *   forced-refusals-are-consistent: A business error is forced only for a key that was never sent, and every later
+ *     request with that key receives it too, as it would from the callee's inbox.
+ *   workflow-faults-outlast-fault-phase: A run usually outlives the request that started it, so these faults are also
+ *     injected after the fault phase. Each ends by itself.
+ *   systems-without-workflows-are-unchanged: A system without workflows is not changed.
  */
 import {
   currentContext,

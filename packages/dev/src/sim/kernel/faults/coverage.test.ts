@@ -11,7 +11,7 @@ test('a fault is attributed to the edge, process or database that it affected', 
   assert.deepEqual(parseFaultTargets('clock-skew:db:bank'), ['db:bank'])
 })
 
-test('O1: a fault that was never injected into a target has a count of zero', () => {
+test('every-fault-target-is-listed: a fault that was never injected into a target has a count of zero', () => {
   const coverage = computeCoverage({
     fired: ['request-loss:a>b#0', 'request-loss:a>b#1'],
     edges: ['a>b', 'b>a'],
@@ -35,7 +35,7 @@ test('O1: a fault that was never injected into a target has a count of zero', ()
   ])
 })
 
-test('O2: a fault between two instances counts for the edge between their services', () => {
+test('link-faults-count-per-edge: a fault between two instances counts for the edge between their services', () => {
   const coverage = computeCoverage({
     fired: ['request-loss:a-1>b-2#0', 'partition:a-2|b-1#0', 'crash:b-2#0'],
     edges: ['a>b'],

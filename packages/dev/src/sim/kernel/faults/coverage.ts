@@ -5,10 +5,10 @@
  * gaps.
  *
  * Invariants:
- *   O1. Every possible target is listed, with a zero for each kind of fault that was never injected
- *       into it.
- *   O2. A fault on a message or link between two instances counts for the edge between their
- *       services.
+ *   every-fault-target-is-listed: Every possible target is listed, with a zero for each kind of fault that was never
+ *     injected into it.
+ *   link-faults-count-per-edge: A fault on a message or link between two instances counts for the edge between their
+ *     services.
  */
 import type { FaultKind } from './fault.ts'
 

@@ -6,14 +6,13 @@
  * strength, because one fault can mask another.
  *
  * Invariants:
- *   F1. Whether a fault is injected depends only on the seed and the fault's name. Excluding one
- *       fault with `only` does not change any other.
- *   F2. No fault is injected before `begin` or after `heal`, except clock skew, which lasts for the
- *       whole run. `resume` opens another window after skipped time. Faults that are directed at a
- *       workflow's step or a job's commit are injected whenever it is reached, and so is a planned crash
- *       during a first start.
- *   F3. The names of a window's faults do not depend on how much happened before it, so shrinking can
- *       remove earlier faults without moving later ones.
+ *   faults-are-independent: Whether a fault is injected depends only on the seed and the fault's name. Excluding one
+ *     fault with `only` does not change any other.
+ *   faults-stay-in-their-window: No fault is injected before `begin` or after `heal`, except clock skew, which lasts
+ *     for the whole run. `resume` opens another window after skipped time. Faults that are directed at a workflow's
+ *     step or a job's commit are injected whenever it is reached, and so is a planned crash during a first start.
+ *   fault-names-are-stable: The names of a window's faults do not depend on how much happened before it, so shrinking
+ *     can remove earlier faults without moving later ones.
  *
  * Based on Groce et al., Swarm Testing (ISSTA 2012). The fault and recovery phases follow
  * TigerBeetle.
@@ -196,7 +195,7 @@ export class Faults {
     this.#isActive = true
   }
 
-  /** The lowest ordinal that a message, statement or other injection point may have now (F3). */
+  /** The lowest ordinal that a message, statement or other injection point may have now (fault-names-are-stable). */
   get firstOrdinal(): number {
     return this.#firstOrdinal
   }

@@ -3,9 +3,9 @@
  * receives its writes. As in a container, the layer is lost when the process ends.
  *
  * Invariants:
- *   D1. A program never changes a file of the host.
- *   D2. An incarnation reads its own writes, and no other incarnation does.
- *   D3. The names and times of the files that a program creates depend only on the seed.
+ *   host-files-are-never-changed: A program never changes a file of the host.
+ *   writes-are-private-to-incarnation: An incarnation reads its own writes, and no other incarnation does.
+ *   file-metadata-is-deterministic: The names and times of the files that a program creates depend only on the seed.
  */
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -67,7 +67,10 @@ export class PrivateDisk {
     this.#changedMs.set(realPath, nowMs)
   }
 
-  /** Replaces the times and the inode of a private file, which would differ between runs (D3). */
+  /**
+   * Replaces the times and the inode of a private file, which would differ between runs
+   * (file-metadata-is-deterministic).
+   */
   hideHostState(realPath: string, stats: unknown): void {
     if (!(stats instanceof fs.Stats) || this.hideRoot(realPath) === realPath) return
     const ms = this.#changedMs.get(realPath) ?? EPOCH_MS

@@ -6,12 +6,12 @@
  * garbage collected with its incarnation (ADR 0070).
  *
  * Invariants:
- *   R1. Two incarnations share no module, except for Holdfast's own, native addons and those listed
- *       in `replacements.ts`.
- *   R2. A module is evaluated at most once for each incarnation, unless it throws or is deleted from
- *       `require.cache`.
- *   R3. Loading takes no simulated time and no real asynchronous work.
- *   R4. The entry is the main module, as if `node` had been started with it. No other module is.
+ *   incarnations-share-no-module: Two incarnations share no module, except for Holdfast's own, native addons and those
+ *     listed in `replacements.ts`.
+ *   modules-are-evaluated-once: A module is evaluated at most once for each incarnation, unless it throws or is deleted
+ *     from `require.cache`.
+ *   loading-takes-no-time: Loading takes no simulated time and no real asynchronous work.
+ *   entry-is-the-main-module: The entry is the main module, as if `node` had been started with it. No other module is.
  */
 import { createRequire, isBuiltin } from 'node:module'
 import { delimiter, dirname, resolve } from 'node:path'

@@ -7,10 +7,10 @@
  * simulated time stops until it is.
  *
  * Invariants:
- *   A1. The result of a wrapped function depends only on its arguments and on files that are never
- *       written.
- *   A2. The result arrives after `IO_DURATION_MS` of simulated time, however long the real work
- *       took.
+ *   wrapped-io-is-deterministic: The result of a wrapped function depends only on its arguments and on files that are
+ *     never written.
+ *   wrapped-io-takes-fixed-time: The result arrives after `IO_DURATION_MS` of simulated time, however long the real
+ *     work took.
  */
 import nodeCrypto from 'node:crypto'
 import nodeFs from 'node:fs'

@@ -6,8 +6,8 @@
  * a simulation.
  *
  * Invariants:
- *   G1. The function that `installGlobals` returns undoes every patch.
- *   G2. No patched function gives a simulated process a real clock, timer or random number.
+ *   every-patch-is-undone: The function that `installGlobals` returns undoes every patch.
+ *   no-real-clocks-or-randomness: No patched function gives a simulated process a real clock, timer or random number.
  *
  * Limitation: code that stored `Date` or `Date.now` in a variable before the simulation started
  * still has the real one. Running a seed twice reveals this, because the trace hashes differ.

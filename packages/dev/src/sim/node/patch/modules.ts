@@ -8,10 +8,10 @@
  * for unshared modules.
  *
  * Invariants:
- *   M1. A package in `node_modules` is loaded once, unless it is isolated. Holdfast's own modules
- *       are always loaded once.
- *   M2. An incarnation that requires a module late or repeatedly gets its own instance, regardless
- *       of which processes have started since.
+ *   shared-packages-load-once: A package in `node_modules` is loaded once, unless it is isolated. Holdfast's own
+ *     modules are always loaded once.
+ *   late-require-gets-own-instance: An incarnation that requires a module late or repeatedly gets its own instance,
+ *     regardless of which processes have started since.
  */
 import Module from 'node:module'
 import { pathToFileURL } from 'node:url'

@@ -3,7 +3,7 @@ import fs from 'node:fs'
 import { test } from 'node:test'
 import { smallWorld } from '../../../../../../test/support/small-world.ts'
 
-test('O3: output that a logger writes to the stdout and stderr descriptors appears in the trace', async () => {
+test('output-goes-to-the-trace: output that a logger writes to the stdout and stderr descriptors appears in the trace', async () => {
   const results: unknown[] = []
   const world = smallWorld({
     a: () => {
@@ -25,7 +25,7 @@ test('O3: output that a logger writes to the stdout and stderr descriptors appea
   assert.deepEqual(world.violations, [])
 })
 
-test('O2: a process that exits is restarted, and the simulator keeps running', async () => {
+test('exit-ends-only-simulated-process: a process that exits is restarted, and the simulator keeps running', async () => {
   let starts = 0
   const world = smallWorld({
     a: () => {
@@ -46,7 +46,7 @@ test('O2: a process that exits is restarted, and the simulator keeps running', a
   assert.deepEqual(world.violations, [])
 })
 
-test('O2: a workload that calls `process.exit` is reported with the source location', async () => {
+test('exit-ends-only-simulated-process: a workload that calls `process.exit` is reported with the source location', async () => {
   const world = smallWorld({ client: () => process.exit(0) })
 
   await world.run(1_000)

@@ -3,16 +3,16 @@
  * its own process.
  *
  * Invariants:
- *   O1. A program sees only the environment variables that its scenario gives it, and none of the
- *       host's.
- *   O2. `process.exit`, `process.abort` and a signal to the process's own ID end only the simulated
- *       process, whatever kind of code it runs.
- *   O3. A service's output goes only to the trace, even if its logger writes directly to the stdout
- *       or stderr descriptor.
- *   O4. A stack trace that a program reads is the same in every run and on every machine, because
- *       programs put stack traces in responses and logs.
- *   O5. As in a container, the host name is the name of the process, and all processes have the
- *       same ID.
+ *   host-environment-is-hidden: A program sees only the environment variables that its scenario gives it, and none of
+ *     the host's.
+ *   exit-ends-only-simulated-process: `process.exit`, `process.abort` and a signal to the process's own ID end only the
+ *     simulated process, whatever kind of code it runs.
+ *   output-goes-to-the-trace: A service's output goes only to the trace, even if its logger writes directly to the
+ *     stdout or stderr descriptor.
+ *   stack-traces-are-deterministic: A stack trace that a program reads is the same in every run and on every machine,
+ *     because programs put stack traces in responses and logs.
+ *   process-looks-like-a-container: As in a container, the host name is the name of the process, and all processes have
+ *     the same ID.
  */
 import nodeFs from 'node:fs'
 import nodeOs from 'node:os'
@@ -131,8 +131,8 @@ function wrapExit(
 }
 
 /**
- * As in a container, a simulated process is the only one that it can signal (O5). A program that
- * listens for the signal keeps running. Signal 0 only tests whether a process exists.
+ * As in a container, a simulated process is the only one that it can signal (process-looks-like-a-container). A program
+ * that listens for the signal keeps running. Signal 0 only tests whether a process exists.
  */
 function wrapKill(): unknown {
   const end = wrapExit('kill', ([, signal = 'SIGTERM']) => `process.pid, ${String(signal)}`)

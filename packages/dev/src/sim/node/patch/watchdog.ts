@@ -6,13 +6,13 @@
  * progress counter instead.
  *
  * Invariants:
- *   W1. A slow, overloaded or suspended machine causes no alarm: the limits are in CPU time, or in
- *       samples during which the process had nothing to run.
- *   W2. A simulated process may use `CPU_MS_MAX` without awaiting, and `LOADING_FACTOR` times as
- *       much while its modules load. All other code may use `BUSY_CPU_MS_MAX`.
- *   W3. A stalled wait rejects. If the thread never returns to the event loop, nothing can be
- *       rejected, so the stall is reported and the process exits with a non-zero status.
- *   W4. Nothing is watched outside of `withWatchdog`, or while a debugger can attach.
+ *   slow-machine-raises-no-alarm: A slow, overloaded or suspended machine causes no alarm: the limits are in CPU time,
+ *     or in samples during which the process had nothing to run.
+ *   cpu-without-awaiting-is-bounded: A simulated process may use `CPU_MS_MAX` without awaiting, and `LOADING_FACTOR`
+ *     times as much while its modules load. All other code may use `BUSY_CPU_MS_MAX`.
+ *   stalls-are-always-reported: A stalled wait rejects. If the thread never returns to the event loop, nothing can be
+ *     rejected, so the stall is reported and the process exits with a non-zero status.
+ *   watchdog-is-opt-in: Nothing is watched outside of `withWatchdog`, or while a debugger can attach.
  */
 import { closeSync, openSync, writeSync } from 'node:fs'
 import { url as inspectorUrl } from 'node:inspector'
@@ -67,7 +67,7 @@ let reportFatal = (error: HoldfastError): void => {
 }
 
 /**
- * Sets how a stall that ends the process is reported (W3). By default it is written to standard
+ * Sets how a stall that ends the process is reported (stalls-are-always-reported). By default it is written to standard
  * error.
  */
 export function onFatalStall(report: (error: HoldfastError) => void): void {

@@ -6,9 +6,10 @@
  * statements.
  *
  * Invariants:
- *   C1. Simulated time passes while a request is in flight, whoever has sent it.
- *   C2. Responses arrive in the async context of the request, so a job's callbacks stay in its process.
- *   C3. Nothing that a process of an earlier run sends reaches a later one.
+ *   time-passes-during-application-requests: Simulated time passes while a request is in flight, whoever has sent it.
+ *   responses-keep-their-async-context: Responses arrive in the async context of the request, so a job's callbacks stay
+ *     in its process.
+ *   earlier-runs-reach-nothing: Nothing that a process of an earlier run sends reaches a later one.
  */
 import { AsyncResource } from 'node:async_hooks'
 import type { Socket } from 'node:net'

@@ -6,9 +6,10 @@
  * stay installed. They have no effect on other sockets.
  *
  * Invariants:
- *   A1. While a test system is open, no startup message or statement is written to a real socket.
- *   A2. An address that has led to a test system never leads to a real server in this process, so a hook that runs
- *       after `stop` cannot change a real database.
+ *   real-sockets-get-no-statements: While a test system is open, no startup message or statement is written to a real
+ *     socket.
+ *   test-addresses-stay-simulated: An address that has led to a test system never leads to a real server in this
+ *     process, so a hook that runs after `stop` cannot change a real database.
  */
 import { Socket } from 'node:net'
 import nodeTls from 'node:tls'

@@ -18,7 +18,7 @@ function serveEcho(incarnation: Incarnation, log: string[]): void {
   })
 }
 
-test('K1: every way to connect reaches the registered protocol', async () => {
+test('socket-bytes-arrive-in-order: every way to connect reaches the registered protocol', async () => {
   const log: string[] = []
   await smallWorld({
     a: async (incarnation) => {
@@ -58,7 +58,7 @@ test('an idle timeout runs in simulated time and restarts with each write', asyn
   assert.deepEqual(firedMs, [61_000])
 })
 
-test("K3: a crash closes the simulator's end and runs none of the program's listeners", async () => {
+test("crashed-socket-emits-nothing: a crash closes the simulator's end and runs none of the program's listeners", async () => {
   const log: string[] = []
   const world = smallWorld({
     a: (incarnation) => {

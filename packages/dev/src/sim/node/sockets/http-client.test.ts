@@ -65,7 +65,7 @@ test('streamed bodies, `Expect` and HEAD work over one keep-alive connection', a
   assert.deepEqual([result, world.violations], [['b POST b one two', 'b PUT b ', true, ''], []])
 })
 
-test('H3: faults surface as the errors and timeouts of real sockets', async () => {
+test('error-codes-match-node: faults surface as the errors and timeouts of real sockets', async () => {
   const plan = ['connection-refused:a>b#0', 'connection-reset:a>b#1', 'response-loss:a>b#2']
   const { result } = await run(
     async () => {
@@ -84,7 +84,7 @@ test('H3: faults surface as the errors and timeouts of real sockets', async () =
   assert.deepEqual(result, ['ECONNREFUSED', 'ECONNRESET', 'timeout after 3000'])
 })
 
-test('H2: an abort reaches the server', async () => {
+test('closing-aborts-the-request: an abort reaches the server', async () => {
   const { result, world } = await run(async () =>
     finish(http.request('http://b/hang', { signal: AbortSignal.timeout(500) })),
   )
@@ -173,7 +173,7 @@ for (const [name, client, expected] of [
   })
 }
 
-test('K4: using the socket of another process is a violation', async () => {
+test('only-the-opener-writes: using the socket of another process is a violation', async () => {
   let socket: net.Socket | undefined
   const world = smallWorld({
     one: () => void (socket = net.connect(80, 'two')),

@@ -7,9 +7,9 @@
  * behind a load balancer.
  *
  * Invariants:
- *   H1. The requests of a connection are sent one at a time, in order.
- *   H2. Closing the socket aborts the request in flight.
- *   H3. A failure has the error code that it has in Node.js, because clients retry by code.
+ *   connection-sends-requests-in-order: The requests of a connection are sent one at a time, in order.
+ *   closing-aborts-the-request: Closing the socket aborts the request in flight.
+ *   error-codes-match-node: A failure has the error code that it has in Node.js, because clients retry by code.
  */
 import { STATUS_CODES } from 'node:http'
 import { isError, isHoldfastError, type WireResponse } from 'holdfast/internal'
@@ -108,7 +108,7 @@ export function listHeaders(method: string, response: WireResponse): readonly [s
   ]
 }
 
-/** Converts a failure of the simulated network to the error of a real socket (H3). */
+/** Converts a failure of the simulated network to the error of a real socket (error-codes-match-node). */
 export function toSystemError(error: unknown): Error {
   if (!isHoldfastError(error)) return isError(error) ? error : new Error(String(error))
   const detail = `(${error.message})`

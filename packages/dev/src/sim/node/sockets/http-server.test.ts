@@ -46,7 +46,7 @@ test('a chunked response arrives whole, with its headers and separate cookies', 
   })
 })
 
-test('R1: the request and response close once, whether or not the body was read', async () => {
+test('close-is-emitted-once: the request and response close once, whether or not the body was read', async () => {
   for (const readsBody of [true, false]) {
     const seen: string[] = []
     const server = serving((request, response) => {
@@ -67,7 +67,7 @@ for (const [when, respond] of Object.entries<(response: http.ServerResponse) => 
   'during a stream': (response) => response.write('data: 1\n\n'),
   'before a stream': (response) => setTimeout(() => response.writeHead(200), 1_000),
 })) {
-  test(`R1: the request and response close once if the caller disconnects ${when}`, async () => {
+  test(`close-is-emitted-once: the request and response close once if the caller disconnects ${when}`, async () => {
     const seen: string[] = []
     const server = serving((request, response) => {
       request.on('close', () => seen.push('request'))
@@ -81,7 +81,7 @@ for (const [when, respond] of Object.entries<(response: http.ServerResponse) => 
   })
 }
 
-test('R3: destroying the socket resets the connection, even in the middle of a body', async () => {
+test('early-close-resets-the-connection: destroying the socket resets the connection, even in the middle of a body', async () => {
   const server = serving((request, response) => {
     if (request.url === '/partial') response.writeHead(200, { 'content-length': 9 }).write('a')
     setTimeout(() => response.destroy(), 1)

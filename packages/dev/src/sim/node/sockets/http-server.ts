@@ -5,11 +5,12 @@
  * response is sent once it is complete.
  *
  * Invariants:
- *   R1. The request and the response emit `close` once, after the response or when the caller
- *       disconnects.
- *   R2. A request is in flight until the program responds, even if the caller has disconnected. The
- *       run then waits for the handler's work, and reports a handler that never finishes.
- *   R3. If the program closes the socket without a complete response, the connection is reset.
+ *   close-is-emitted-once: The request and the response emit `close` once, after the response or when the caller
+ *     disconnects.
+ *   request-lasts-until-response: A request is in flight until the program responds, even if the caller has
+ *     disconnected. The run then waits for the handler's work, and reports a handler that never finishes.
+ *   early-close-resets-the-connection: If the program closes the socket without a complete response, the connection is
+ *     reset.
  */
 import { createServer, type RequestListener, ServerResponse } from 'node:http'
 import { type Server, Socket } from 'node:net'
@@ -121,8 +122,8 @@ function createResponseParser(
 
 /**
  * Tells the program that the caller has disconnected. The socket stays open so that the response is
- * still observed (R2). The exception is a response that has started but not ended: it is a stream,
- * and programs do not end a stream after the caller has disconnected.
+ * still observed (request-lasts-until-response). The exception is a response that has started but not ended: it is a
+ * stream, and programs do not end a stream after the caller has disconnected.
  */
 function notifyDisconnect(socket: Socket): void {
   const response: unknown = Reflect.get(socket, '_httpMessage')

@@ -5,11 +5,12 @@
  * methods that would reach the operating system are replaced, on the instance.
  *
  * Invariants:
- *   K1. Bytes arrive in order and take no simulated time. The protocol that serves the connection
- *       adds latency and faults to each of its messages.
- *   K2. The socket's events run in the async context that opened it, and never inside a write.
- *   K3. After a crash the socket emits nothing, and the simulator's end is closed at once.
- *   K4. Only the process that opened a socket writes to it.
+ *   socket-bytes-arrive-in-order: Bytes arrive in order and take no simulated time. The protocol that serves the
+ *     connection adds latency and faults to each of its messages.
+ *   socket-events-keep-their-context: The socket's events run in the async context that opened it, and never inside a
+ *     write.
+ *   crashed-socket-emits-nothing: After a crash the socket emits nothing, and the simulator's end is closed at once.
+ *   only-the-opener-writes: Only the process that opened a socket writes to it.
  */
 import { AsyncResource } from 'node:async_hooks'
 import type { AddressInfo, Socket } from 'node:net'
@@ -179,8 +180,8 @@ export class SocketLink implements SocketPeer {
 
 /**
  * Frees the HTTP parser of a dead process's socket. Node.js does that on `close`, which is never
- * emitted (K3), and the parser would keep all of the process's memory alive. It waits until the
- * process's remaining callbacks have run, because they may still use the parser.
+ * emitted (crashed-socket-emits-nothing), and the parser would keep all of the process's memory alive. It waits until
+ * the process's remaining callbacks have run, because they may still use the parser.
  */
 async function closeParser(socket: Socket): Promise<void> {
   await yieldToEventLoop()

@@ -5,9 +5,9 @@
  * time can be skipped as soon as nothing is due.
  *
  * Invariants:
- *   B1. A skip never passes a delayed event, a retry, a timer of a workflow or a job, or an
- *       application's timeout, unless that only polls (`patch/timers.ts`).
- *   B2. In one `advance`, the first `SLOTS_MAX` slots of each schedule run on time.
+ *   skips-never-pass-background-work: A skip never passes a delayed event, a retry, a timer of a workflow or a job, or
+ *     an application's timeout, unless that only polls (`patch/timers.ts`).
+ *   first-slots-run-on-time: In one `advance`, the first `SLOTS_MAX` slots of each schedule run on time.
  */
 import {
   jobOperation,

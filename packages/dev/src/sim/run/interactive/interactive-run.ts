@@ -2,9 +2,9 @@
  * A run without faults that a test drives step by step (ADR 0067).
  *
  * Invariants:
- *   T1. Simulated time passes, and the globals are patched, only while a task is pending.
- *   T2. A task that ends after a handler or stub has failed rejects with that failure. Each failure
- *       is thrown once.
+ *   time-passes-only-during-tasks: Simulated time passes, and the globals are patched, only while a task is pending.
+ *   tasks-report-handler-failures: A task that ends after a handler or stub has failed rejects with that failure. Each
+ *     failure is thrown once.
  */
 import {
   createGateway,

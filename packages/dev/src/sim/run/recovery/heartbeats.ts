@@ -5,9 +5,9 @@
  * like a crash to the relay, which would then deliver the awaited events in crash-recovery mode.
  *
  * Invariants:
- *   H1. A timestamp is moved only if a process has advanced it since faults were last injected,
- *       and only by the skipped time. The lease of a holder that has crashed or stopped renewing
- *       therefore expires.
+ *   skips-move-only-live-heartbeats: A timestamp is moved only if a process has advanced it since faults were last
+ *     injected, and only by the skipped time. The lease of a holder that has crashed or stopped renewing therefore
+ *     expires.
  */
 import { CORE_HEARTBEATS, ALL_TABLES } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'

@@ -6,11 +6,11 @@
  * clock, such as the age of a cache entry or an inbox row, is therefore what it would have been.
  *
  * Invariants:
- *   I1. Time is skipped only while faults are healed, no work is due and nothing is in flight.
- *   I2. A skip never passes a one-shot timer, whether it is stored in a database or was set by the
- *       workload, a stub or a program. These fire on time and in order.
- *   I3. The system is simulated in full for `SETTLE_US` before a skip and `LEAD_US` after it. The
- *       exception is a job's short sleep, of which one attempt can have thousands.
+ *   only-idle-time-is-skipped: Time is skipped only while faults are healed, no work is due and nothing is in flight.
+ *   skips-never-pass-timers: A skip never passes a one-shot timer, whether it is stored in a database or was set by the
+ *     workload, a stub or a program. These fire on time and in order.
+ *   system-settles-around-skips: The system is simulated in full for `SETTLE_US` before a skip and `LEAD_US` after it.
+ *     The exception is a job's short sleep, of which one attempt can have thousands.
  *
  * The rejected alternatives are in ADR 0041.
  */

@@ -3,10 +3,10 @@
  * skipped, or the system has used up its time.
  *
  * Invariants:
- *   R1. Waiting for a timer does not use up `recoveryTimeout`, which counts from when the system
- *       last had nothing else to do. Neither does a running job, which has its own `timeout`.
- *   R2. Recovery is bounded. All recovery phases of a run share one event budget, and after the workload
- *       has finished, at most `maxTimerWaits` waits may fail to reduce the number of durable timers.
+ *   timer-waits-spare-recovery-timeout: Waiting for a timer does not use up `recoveryTimeout`, which counts from when
+ *     the system last had nothing else to do. Neither does a running job, which has its own `timeout`.
+ *   recovery-is-bounded: Recovery is bounded. All recovery phases of a run share one event budget, and after the
+ *     workload has finished, at most `maxTimerWaits` waits may fail to reduce the number of durable timers.
  */
 import { durationMs } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
@@ -81,7 +81,10 @@ export class Recovery {
       durationMs(options.recoveryTimeout ?? DEFAULT_DURATIONS.recoveryTimeout) * 1_000
   }
 
-  /** The time at which the current phase times out. It moves while the system waits (R1). */
+  /**
+   * The time at which the current phase times out. It moves while the system waits
+   * (timer-waits-spare-recovery-timeout).
+   */
   get deadlineUs(): number {
     return this.#deadlineUs
   }

@@ -7,8 +7,10 @@
  *   3. The difference disappears when all runs go on to the same time, at which each schedule has run again.
  *
  * Invariants:
- *   S1. A verdict depends only on the flow and the disturbance, so any process can produce it.
- *   S2. A run that has nothing to be compared with is reported as not judged, and never as passed.
+ *   sweep-verdicts-are-reproducible: A verdict depends only on the flow and the disturbance, so any process can produce
+ *     it.
+ *   unjudged-runs-never-pass: A run that has nothing to be compared with is reported as not judged, and never as
+ *     passed.
  */
 import { type Difference, formatDifferences, formatValue } from '../../checks/data/compare.ts'
 import { namesIssuedValue } from '../../checks/data/names.ts'
@@ -291,7 +293,7 @@ export class FlowSweep {
     return failed(disturbance.description, describeDifference(disturbance, actual, closest))
   }
 
-  /** Returns the reason why a difference says nothing about correctness (S2). */
+  /** Returns the reason why a difference says nothing about correctness (unjudged-runs-never-pass). */
   async #findExcuse(
     { kind, call }: Disturbance,
     actual: Played,

@@ -2,8 +2,9 @@
  * Follows one run of a sweep: it numbers the places, disturbs one of them, and records commits and vendor calls.
  *
  * Invariants:
- *   O1. Observing does not depend on the disturbance, so two runs are identical up to the disturbed place.
- *   O2. At most one place is disturbed.
+ *   observing-ignores-the-disturbance: Observing does not depend on the disturbance, so two runs are identical up to
+ *     the disturbed place.
+ *   one-disturbance-per-run: At most one place is disturbed.
  */
 import {
   currentContext,
@@ -394,7 +395,7 @@ export class SweepObserver implements RunObserver {
     return place
   }
 
-  /** Returns the fault if this is its place (O2). */
+  /** Returns the fault if this is its place (one-disturbance-per-run). */
   #take(place: Place): PlaceFault | undefined {
     if (this.paused !== undefined && place.phase !== 'request') {
       this.#held = new Promise((resolve) => this.paused?.push(resolve))

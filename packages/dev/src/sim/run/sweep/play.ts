@@ -2,9 +2,9 @@
  * Plays one run of a sweep: the beginning of a flow, then some of its recorded requests, and then every timer.
  *
  * Invariants:
- *   P1. Runs with one seed are identical until their plans differ. So a request that one run has recorded has valid
- *       IDs and credentials in the others.
- *   P2. Every wait is bounded.
+ *   runs-match-until-plans-differ: Runs with one seed are identical until their plans differ. So a request that one run
+ *     has recorded has valid IDs and credentials in the others.
+ *   sweep-waits-are-bounded: Every wait is bounded.
  */
 import type { System } from 'holdfast/internal'
 import { formatValue } from '../../checks/data/compare.ts'

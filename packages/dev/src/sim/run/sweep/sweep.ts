@@ -5,7 +5,8 @@
  * last word on every run that PGlite has failed or could not emulate.
  *
  * Invariants:
- *   W1. The findings do not depend on the number of processes or on their speed, unless time runs out.
+ *   findings-ignore-process-count: The findings do not depend on the number of processes or on their speed, unless time
+ *     runs out.
  */
 import { HoldfastError } from 'holdfast/internal'
 import { chooseEngine } from '../../database/lockstep/programs.ts'

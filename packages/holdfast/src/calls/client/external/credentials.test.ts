@@ -30,14 +30,14 @@ async function provider(source?: CredentialsSource) {
   return { ...client, state, callMany }
 }
 
-test('K1: concurrent calls share one token', async () => {
+test('one-credential-renewal-at-once: concurrent calls share one token', async () => {
   const { callMany, state } = await provider()
 
   assert.deepEqual(await callMany(3), ['ok', 'ok', 'ok'])
   assert.equal(state.issued, 1)
 })
 
-test('K2: a token is reused, and renewed shortly before it expires', async () => {
+test('expired-credentials-are-never-used: a token is reused, and renewed shortly before it expires', async () => {
   const { callMany, state, world, sent } = await provider()
   await callMany(1)
 
@@ -49,7 +49,7 @@ test('K2: a token is reused, and renewed shortly before it expires', async () =>
   assert.deepEqual([state.issued, sent.length], [2, 3])
 })
 
-test('K3: after a 401, concurrent commands without a key share one renewal and succeed', async () => {
+test('one-resend-after-401: after a 401, concurrent commands without a key share one renewal and succeed', async () => {
   const { callMany, state } = await provider()
   await callMany(1)
   state.valid = 'revoked'
@@ -58,7 +58,7 @@ test('K3: after a 401, concurrent commands without a key share one renewal and s
   assert.equal(state.issued, 2)
 })
 
-test('K3, K4: a provider that rejects every token causes one renewal', async () => {
+test('one-resend-after-401, renewals-are-rate-limited: a provider that rejects every token causes one renewal', async () => {
   const { callMany, state, sent } = await provider()
   state.rejectsAll = true
 
@@ -69,7 +69,7 @@ test('K3, K4: a provider that rejects every token causes one renewal', async () 
   )
 })
 
-test('K1: a source that hangs fails the call without effect, and is invoked again later', async () => {
+test('one-credential-renewal-at-once: a source that hangs fails the call without effect, and is invoked again later', async () => {
   let count = 0
   const { callMany, state, world } = await provider(async () =>
     (count += 1) === 1 ? new Promise(() => {}) : { headers: { Authorization: 'Bearer fixed' } },
@@ -81,7 +81,7 @@ test('K1: a source that hangs fails the call without effect, and is invoked agai
   assert.deepEqual(await callMany(1), ['ok'])
 })
 
-test('K5: no error contains a secret', async () => {
+test('errors-contain-no-credentials: no error contains a secret', async () => {
   const sources: readonly [CredentialsSource, RegExp][] = [
     [() => Promise.reject(new TypeError('hunter2')), /threw TypeError/],
     [() => ({ headers: { authorization: 'hunter2\n' } }), /valid values/],

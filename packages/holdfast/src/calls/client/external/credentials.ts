@@ -2,15 +2,15 @@
  * Adds credentials to the requests to an external service, and renews those that expire.
  *
  * Invariants:
- *   K1. A process runs at most one invocation of a source at a time. It ends within the deadline of
- *       the edge that started it, and does not depend on the call that started it.
- *   K2. Credentials are not used after they expire.
- *   K3. An attempt sends its request again at most once, after a 401 and with new credentials. A 401
- *       means that the request was not applied (RFC 9110, section 15.5.2), so this is safe for any
- *       command.
- *   K4. A service that rejects all credentials causes one renewal per `RENEWAL_INTERVAL_MS`, and not
- *       one per call.
- *   K5. No error contains credentials, or anything that a source threw other than a `HoldfastError`.
+ *   one-credential-renewal-at-once: A process runs at most one invocation of a source at a time. It ends within the
+ *     deadline of the edge that started it, and does not depend on the call that started it.
+ *   expired-credentials-are-never-used: Credentials are not used after they expire.
+ *   one-resend-after-401: An attempt sends its request again at most once, after a 401 and with new credentials. A 401
+ *     means that the request was not applied (RFC 9110, section 15.5.2), so this is safe for any command.
+ *   renewals-are-rate-limited: A service that rejects all credentials causes one renewal per `RENEWAL_INTERVAL_MS`, and
+ *     not one per call.
+ *   errors-contain-no-credentials: No error contains credentials, or anything that a source threw other than a
+ *     `HoldfastError`.
  */
 import { assert } from '../../../core/base/errors/assert.ts'
 import { HoldfastError, isHoldfastError } from '../../../core/base/errors/error.ts'

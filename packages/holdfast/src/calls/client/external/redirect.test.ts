@@ -23,7 +23,7 @@ for (const status of [301, 302, 303, 307, 308]) {
 }
 
 for (const status of [307, 308]) {
-  test(`R2: a ${status} repeats a command with its body, key and credentials`, async () => {
+  test(`only-unprocessed-requests-are-resent: a ${status} repeats a command with its body, key and credentials`, async () => {
     const { outcome, sent } = await externalService(redirect(status, 'http://api:1/next'), ok)
 
     assert.equal((await outcome(apiEdge.charge, {})).kind, 'ok')
@@ -49,7 +49,7 @@ for (const [status, operation] of [
   [302, apiEdge.charge],
   [303, apiEdge.notify],
 ] as const) {
-  test(`R3: a ${status} for '${operation.operation.name}' is not followed, and its effect is unknown`, async () => {
+  test(`redirected-command-may-have-run: a ${status} for '${operation.operation.name}' is not followed, and its effect is unknown`, async () => {
     const { outcome, sent } = await externalService(redirect(status), ok)
 
     const result = await outcome<typeof operation.operation>(operation, {})
@@ -68,7 +68,7 @@ for (const [name, second] of Object.entries({
   'a 503': respond(503),
   'a 307 to another origin': redirect(307, 'http://other/'),
 })) {
-  test(`R3: ${name} after a 303 is unknown, and an unkeyed command is not repeated`, async () => {
+  test(`redirected-command-may-have-run: ${name} after a 303 is unknown, and an unkeyed command is not repeated`, async () => {
     const { outcome, sent } = await externalService(redirect(303), second)
 
     assert.equal((await outcome(apiEdge.unkeyed, {})).kind, 'unknown')
@@ -76,7 +76,7 @@ for (const [name, second] of Object.entries({
   })
 }
 
-test('R3: a mapped status after a 303 is not a business error of the command', async () => {
+test('redirected-command-may-have-run: a mapped status after a 303 is not a business error of the command', async () => {
   const { outcome } = await externalService(redirect(303), respond(404), notSent)
 
   assert.equal((await outcome(apiEdge.charge, {})).kind, 'unknown')
@@ -92,7 +92,7 @@ for (const location of [
   'http://[',
   '',
 ]) {
-  test(`R1: a redirect to '${location}' is not followed`, async () => {
+  test(`redirects-stay-on-origin: a redirect to '${location}' is not followed`, async () => {
     const { outcome, sent } = await externalService(redirect(307, location), ok)
 
     const result = await outcome(apiEdge.charge, {})
@@ -103,7 +103,7 @@ for (const location of [
   })
 }
 
-test('R1: HTTPS is not downgraded', async () => {
+test('redirects-stay-on-origin: HTTPS is not downgraded', async () => {
   const world = new ManualWorld()
   const origins: string[] = []
   const send = async (origin: string) => {

@@ -2,11 +2,12 @@
  * Follows the redirects of an external service, within one attempt and its deadline.
  *
  * Invariants:
- *   R1. Every request goes to the configured origin. Credentials, idempotency keys and bodies
- *       therefore never reach another host, and HTTPS is never downgraded.
- *   R2. A request is sent again only after a 307 or 308, which say that it was not processed.
- *   R3. After a 301, 302 or 303 a command may have run, so any later failure has the effect
- *       `unknown`.
+ *   redirects-stay-on-origin: Every request goes to the configured origin. Credentials, idempotency keys and bodies
+ *     therefore never reach another host, and HTTPS is never downgraded.
+ *   only-unprocessed-requests-are-resent: A request is sent again only after a 307 or 308, which say that it was not
+ *     processed.
+ *   redirected-command-may-have-run: After a 301, 302 or 303 a command may have run, so any later failure has the
+ *     effect `unknown`.
  *
  * Source: RFC 9110, section 15.4.
  *

@@ -110,7 +110,7 @@ test("fields and the key go in the provider's headers, and the key is not sent t
   assert.deepEqual([decoded?.input, decoded?.idempotencyKey], [{ id: 'x', ids: [1, 2] }, 'k1'])
 })
 
-test('A3: a value that would change the meaning of the request is not sent', async () => {
+test('ambiguous-values-are-rejected: a value that would change the meaning of the request is not sent', async () => {
   const cases: readonly [Route, Input, RegExp][] = [
     [form, { labels: { 'a][b': 'c' } }, /labels\.a]\[b: .* brackets/],
     [form, { words: [] }, /words: .* empty array/],

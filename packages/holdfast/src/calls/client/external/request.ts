@@ -5,11 +5,11 @@
  * and transforms are applied, and undeclared fields are removed.
  *
  * Invariants:
- *   A1. Each field of the input is sent in one place: the path, a header, the query string or the
- *       body.
- *   A2. A path parameter never changes which route is requested.
- *   A3. A value that has no unambiguous encoding is rejected before anything is sent, with an error
- *       that names the field.
+ *   fields-are-sent-once: Each field of the input is sent in one place: the path, a header, the query string or the
+ *     body.
+ *   parameters-never-change-the-route: A path parameter never changes which route is requested.
+ *   ambiguous-values-are-rejected: A value that has no unambiguous encoding is rejected before anything is sent, with
+ *     an error that names the field.
  */
 import { ROUTE_PARAMETER } from '../../model/external-route.ts'
 import { isPlainObject } from '../../../core/model/serialization/shape.ts'

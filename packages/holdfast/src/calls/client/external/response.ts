@@ -2,12 +2,12 @@
  * Interprets the response of an external service as a result, a business error or a failure.
  *
  * Invariants:
- *   E1. A response is a business error only if the contract declares it and its schema accepts the
- *       body.
- *   E2. For a command without an output, any 2xx that is not a business error is a success,
- *       whatever its body.
- *   E3. A failure carries the response in `error.response`. The error's `detail` and `fix` are
- *       forwarded to our own callers, so they contain no values from the body.
+ *   only-declared-business-errors: A response is a business error only if the contract declares it and its schema
+ *     accepts the body.
+ *   outputless-command-ignores-the-body: For a command without an output, any 2xx that is not a business error is a
+ *     success, whatever its body.
+ *   external-bodies-are-not-forwarded: A failure carries the response in `error.response`. The error's `detail` and
+ *     `fix` are forwarded to our own callers, so they contain no values from the body.
  */
 import { assert } from '../../../core/base/errors/assert.ts'
 import type { Code } from '../../../core/base/errors/code.ts'
@@ -156,7 +156,7 @@ async function parseSuccess(received: Received): Promise<CallResult> {
   return fail(received, 'HF_RESPONSE_INVALID', {
     detail: `the body does not match the output schema at ${describePaths(validation.issues)}`,
     // The schema's messages go in `cause` instead of `detail`, because some schema libraries quote
-    // the value in them (E3).
+    // the value in them (external-bodies-are-not-forwarded).
     cause: validation.cause ?? new Error(describeIssues(validation.issues)),
   })
 }

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { jitter } from './jitter.ts'
 
-test('D1: a jittered duration stays within its range and covers all of it', () => {
+test('jitter-stays-within-ratio: a jittered duration stays within its range and covers all of it', () => {
   const unit = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
   fc.assert(
     fc.property(fc.nat({ max: 60_000 }), unit, unit, (ms, ratio, roll) => {

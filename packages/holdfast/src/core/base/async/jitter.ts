@@ -6,7 +6,7 @@
  * deterministic: the same events and random numbers produce the same decisions.
  *
  * Invariants:
- *   D1. (1 − ratio) · ms ≤ jitter < (1 + ratio) · ms.
+ *   jitter-stays-within-ratio: (1 − ratio) · ms ≤ jitter < (1 + ratio) · ms.
  */
 
 /** Returns a random number in [0, 1), for example `() => world.random.float()`. */

@@ -11,7 +11,7 @@ function createTimers() {
   return { pending, after }
 }
 
-test('M1: any number of signals before a wait end that wait and no later one', async () => {
+test('signal-is-never-lost: any number of signals before a wait end that wait and no later one', async () => {
   const { pending, after } = createTimers()
   const wakeup = new Wakeup()
   wakeup.signal()

@@ -3,8 +3,8 @@
  * one.
  *
  * Invariants:
- *   M1. A signal is never lost. If no wait is in progress, it ends the next wait immediately.
- *   M2. There is at most one waiter at a time.
+ *   signal-is-never-lost: A signal is never lost. If no wait is in progress, it ends the next wait immediately.
+ *   wakeup-has-one-waiter: There is at most one waiter at a time.
  */
 import { assert } from '../errors/assert.ts'
 import type { Timers } from '../world/world.ts'

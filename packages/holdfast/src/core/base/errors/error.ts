@@ -2,10 +2,10 @@
  * `HoldfastError`, the error type for environmental failures. Each error has a code and an effect.
  *
  * Invariants:
- *   E1. `effect` is 'none' only if the operation definitely had no effect. Otherwise it is
- *       'unknown'.
- *   E2. `message` says what happened and `fix` says how to fix it. Neither contains a secret or a
- *       stack trace.
+ *   effect-none-is-certain: `effect` is 'none' only if the operation definitely had no effect. Otherwise it is
+ *     'unknown'.
+ *   errors-explain-without-secrets: `message` says what happened and `fix` says how to fix it. Neither contains a
+ *     secret or a stack trace.
  */
 import { isError } from './is-error.ts'
 import { catalog } from './catalog.ts'

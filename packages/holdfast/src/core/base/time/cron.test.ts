@@ -44,7 +44,7 @@ const CASES: readonly (readonly [keyof typeof TRANSITIONS, string, readonly numb
 ]
 
 for (const [transition, expression, expected] of CASES) {
-  test(`N1: '${expression}' has the same slots from any starting time in ${transition}`, () => {
+  test(`slots-are-fixed-instants: '${expression}' has the same slots from any starting time in ${transition}`, () => {
     const [zone, instant] = TRANSITIONS[transition]
     const slots = new CronSlots('test', expression, zone)
 
@@ -65,7 +65,7 @@ test('zones with half-hour and quarter-hour offsets shift the slots', () => {
   assert.equal(next('0 0 29 2 *', 'Europe/London'), at('2028-02-29T00:00Z'))
 })
 
-test('N2: the most recent slots are found after an outage of ten years', () => {
+test('slot-search-is-logarithmic: the most recent slots are found after an outage of ten years', () => {
   const slots = new CronSlots('test', '* * * * * *', 'UTC')
   const [first, now] = [at('2026-01-01T00:00Z'), at('2036-01-01T00:00Z')]
 

@@ -27,7 +27,7 @@ test('a deadline counts down on the monotonic clock and stops at zero', () => {
   assert.equal(deadline.hasPassed(), true)
 })
 
-test('D1: a derived deadline is never later than its parent', () => {
+test('derived-deadline-is-never-later: a derived deadline is never later than its parent', () => {
   const ms = fc.integer({ min: 0, max: 100_000 })
   fc.assert(
     fc.property(ms, ms, (outer, own) => {

@@ -5,8 +5,8 @@
  * time. Each hop converts it to a local deadline and passes a smaller remainder to the next hop.
  *
  * Invariants:
- *   D1. A derived deadline is never later than its parent.
- *   D2. The wall clock is never used.
+ *   derived-deadline-is-never-later: A derived deadline is never later than its parent.
+ *   deadlines-ignore-the-wall-clock: The wall clock is never used.
  *
  * Source: gRPC's relative deadlines. Finagle's absolute deadlines were rejected (ADR 0015).
  */

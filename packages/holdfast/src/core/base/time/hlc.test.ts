@@ -19,7 +19,7 @@ function wall(ms: number): { ms: number; wallMs: () => number } {
   return clock
 }
 
-test('H1, H2: effects have later timestamps than their causes, however three wall clocks drift', () => {
+test('timestamps-increase, receive-exceeds-received-timestamp: effects have later timestamps than their causes, however three wall clocks drift', () => {
   const moves = fc.array(
     fc.record({
       who: fc.nat({ max: 2 }),
@@ -48,7 +48,7 @@ test('H1, H2: effects have later timestamps than their causes, however three wal
   )
 })
 
-test('H3: a timestamp one hour ahead is rejected and does not advance the clock', () => {
+test('clock-drift-is-bounded: a timestamp one hour ahead is rejected and does not advance the clock', () => {
   const clock = new HybridClock(wall(1_000_000))
 
   assert.throws(
@@ -58,7 +58,7 @@ test('H3: a timestamp one hour ahead is rejected and does not advance the clock'
   assert.deepEqual(clock.tick(), { ms: 1_000_000, count: 0 })
 })
 
-test('H3: a clock that was an hour ahead is accepted again as soon as it is corrected', () => {
+test('clock-drift-is-bounded: a clock that was an hour ahead is accepted again as soon as it is corrected', () => {
   const [broken, other] = [wall(1_000_000), wall(1_000_000)]
   const clock = new HybridClock(broken)
   const listener = new HybridClock(other)
@@ -72,7 +72,7 @@ test('H3: a clock that was an hour ahead is accepted again as soon as it is corr
   assert.ok(compareHlc(listener.receive(timestamp), timestamp) > 0)
 })
 
-test('H1: the counter overflows into the next millisecond', () => {
+test('timestamps-increase: the counter overflows into the next millisecond', () => {
   const clock = new HybridClock(wall(5))
   clock.receive({ ms: 5, count: 0xfffe })
 

@@ -10,13 +10,12 @@
  * No clock can order concurrent writes.
  *
  * Invariants:
- *   H1. Each timestamp from `tick` or `receive` is greater than all earlier ones, unless the wall
- *       clock was set back by more than `driftMsMax`.
- *   H2. The result of `receive` is greater than the received timestamp.
- *   H3. A timestamp is at most `driftMsMax` ahead of the wall clock. Received timestamps further
- *       ahead are rejected, so that one faulty clock cannot advance all others. A faulty clock
- *       resets once it is corrected, because peers would otherwise keep rejecting it until real
- *       time caught up.
+ *   timestamps-increase: Each timestamp from `tick` or `receive` is greater than all earlier ones, unless the wall
+ *     clock was set back by more than `driftMsMax`.
+ *   receive-exceeds-received-timestamp: The result of `receive` is greater than the received timestamp.
+ *   clock-drift-is-bounded: A timestamp is at most `driftMsMax` ahead of the wall clock. Received timestamps further
+ *     ahead are rejected, so that one faulty clock cannot advance all others. A faulty clock resets once it is
+ *     corrected, because peers would otherwise keep rejecting it until real time caught up.
  *
  * Source: Kulkarni, Demirbas et al., "Logical Physical Clocks" (OPODIS 2014). The rejection follows
  * CockroachDB's `hlc.UpdateAndCheckMaxOffset`.

@@ -2,9 +2,9 @@
  * The times at which a schedule is due, which are called slots. Nothing here reads a clock.
  *
  * Invariants:
- *   N1. The slots of a schedule are one fixed set of instants: `nextAfter` returns the first one
- *       after its argument, wherever the search starts.
- *   N2. The work to find the most recent slots grows with the logarithm of the period searched.
+ *   slots-are-fixed-instants: The slots of a schedule are one fixed set of instants: `nextAfter` returns the first one
+ *     after its argument, wherever the search starts.
+ *   slot-search-is-logarithmic: The work to find the most recent slots grows with the logarithm of the period searched.
  */
 import { HoldfastError } from '../errors/error.ts'
 

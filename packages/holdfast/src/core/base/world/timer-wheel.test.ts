@@ -69,7 +69,7 @@ const move: fc.Arbitrary<Move> = fc.oneof(
   fc.record({ do: fc.constantFrom('advance' as const, 'stall' as const), ms: delay }),
 )
 
-test('W1, W2, W3, W4: timers fire once, in order, at most 1 ms late, and keep the process alive while pending', () => {
+test('timers fire once, in order, at most 1 ms late, and keep the process alive while pending', () => {
   fc.assert(fc.property(fc.array(move, { maxLength: 60 }), play), { numRuns: 400, seed: 11 })
 })
 
@@ -92,7 +92,10 @@ function play(moves: readonly Move[]): void {
     const dueMs = host.nowMs + delayMs
     planned.push({ id, dueMs })
     const run = (): void => {
-      assert.ok(host.nowMs >= dueMs, `W1: ${id} ran ${dueMs - host.nowMs} ms early`)
+      assert.ok(
+        host.nowMs >= dueMs,
+        `timers-run-once-never-early: ${id} ran ${dueMs - host.nowMs} ms early`,
+      )
       ran.push(id)
     }
     if (id % 2 === 0) return void cancels.push(host.wheel.after(delayMs, run))
@@ -118,7 +121,10 @@ function play(moves: readonly Move[]): void {
     assert.equal(host.wheel.pending, planned.length)
     assert.equal(host.keepsAlive, planned.length > 0)
     const firstMs = Math.min(...planned.map(({ dueMs }) => dueMs))
-    assert.ok(host.atMs <= Math.max(host.nowMs, firstMs) + 1, 'W3: the host timer is set too late')
+    assert.ok(
+      host.atMs <= Math.max(host.nowMs, firstMs) + 1,
+      'host-timer-is-never-late: the host timer is set too late',
+    )
   }
 }
 
@@ -147,7 +153,7 @@ test('setting a timer later than the host timer does not read the clock', () => 
   assert.equal(readings, before)
 })
 
-test('W2: a timer set by a callback runs after the timers that were already due', () => {
+test('timers-run-in-order: a timer set by a callback runs after the timers that were already due', () => {
   const host = new FakeHost()
   const ran: string[] = []
   host.wheel.after(5, () => {
@@ -161,7 +167,7 @@ test('W2: a timer set by a callback runs after the timers that were already due'
   assert.deepEqual(ran, ['first', 'second', 'set by the first'])
 })
 
-test('W1: a timer canceled by another timer of the same millisecond does not run', () => {
+test('timers-run-once-never-early: a timer canceled by another timer of the same millisecond does not run', () => {
   const host = new FakeHost()
   const cancels: (() => void)[] = []
   host.wheel.after(5, () => cancels.forEach((cancel) => cancel()))
@@ -172,7 +178,7 @@ test('W1: a timer canceled by another timer of the same millisecond does not run
   assert.equal(host.wheel.pending, 0)
 })
 
-test('W5: a callback that throws does not prevent other timers from running', () => {
+test('throwing-callback-stops-no-timer: a callback that throws does not prevent other timers from running', () => {
   const host = new FakeHost()
   let ran = 0
   host.wheel.after(5, () => {

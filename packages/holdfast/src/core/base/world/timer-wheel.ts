@@ -7,12 +7,11 @@
  * canceled soon afterward, so it rarely fires.
  *
  * Invariants:
- *   W1. A timer runs once, never before its time and never after it was canceled.
- *   W2. Timers run in order of their millisecond, and within a millisecond in the order they were
- *       set.
- *   W3. While a timer is pending, the host timer is set for the same or an earlier millisecond.
- *   W4. The host timer keeps the process alive exactly while a timer is pending.
- *   W5. A callback that throws does not prevent other timers from running.
+ *   timers-run-once-never-early: A timer runs once, never before its time and never after it was canceled.
+ *   timers-run-in-order: Timers run in order of their millisecond, and within a millisecond in the order they were set.
+ *   host-timer-is-never-late: While a timer is pending, the host timer is set for the same or an earlier millisecond.
+ *   pending-timers-keep-process-alive: The host timer keeps the process alive exactly while a timer is pending.
+ *   throwing-callback-stops-no-timer: A callback that throws does not prevent other timers from running.
  *
  * A timer that is more than one rotation away stays in its slot and is skipped once per rotation.
  * `at` reads the clock only if it must set the host timer.
@@ -104,7 +103,7 @@ export class TimerWheel implements Timers {
       this.#hostTimerTick = NEVER
       return this.#scheduleNext()
     }
-    // No timer is due before the host timer's tick (W3), so earlier slots are skipped.
+    // No timer is due before the host timer's tick (host-timer-is-never-late), so earlier slots are skipped.
     this.#nextTick = Math.max(this.#nextTick, tick)
     // The host timer can fire slightly early by this clock. Its tick is still treated as due.
     const due = this.#takeDue(Math.max(tick, Math.floor(this.#clock.monotonicMs())))

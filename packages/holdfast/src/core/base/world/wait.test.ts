@@ -57,7 +57,7 @@ test("a deadline signal aborts with its parent, with the parent's reason", () =>
   assert.match(String(timed.signal.reason), /caller left/)
 })
 
-test('T1: a released deadline signal leaves no timer and no listener', () => {
+test('waits-leave-nothing-behind: a released deadline signal leaves no timer and no listener', () => {
   const timers = createFakeTimers()
   const parent = new AbortController()
   const timed = withDeadline(timers, 10, () => new Error('too late'), parent.signal)

@@ -2,7 +2,7 @@
  * Bounded waits: an abortable sleep, and a signal that aborts at a deadline.
  *
  * Invariants:
- *   T1. A finished sleep or a released signal leaves no timer or listener behind.
+ *   waits-leave-nothing-behind: A finished sleep or a released signal leaves no timer or listener behind.
  */
 import type { Abort, AbortListener } from './network.ts'
 import type { TimerHandle, TimerCallback, Timers, World } from './world.ts'

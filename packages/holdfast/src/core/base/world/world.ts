@@ -3,9 +3,9 @@
  * timers, randomness and the network.
  *
  * Invariants:
- *   W1. `monotonicMs` never decreases, and all durations are measured with it.
- *   W2. `wallMs` may jump in either direction, and is never used for ordering or timing.
- *   W3. A canceled timer does not run.
+ *   durations-use-the-monotonic-clock: `monotonicMs` never decreases, and all durations are measured with it.
+ *   wall-clock-orders-nothing: `wallMs` may jump in either direction, and is never used for ordering or timing.
+ *   canceled-timers-never-run: A canceled timer does not run.
  */
 import type { Address, Listener, OutgoingRequest, WireHandler, WireResponse } from './network.ts'
 

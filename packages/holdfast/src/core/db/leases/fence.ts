@@ -2,12 +2,12 @@
  * Fencing: the database rejects the transactions of a leader that has been replaced (ADR 0008).
  *
  * Invariants:
- *   F1. In commit order, the tokens of fenced transactions never decrease. The fence locks the
- *       lease's row until the transaction ends, and a takeover waits for that lock.
- *   F2. A stale token raises an error in the database, so the transaction cannot commit even if the
- *       client ignores the error.
- *   F3. A paused or dead client delays a takeover by at most one statement and one idle period, each
- *       limited to the TTL.
+ *   fenced-tokens-never-decrease: In commit order, the tokens of fenced transactions never decrease. The fence locks
+ *     the lease's row until the transaction ends, and a takeover waits for that lock.
+ *   stale-token-aborts-the-transaction: A stale token raises an error in the database, so the transaction cannot commit
+ *     even if the client ignores the error.
+ *   takeover-delay-is-bounded: A paused or dead client delays a takeover by at most one statement and one idle period,
+ *     each limited to the TTL.
  *
  * Source: Kleppmann, How to do distributed locking (2016).
  */

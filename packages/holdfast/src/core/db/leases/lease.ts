@@ -7,19 +7,18 @@
  * when it must stop.
  *
  * Invariants:
- *   L1. Only the database's clock decides that a lease has expired.
- *   L2. A holder stops before the database expires its lease: the local deadline is measured from
- *       before the request was sent, and is shorter than the lease by a safety margin.
- *   L3. The token for a name never decreases. A renewal keeps it and every other acquisition
- *       increases it, even when the previous holder reacquires its own expired lease.
- *   L4. Rows are never deleted, because the token would then restart from a lower value.
- *   L5. The high bits of a token hold the WAL timeline. After a failover that lost the latest
- *       grants, the new primary therefore cannot reissue a token that the old primary issued. Where
- *       the WAL functions are unavailable, a new token is the previous one plus 1. L3 still holds,
- *       in any mix of holders with and without the functions, but L5 does not.
- *   L6. A renewal updates no key column, so it never waits for a transaction that holds the row
- *       `for key share`, as a fencing check does. A takeover changes the unique key `(name,
- *       token)`, so it does wait.
+ *   database-clock-expires-leases: Only the database's clock decides that a lease has expired.
+ *   holder-stops-before-expiry: A holder stops before the database expires its lease: the local deadline is measured
+ *     from before the request was sent, and is shorter than the lease by a safety margin.
+ *   lease-tokens-never-decrease: The token for a name never decreases. A renewal keeps it and every other acquisition
+ *     increases it, even when the previous holder reacquires its own expired lease.
+ *   lease-rows-are-never-deleted: Rows are never deleted, because the token would then restart from a lower value.
+ *   failover-never-reissues-tokens: The high bits of a token hold the WAL timeline. After a failover that lost the
+ *     latest grants, the new primary therefore cannot reissue a token that the old primary issued. Where the WAL
+ *     functions are unavailable, a new token is the previous one plus 1. `lease-tokens-never-decrease` still holds, in
+ *     any mix of holders with and without the functions, but `failover-never-reissues-tokens` does not.
+ *   renewals-never-wait-for-fences: A renewal updates no key column, so it never waits for a transaction that holds the
+ *     row `for key share`, as a fencing check does. A takeover changes the unique key `(name, token)`, so it does wait.
  *
  * A released lease expires at '-infinity', which lets the next holder distinguish a release from a
  * crash.
@@ -103,7 +102,7 @@ interface LeaseRow {
   readonly isInherited: boolean
 }
 
-/** Returns the time at which a holder must stop. Call it before the request is sent (L2). */
+/** Returns the time at which a holder must stop. Call it before the request is sent (holder-stops-before-expiry). */
 export function localDeadline(clock: Clock, ttlMs: number): Deadline {
   return Deadline.in(clock, ttlMs * (1 - SAFETY_MARGIN_RATIO))
 }

@@ -5,18 +5,19 @@
  * The core and each feature number their migrations separately, in a scope of `hf.migration`.
  *
  * Invariants:
- *   F1. A feature's tables are created when a release first uses it, and are never dropped. From
- *       then on every release migrates them, because a release that no longer uses the feature
- *       still checks what it has left behind.
- *   F2. A new database gets all tables together, so the core's are older than a feature's only
- *       if a release without that feature has migrated the database.
- *   F3. The tables of a feature that this release does not know belong to a newer release.
- *   F4. A migration that breaks older versions has a name that ends in `_needs_N`. A version that
- *       lacks migration N of that scope refuses the database.
- *   F5. Such a migration is refused while N is pending too, because a version without N may be running.
- *       If N is its own number, the running version stops safely instead.
- *   F6. A database of version 0.2 is refused, because this version cannot run beside that one. A new
- *       database never looks like one, because the core's migrations commit together (U4).
+ *   feature-tables-are-never-dropped: A feature's tables are created when a release first uses it, and are never
+ *     dropped. From then on every release migrates them, because a release that no longer uses the feature still checks
+ *     what it has left behind.
+ *   new-database-gets-tables-together: A new database gets all tables together, so the core's are older than a
+ *     feature's only if a release without that feature has migrated the database.
+ *   unknown-features-are-newer: The tables of a feature that this release does not know belong to a newer release.
+ *   breaking-migrations-name-their-minimum: A migration that breaks older versions has a name that ends in `_needs_N`.
+ *     A version that lacks migration N of that scope refuses the database.
+ *   breaking-migration-awaits-its-minimum: Such a migration is refused while N is pending too, because a version
+ *     without N may be running. If N is its own number, the running version stops safely instead.
+ *   outdated-schema-is-refused: A database of version 0.2 is refused, because this version cannot run beside that one.
+ *     A new database never looks like one, because the core's migrations commit together
+ *     (first-tables-commit-together).
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Executor } from '../connection.ts'
@@ -58,7 +59,10 @@ interface FrameworkStatus {
 const CORE_SCOPE = 'hf'
 const FEATURE_PREFIX = 'hf:'
 
-/** A SQL condition for a feature's first migration: the database was in use before it (F2). */
+/**
+ * A SQL condition for a feature's first migration: the database was in use before it
+ * (new-database-gets-tables-together).
+ */
 export const IS_ADDED_LATER_SQL = `exists (
   select from hf.migration where scope = 'hf' and number = 1 and applied_at < transaction_timestamp())`
 
@@ -72,7 +76,10 @@ export async function listInstalledFeatures(executor: Executor): Promise<Readonl
   return featureNamesIn(await readAppliedIfAny(executor))
 }
 
-/** Returns the migration that a version must have to work after this one, or 0 for none (F4). */
+/**
+ * Returns the migration that a version must have to work after this one, or 0 for none
+ * (breaking-migrations-name-their-minimum).
+ */
 export function neededNumberOf({ name }: Pick<Migration, 'name'>): number {
   return Number(/_needs_(\d+)$/.exec(name)?.[1] ?? 0)
 }
@@ -136,7 +143,10 @@ export async function verifyFrameworkVersion(
   })
 }
 
-/** F4 and F5. Migrations are numbered from 1 without gaps. */
+/**
+ * Enforces `breaking-migrations-name-their-minimum` and `breaking-migration-awaits-its-minimum`. Migrations are
+ * numbered from 1 without gaps.
+ */
 function assertCompatible(
   scope: string,
   applied: readonly MigrationRecord[],

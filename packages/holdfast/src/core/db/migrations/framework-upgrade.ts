@@ -5,11 +5,14 @@
  * migration therefore gives up quickly, pauses and tries again.
  *
  * Invariants:
- *   U1. Traffic waits behind a waiting migration for at most `LOCK_WAIT_MS` per table and attempt.
- *   U2. The pause holds the migration lock, so more starting instances do not mean more attempts.
- *   U3. Each migration of existing tables commits alone, so that their locks do not add up.
- *   U4. The first tables of the core or of a feature commit together with their later migrations.
- *   U5. No function that a migration has created depends on its caller's search path.
+ *   migration-lock-wait-is-bounded: Traffic waits behind a waiting migration for at most `LOCK_WAIT_MS` per table and
+ *     attempt.
+ *   pause-holds-the-migration-lock: The pause holds the migration lock, so more starting instances do not mean more
+ *     attempts.
+ *   upgrades-commit-one-by-one: Each migration of existing tables commits alone, so that their locks do not add up.
+ *   first-tables-commit-together: The first tables of the core or of a feature commit together with their later
+ *     migrations.
+ *   functions-ignore-caller-search-path: No function that a migration has created depends on its caller's search path.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Database, Transaction } from '../database.ts'
@@ -34,8 +37,9 @@ const ATTEMPTS_MAX = 30
 const LOCK_NOT_AVAILABLE = '55P03'
 
 /**
- * Another role could put a function on the caller's path that fits better than a built-in one (U5). A body in standard
- * SQL needs no setting, because its names are resolved when it is created.
+ * Another role could put a function on the caller's path that fits better than a built-in one
+ * (functions-ignore-caller-search-path). A body in standard SQL needs no setting, because its names are resolved when
+ * it is created.
  */
 const FIX_SEARCH_PATHS = `
   do $$

@@ -8,17 +8,18 @@
  * in one transaction.
  *
  * Invariants:
- *   M1. A file is applied at most once, and its row exists if and only if it was applied.
- *   M2. An applied file cannot be changed or removed while a later file exists, and no new file can
- *       be inserted before it. For generated files, only the first rule holds.
- *   M3. A failed file leaves no changes, unless it runs in steps, which the error then reports.
- *   M4. Session settings that a file changes, as `pg_dump` output does, are reset. They affect
- *       neither the next file nor the next user of the connection.
- *   M5. Applied migrations numbered above the newest file belong to a newer release and do not
- *       prevent an older one from starting. Both releases use the same tables during a rolling
- *       deploy and after a rollback.
- *   M6. A file that leaves a table which `atomic-commit.ts` refuses commits only together with a
- *       later file that repairs it. The exception is a file that runs in steps, which must commit.
+ *   migrations-apply-at-most-once: A file is applied at most once, and its row exists if and only if it was applied.
+ *   applied-files-are-immutable: An applied file cannot be changed or removed while a later file exists, and no new
+ *     file can be inserted before it. For generated files, only the first rule holds.
+ *   failed-file-leaves-no-changes: A failed file leaves no changes, unless it runs in steps, which the error then
+ *     reports.
+ *   migration-settings-are-reset: Session settings that a file changes, as `pg_dump` output does, are reset. They
+ *     affect neither the next file nor the next user of the connection.
+ *   newer-migrations-are-tolerated: Applied migrations numbered above the newest file belong to a newer release and do
+ *     not prevent an older one from starting. Both releases use the same tables during a rolling deploy and after a
+ *     rollback.
+ *   refused-tables-commit-with-repair: A file that leaves a table which `atomic-commit.ts` refuses commits only
+ *     together with a later file that repairs it. The exception is a file that runs in steps, which must commit.
  */
 import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import { findNonAtomicWrites } from '../atomic-commit.ts'
@@ -92,7 +93,10 @@ export interface MigrateOptions {
   readonly audit?: Statement | undefined
   /** The features whose tables may be needed, in order. @defaultValue none */
   readonly features?: FeatureTablesSource
-  /** Names the service and its shard. M6 applies only if it is set, and only on a server. */
+  /**
+   * Names the service and its shard. `refused-tables-commit-with-repair` applies only if it is set, and only on a
+   * server.
+   */
   readonly subject?: string
   /** True if nobody has chosen the service's schema, so that its tables must not hide others. */
   readonly isSchemaDefault?: boolean

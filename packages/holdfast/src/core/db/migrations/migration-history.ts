@@ -1,6 +1,6 @@
 /**
- * Compares migration files with the record of applied migrations (M2 and M5 in `migrate.ts`).
- * Performs no I/O.
+ * Compares migration files with the record of applied migrations (applied-files-are-immutable and
+ * newer-migrations-are-tolerated in `migrate.ts`). Performs no I/O.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import { checksumOf, fileNameOf, invalidMigrationsError, type Migration } from './migration.ts'

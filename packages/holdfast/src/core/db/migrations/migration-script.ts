@@ -1,5 +1,6 @@
 /**
- * Runs SQL from a migration file in an open transaction (M3 and M4 in `migrate.ts`).
+ * Runs SQL from a migration file in an open transaction (failed-file-leaves-no-changes and migration-settings-are-reset
+ * in `migrate.ts`).
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Transaction } from '../database.ts'

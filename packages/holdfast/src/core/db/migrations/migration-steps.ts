@@ -11,10 +11,12 @@
  * `pg_stat_activity` by its claim. That also covers a statement that outlives its process.
  *
  * Invariants:
- *   P1. A step in a transaction is applied exactly once, and a standalone statement at least once.
- *   P2. A claim is taken over only after its statement was absent for `ABSENT_POLLS_MAX` polls.
- *   P3. An index build counts as complete only if the index is valid (`index-builds.ts`).
- *   P4. Completed statements cannot be edited. The others can.
+ *   transactional-steps-apply-once: A step in a transaction is applied exactly once, and a standalone statement at
+ *     least once.
+ *   only-absent-claims-are-taken: A claim is taken over only after its statement was absent for `ABSENT_POLLS_MAX`
+ *     polls.
+ *   only-valid-indexes-are-complete: An index build counts as complete only if the index is valid (`index-builds.ts`).
+ *   completed-statements-are-immutable: Completed statements cannot be edited. The others can.
  */
 import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'

@@ -3,8 +3,9 @@
  * bytes with it.
  *
  * Invariants:
- *   E1. Requests are processed one at a time, in order.
- *   E2. If the worker dies, all pending requests are rejected and `onLost` is called once.
+ *   engine-requests-run-in-order: Requests are processed one at a time, in order.
+ *   dead-engine-rejects-pending-requests: If the worker dies, all pending requests are rejected and `onLost` is called
+ *     once.
  */
 import { existsSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'

@@ -60,7 +60,7 @@ async function spawnHolder(context: TestContext, path: string): Promise<ChildPro
   return child
 }
 
-test('K2: the lock of a killed process can be acquired', async (context) => {
+test('dead-local-owner-loses-lock: the lock of a killed process can be acquired', async (context) => {
   const path = createLockPath(context)
   const child = await spawnHolder(context, path)
   assert.throws(
@@ -76,7 +76,7 @@ test('K2: the lock of a killed process can be acquired', async (context) => {
   FileLock.acquire(path).release()
 })
 
-test('K1: a lock held in another container with the same host name is respected', async (context) => {
+test('one-lock-holder-per-machine: a lock held in another container with the same host name is respected', async (context) => {
   const path = createLockPath(context)
   await spawnHolder(context, path)
   // A process ID from another container is meaningless in this one.
@@ -85,7 +85,7 @@ test('K1: a lock held in another container with the same host name is respected'
   assert.throws(() => FileLock.acquire(path), isInUseError(/process 1 holds/))
 })
 
-test('K2: a lock from another host or with an unreadable owner file is not taken over', (context) => {
+test('dead-local-owner-loses-lock: a lock from another host or with an unreadable owner file is not taken over', (context) => {
   const path = createLockPath(context)
   writeFileSync(path, JSON.stringify({ host: 'elsewhere', pid: 1 }))
   assert.throws(

@@ -7,10 +7,10 @@
  * the holder for error messages.
  *
  * Invariants:
- *   K1. At most one process per machine holds the lock, even if containers share a directory and a
- *       host name.
- *   K2. The lock of a dead owner is taken over, unless that owner was on another host. A shared
- *       disk may not expose the locks of other hosts.
+ *   one-lock-holder-per-machine: At most one process per machine holds the lock, even if containers share a directory
+ *     and a host name.
+ *   dead-local-owner-loses-lock: The lock of a dead owner is taken over, unless that owner was on another host. A
+ *     shared disk may not expose the locks of other hosts.
  *
  * The process that holds the lock must not open the SQLite file in any other way, for example by
  * copying the directory for a backup. Closing any descriptor of a file releases all of that

@@ -27,7 +27,7 @@ async function countRows(database: Database): Promise<number> {
   return rows[0]?.n ?? -1
 }
 
-test('L1: a directory can be open only once at a time, and committed data survives reopening', async (context) => {
+test('one-process-per-directory: a directory can be open only once at a time, and committed data survives reopening', async (context) => {
   const directory = createTempFolder(context)
   const database = openDatabase(await connectPglite({ directory, templates }), world)
   await database.query('create table t as select 1 as a')
@@ -42,7 +42,7 @@ test('L1: a directory can be open only once at a time, and committed data surviv
   await reopened.close()
 })
 
-test('L2: a statement that never finishes is terminated without losing committed data', async (context) => {
+test('stuck-statement-terminates-the-worker: a statement that never finishes is terminated without losing committed data', async (context) => {
   const connections = await connectPglite({ directory: createTempFolder(context), templates })
   const database = openDatabase(connections, world)
   await database.query('create table t as select 1 as a')
@@ -85,7 +85,7 @@ test('a partially unpacked database is recreated', async (context) => {
   await database.close()
 })
 
-test('L3: a database that was killed while writing its PID file can be reopened', async (context) => {
+test('commits-survive-a-kill: a database that was killed while writing its PID file can be reopened', async (context) => {
   const directory = createTempFolder(context)
   const database = openDatabase(await connectPglite({ directory, templates }), world)
   await database.query('create table t as select 1 as a')

@@ -6,13 +6,13 @@
  * timeouts, so the layer above enforces them. It also has no background processes, so this module
  * runs VACUUM and CHECKPOINT while the database is idle.
  *
- * Invariants, in addition to N1 to N3 of `core/db/connection.ts`:
- *   L1. Only one process at a time has the directory open, regardless of how the previous one
- *       exited.
- *   L2. A statement that cannot be canceled is stopped by terminating the worker. An on-disk
- *       database is then reopened with all committed data.
- *   L3. Committed data also survives if the process is killed, even during recovery (`npm run
- *       stress -- kills`). It may not survive a power loss, because PGlite never calls fsync.
+ * Invariants, in addition to those of `core/db/connection.ts`:
+ *   one-process-per-directory: Only one process at a time has the directory open, regardless of how the previous one
+ *     exited.
+ *   stuck-statement-terminates-the-worker: A statement that cannot be canceled is stopped by terminating the worker. An
+ *     on-disk database is then reopened with all committed data.
+ *   commits-survive-a-kill: Committed data also survives if the process is killed, even during recovery
+ *     (`npm run stress -- kills`). It may not survive a power loss, because PGlite never calls fsync.
  */
 import { mkdir, statfs } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'

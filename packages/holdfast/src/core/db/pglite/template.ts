@@ -3,9 +3,9 @@
  * services.
  *
  * Invariants:
- *   T1. `initdb` runs once, however many new databases are opened concurrently in this or other
- *       processes. No caller waits longer than `TEMPLATE_MS_MAX` for it.
- *   T2. A template is used only with the PGlite version that created it.
+ *   initdb-runs-once: `initdb` runs once, however many new databases are opened concurrently in this or other
+ *     processes. No caller waits longer than `TEMPLATE_MS_MAX` for it.
+ *   template-matches-pglite-version: A template is used only with the PGlite version that created it.
  */
 import { mkdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'

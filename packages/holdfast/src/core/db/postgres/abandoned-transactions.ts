@@ -9,9 +9,9 @@
  *   the loss of the server's direct peer, so a pooler or a proxy needs keepalives of its own.
  *
  * Invariants:
- *   V1. `transaction_timeout` ends the session, so it expires only when the client would have discarded the
- *       connection anyway (`Statement.abandonedAfterMs`).
- *   V2. A shorter `transaction_timeout` of the server, the role or the URL stays in force.
+ *   timeout-ends-only-abandoned-sessions: `transaction_timeout` ends the session, so it expires only when the client
+ *     would have discarded the connection anyway (`Statement.abandonedAfterMs`).
+ *   shorter-server-timeout-stays: A shorter `transaction_timeout` of the server, the role or the URL stays in force.
  *
  * Rejected alternative: a Sync message after each statement. It starts the idle timeout, but can itself be lost.
  */

@@ -6,17 +6,17 @@
  * counts are the same on both.
  *
  * Invariants:
- *   C1. A client always has an error listener, so losing an idle connection does not crash the
- *       process.
- *   C2. Every error from a dead client carries either a SQLSTATE of class 08 or the server's own
- *       code.
- *   C3. Behind a known pooler, nothing stays prepared unless the pooler tracks it.
- *   C4. A commit does not count as a success if its wait for a synchronous standby was canceled, or
- *       if a Citus worker did not confirm it.
- *   C5. Statements that are sent together are atomic, and COMMIT succeeds only if the server's
- *       command tag is COMMIT.
- *   C6. A failure is reported only when the server is ready again or the connection is lost, so that
- *       the transaction's status is current.
+ *   clients-always-have-error-listeners: A client always has an error listener, so losing an idle connection does not
+ *     crash the process.
+ *   dead-client-errors-have-codes: Every error from a dead client carries either a SQLSTATE of class 08 or the server's
+ *     own code.
+ *   pooler-tracks-whatever-stays-prepared: Behind a known pooler, nothing stays prepared unless the pooler tracks it.
+ *   unconfirmed-commit-is-no-success: A commit does not count as a success if its wait for a synchronous standby was
+ *     canceled, or if a Citus worker did not confirm it.
+ *   statements-sent-together-are-atomic: Statements that are sent together are atomic, and COMMIT succeeds only if the
+ *     server's command tag is COMMIT.
+ *   failure-waits-for-ready-server: A failure is reported only when the server is ready again or the connection is
+ *     lost, so that the transaction's status is current.
  *
  * Only the public API of `pg` is used (ADR 0083), and the client's `processID`.
  */
@@ -57,8 +57,8 @@ const TYPE_ERRORS = new Set<unknown>(['42883', '42804'])
 const INVALID_GUARD = /^(?:42|54011)/
 
 /**
- * In these cases the server only warns, and then reports COMMIT (C4). A warning is recognized by the
- * routine that raised it, because its text depends on the server's language.
+ * In these cases the server only warns, and then reports COMMIT (unconfirmed-commit-is-no-success). A warning is
+ * recognized by the routine that raised it, because its text depends on the server's language.
  */
 const UNCONFIRMED_COMMITS = new Map<string | undefined, string>([
   ['SyncRepWaitForLSN', 'the wait for synchronous replication was canceled'],
@@ -79,13 +79,16 @@ export class PgConnection {
   onNotification = (_channel: string, _payload: string): void => {}
   /** Set once after the connection is opened. PGlite has none. */
   session: Session | undefined
-  /** Set once on a connection to PostgreSQL that can keep statements (C3). */
+  /** Set once on a connection to PostgreSQL that can keep statements (pooler-tracks-whatever-stays-prepared). */
   prepared: PreparedStatements | undefined
   readonly #client: Client
   readonly #stream: Duplex
   #closeReason: Error | undefined
   #commitError: Error | undefined
-  /** Called when the server is ready for the next statement, or the connection is closed (C6). */
+  /**
+   * Called when the server is ready for the next statement, or the connection is closed
+   * (failure-waits-for-ready-server).
+   */
   #onReady: (() => void) | undefined
   #rowsWritten = 0
   #running = 0
@@ -245,7 +248,7 @@ export class PgConnection {
 
   /**
    * Converts the parameters, up to the first statement for which that fails. The statements before it
-   * are still sent, unless the server would commit them (C5).
+   * are still sent, unless the server would commit them (statements-sent-together-are-atomic).
    */
   #convertParams(commands: readonly Command[]) {
     const converted: (readonly [Command, WireValue[]])[] = []
@@ -291,7 +294,7 @@ export class PgConnection {
     return error
   }
 
-  /** C6. The server sends its error before it says that it is ready. */
+  /** See `failure-waits-for-ready-server`. The server sends its error before it says that it is ready. */
   #afterError(error: unknown, report: () => void): void {
     if (!(error instanceof DatabaseError) || !this.isAlive) return report()
     this.#onReady = () => {

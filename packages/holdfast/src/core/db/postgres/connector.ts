@@ -2,10 +2,11 @@
  * Opens connections to one database, directly or through a pooler.
  *
  * Invariants:
- *   G1. No error message or cause contains the password.
- *   G2. All connections of a connector use the same schema for Holdfast's tables.
- *   G3. The timeout covers the credentials, the handshake and the inspection of the session.
- *   G6. If nothing says whether to use TLS, it is used if the server insists, like libpq's `sslmode=allow`.
+ *   connector-errors-omit-the-password: No error message or cause contains the password.
+ *   one-schema-per-connector: All connections of a connector use the same schema for Holdfast's tables.
+ *   timeout-covers-whole-connect: The timeout covers the credentials, the handshake and the inspection of the session.
+ *   tls-is-used-if-required: If nothing says whether to use TLS, it is used if the server insists, like libpq's
+ *     `sslmode=allow`.
  */
 import { Socket } from 'node:net'
 import { addAbortSignal } from 'node:stream'
@@ -163,7 +164,7 @@ export class Connector {
     }
   }
 
-  /** G6. */
+  /** See `tls-is-used-if-required`. */
   async #connect(config: ClientConfig, signal: AbortSignal): Promise<PgConnection> {
     const open = async (given: ClientConfig): Promise<PgConnection> => {
       signal.throwIfAborted()

@@ -6,10 +6,10 @@
  * reached, and while a connection is slow, a probe asks where new connections go.
  *
  * Invariants:
- *   F1. A running statement is interrupted only if it is slow and a later connection has reached
- *       another server that accepts writes. A slow statement on the current primary is left alone.
- *   F2. At most one probe is open at a time, and none while no connection is slow.
- *   F3. A connection to a server that has been replaced is not handed out again.
+ *   only-replaced-servers-are-interrupted: A running statement is interrupted only if it is slow and a later connection
+ *     has reached another server that accepts writes. A slow statement on the current primary is left alone.
+ *   one-failover-probe-at-once: At most one probe is open at a time, and none while no connection is slow.
+ *   replaced-servers-are-not-reused: A connection to a server that has been replaced is not handed out again.
  */
 import { isServerError } from '../sqlstate.ts'
 import { HoldfastError } from '../../base/errors/error.ts'

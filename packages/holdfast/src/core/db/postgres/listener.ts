@@ -2,12 +2,12 @@
  * The dedicated connection on which a pool listens to all of its channels. It reconnects when it is lost.
  *
  * Invariants:
- *   E1. The listener never throws and never stops reconnecting. Subscribers must also poll, because
- *       notifications can be lost.
- *   E2. `onNotification` is called with an empty payload after each connect, to cover notifications
- *       that were missed while disconnected.
- *   E3. Behind a pooler, it does not listen. The pooler would pass the notifications to whichever
- *       client has the server connection next. `listen-url.ts` connects past the pooler.
+ *   listener-never-gives-up: The listener never throws and never stops reconnecting. Subscribers must also poll,
+ *     because notifications can be lost.
+ *   reconnect-sends-empty-notification: `onNotification` is called with an empty payload after each connect, to cover
+ *     notifications that were missed while disconnected.
+ *   no-listening-behind-a-pooler: Behind a pooler, it does not listen. The pooler would pass the notifications to
+ *     whichever client has the server connection next. `listen-url.ts` connects past the pooler.
  */
 import { Wakeup } from '../../base/async/wakeup.ts'
 import { qualify } from '../framework-schema.ts'
@@ -62,7 +62,8 @@ export class Listener {
         if (connection.session?.isPooled === true) return connection.endInBackground()
         await this.#listen(connection, stop).finally(() => connection.destroy())
       } catch {
-        // E1: ignored, because the pool's other connections or `ListenConnector` report the failure.
+        // listener-never-gives-up: ignored, because the pool's other connections or `ListenConnector` report the
+        // failure.
       }
       await sleep(nodeTimers, RECONNECT_DELAY_MS, stop).catch(() => undefined)
     }

@@ -22,7 +22,8 @@ const LOOKUP_MS_MAX = 3_000
 
 /**
  * Returns the size of each of `pools` pools that share a URL. The process has `taken` connections besides them. It never
- * rejects: a server that is down gets the largest size, and the pool then waits at its limit (G5).
+ * rejects: a server that is down gets the largest size, and the pool then waits at its limit
+ * (full-server-makes-callers-wait).
  */
 export async function fitPoolSize(
   options: ConnectionOptions,

@@ -5,10 +5,11 @@
  * transaction was left open. This pool closes any connection that is not clean when it is released,
  * and the server rolls the transaction back.
  *
- * Invariants: N1 to N3 of `core/db/connection.ts`, and
- *   G4. An unused connection is closed within twice `IDLE_MS_MAX`, unless it is the last one.
- *   G5. If the server allows no further connection, the caller waits for one that the pool has.
- *       A dedicated pool borrows one from the pool that has opened it.
+ * Invariants, in addition to those of `core/db/connection.ts`:
+ *   unused-connections-are-closed: An unused connection is closed within twice `IDLE_MS_MAX`, unless it is the last
+ *     one.
+ *   full-server-makes-callers-wait: If the server allows no further connection, the caller waits for one that the pool
+ *     has. A dedicated pool borrows one from the pool that has opened it.
  */
 import type { Connection, ConnectionPool } from '../connection.ts'
 import { POOL_SIZE_DEFAULT } from '../connection-share.ts'
@@ -48,7 +49,7 @@ const WAITERS_MAX = 1_000
 /** A connection that is unused for this long is closed, as in `pg.Pool`. */
 const IDLE_MS_MAX = 10_000
 
-/** How long the pool stays smaller after the server has refused a connection (G5). */
+/** How long the pool stays smaller after the server has refused a connection (full-server-makes-callers-wait). */
 const REFUSED_SLOT_MS = 1_000
 
 /** How long `close` waits for connections that are still in use, in milliseconds. */

@@ -6,19 +6,21 @@
  * The server then plans six executions, which is why a statement that runs less often is kept longer.
  *
  * Invariants:
- *   P1. Unless a statement `isPlannedOnce`, its plan is used for at most `PLAN_MS_MAX`, and after
- *       `PLAN_MS_MIN` only until it has had `EXECUTIONS_MAX` executions or a pause of that length.
- *   P2. A name is never reused, by any connection or process, because a pooler that was not detected
- *       may hand one process's connection to another.
- *   P3. After a migration has made a statement stale, no connection of the pool uses a prepared
- *       statement for `PAUSE_MS`. The retry of the transaction therefore cannot fail in the same way.
- *   P4. An application's statement does not run with parameter types that a column no longer has.
- *       PostgreSQL keeps those types and converts the values, which can round them or shift a time.
- *       It does reject a statement whose result has changed, so a guard selects all columns of its tables.
- *   P5. Behind a pooler, only Holdfast's statements with `isPlannedOnce` are prepared. PgBouncer shares a
- *       statement among its clients and ignores their requests to close it, so P1 could not hold.
- *   P6. Behind a pooler, a stale statement may mean that the pooler no longer tracks statements. The pause
- *       of P3 is then longer, and the pool replaces its connections, which repeats `trackingProbe`.
+ *   plan-age-is-bounded: Unless a statement `isPlannedOnce`, its plan is used for at most `PLAN_MS_MAX`, and after
+ *     `PLAN_MS_MIN` only until it has had `EXECUTIONS_MAX` executions or a pause of that length.
+ *   statement-names-are-never-reused: A name is never reused, by any connection or process, because a pooler that was
+ *     not detected may hand one process's connection to another.
+ *   stale-statement-pauses-preparing: After a migration has made a statement stale, no connection of the pool uses a
+ *     prepared statement for `PAUSE_MS`. The retry of the transaction therefore cannot fail in the same way.
+ *   parameter-types-stay-current: An application's statement does not run with parameter types that a column no longer
+ *     has. PostgreSQL keeps those types and converts the values, which can round them or shift a time. It does reject a
+ *     statement whose result has changed, so a guard selects all columns of its tables.
+ *   pooler-prepares-only-planned-once: Behind a pooler, only Holdfast's statements with `isPlannedOnce` are prepared.
+ *     PgBouncer shares a statement among its clients and ignores their requests to close it, so `plan-age-is-bounded`
+ *     could not hold.
+ *   stale-statement-rechecks-the-pooler: Behind a pooler, a stale statement may mean that the pooler no longer tracks
+ *     statements. The pause of `stale-statement-pauses-preparing` is then longer, and the pool replaces its
+ *     connections, which repeats `trackingProbe`.
  */
 import { nodeClock, nodeRandom } from '../../base/world/node.ts'
 import { randomHex } from '../../base/world/random.ts'
@@ -47,7 +49,7 @@ const READS_CLOCK = /'\s*(?:now|today|tomorrow|yesterday)\b/i
 
 const GUARDS_MAX = 1_000
 
-/** Shared by the connections of a pool (P3). */
+/** Shared by the connections of a pool (stale-statement-pauses-preparing). */
 export interface PreparingPause {
   untilMs: number
 }
@@ -113,7 +115,7 @@ export class PreparedStatements {
     this.#initialPauseUntilMs = pause.untilMs
   }
 
-  /** True if the connection prepares nothing more, and should be replaced (P6). */
+  /** True if the connection prepares nothing more, and should be replaced (stale-statement-rechecks-the-pooler). */
   get isRetired(): boolean {
     return this.#isPooled && this.#pause.untilMs !== this.#initialPauseUntilMs
   }
@@ -173,7 +175,7 @@ export class PreparedStatements {
     guards.set(text, null)
   }
 
-  /** Reports that a prepared statement no longer fits its tables (P3). */
+  /** Reports that a prepared statement no longer fits its tables (stale-statement-pauses-preparing). */
   pause(): void {
     this.#pause.untilMs = nodeClock.monotonicMs() + (this.#isPooled ? POOLED_PAUSE_MS : PAUSE_MS)
   }

@@ -25,7 +25,7 @@ function createSemaphore(slotsMax: number, waitersMax: number) {
   }
 }
 
-test('P2: slots are granted in the order of the requests', async () => {
+test('semaphore-grants-in-order: slots are granted in the order of the requests', async () => {
   const { places: semaphore } = createSemaphore(1, 10)
   const order: number[] = []
   await semaphore.acquire(100)
@@ -42,7 +42,7 @@ test('P2: slots are granted in the order of the requests', async () => {
   assert.ok(semaphore.hasFreeSlot)
 })
 
-test('P2: a caller that timed out never gets a slot', async () => {
+test('semaphore-grants-in-order: a caller that timed out never gets a slot', async () => {
   const { places: semaphore, running: activeTimers, expire } = createSemaphore(1, 10)
   await semaphore.acquire(100)
   const late = assert.rejects(
@@ -58,7 +58,7 @@ test('P2: a caller that timed out never gets a slot', async () => {
   assert.equal(activeTimers.size, 0)
 })
 
-test('P1: a caller is rejected immediately when the wait queue is full', async () => {
+test('semaphore-is-bounded: a caller is rejected immediately when the wait queue is full', async () => {
   const { places: semaphore } = createSemaphore(1, 1)
   await semaphore.acquire(100)
   const waiting = semaphore.acquire(100)

@@ -2,8 +2,9 @@
  * A first-in, first-out semaphore with a bounded wait queue and a timeout.
  *
  * Invariants:
- *   P1. At most `slotsMax` slots are held at any time, and at most `waitersMax` callers wait.
- *   P2. Slots are granted in the order of the requests. A caller that timed out never gets a slot.
+ *   semaphore-is-bounded: At most `slotsMax` slots are held at any time, and at most `waitersMax` callers wait.
+ *   semaphore-grants-in-order: Slots are granted in the order of the requests. A caller that timed out never gets a
+ *     slot.
  */
 import type { PoolUsage } from '../connection.ts'
 import { HoldfastError } from '../../base/errors/error.ts'

@@ -6,10 +6,10 @@
  * correct in session mode.
  *
  * Invariants:
- *   S1. Behind a pooler, Holdfast keeps no state on the server between transactions: no setting,
- *       LISTEN or lock, and no prepared statement that the pooler does not track.
- *   S2. On a direct connection with the server's usual defaults, only `transaction_timeout` is added to
- *       a statement (`abandoned-transactions.ts`).
+ *   no-state-behind-a-pooler: Behind a pooler, Holdfast keeps no state on the server between transactions: no setting,
+ *     LISTEN or lock, and no prepared statement that the pooler does not track.
+ *   direct-connections-add-only-timeout: On a direct connection with the server's usual defaults, only
+ *     `transaction_timeout` is added to a statement (`abandoned-transactions.ts`).
  */
 import { escapeLiteral, type FieldDef } from 'pg'
 import { isRollbackToSavepoint } from '../transaction.ts'
@@ -126,7 +126,10 @@ export interface ServerStatement {
   fields: readonly FieldDef[]
   /** Each row starts as a copy of this, so that even a column named `__proto__` cannot change a prototype. */
   emptyRow: Readonly<Record<string, unknown>>
-  /** A statement that is described before each execution, and never run (P4 in `prepared-statements.ts`). */
+  /**
+   * A statement that is described before each execution, and never run (parameter-types-stay-current in
+   * `prepared-statements.ts`).
+   */
   readonly guard: { readonly name: string; readonly text: string } | undefined
 }
 

@@ -2,7 +2,8 @@
  * Reads and edits database URLs in every form that `pg` accepts.
  *
  * Invariants:
- *   U1. No error or description contains a part of the password, even if it was not percent-encoded.
+ *   url-errors-omit-the-password: No error or description contains a part of the password, even if it was not
+ *     percent-encoded.
  */
 import { type ConnectionOptions, parse } from 'pg-connection-string'
 import { HoldfastError } from '../../base/errors/error.ts'

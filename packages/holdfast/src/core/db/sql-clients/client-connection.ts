@@ -4,11 +4,12 @@
  * The client has already sent BEGIN. COMMIT lets the callback return, and ROLLBACK makes it throw.
  *
  * Invariants:
- *   C1. The client commits only after `query('commit')`. Every other end of the connection rolls back.
- *   C2. An error has a SQLSTATE only if the server has reported it for that statement, so any other failure of the
- *       COMMIT has an unknown outcome (A3 in `../transaction.ts`).
- *   C3. The server decides whether the transaction has committed. A library reports success for the COMMIT of an
- *       aborted transaction, and reports the error of a hook that ran after a real one.
+ *   client-commits-only-on-request: The client commits only after `query('commit')`. Every other end of the connection
+ *     rolls back.
+ *   only-server-errors-have-sqlstates: An error has a SQLSTATE only if the server has reported it for that statement,
+ *     so any other failure of the COMMIT has an unknown outcome (failed-commit-may-be-unknown in `../transaction.ts`).
+ *   server-decides-the-commit: The server decides whether the transaction has committed. A library reports success for
+ *     the COMMIT of an aborted transaction, and reports the error of a hook that ran after a real one.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
@@ -38,7 +39,7 @@ export class ClientConnection implements Connection {
   readonly opened: Promise<Opened>
   /** Runs after Holdfast's last write. */
   beforeCommit: (() => Promise<unknown>) | undefined
-  /** Asks the server for the outcome (C3). Without it, the library is believed. */
+  /** Asks the server for the outcome (server-decides-the-commit). Without it, the library is believed. */
   readStatus: (() => Promise<unknown>) | undefined
   /** Receives an error that the client has thrown although it has committed, such as that of its own hook. */
   onErrorAfterCommit: ((error: unknown) => void) | undefined
@@ -133,7 +134,10 @@ export class ClientConnection implements Connection {
   }
 }
 
-/** The error of a COMMIT whose rollback the server has confirmed. Its SQLSTATE says that the outcome is known (C2). */
+/**
+ * The error of a COMMIT whose rollback the server has confirmed. Its SQLSTATE says that the outcome is known
+ * (only-server-errors-have-sqlstates).
+ */
 function abortedError(message: string): Error {
   return Object.assign(new Error(message), { code: ABORTED_SQLSTATE })
 }

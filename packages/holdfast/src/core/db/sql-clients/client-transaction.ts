@@ -7,10 +7,12 @@
  * assumes nothing about them: they may have failed, changed the role or used savepoints.
  *
  * Invariants:
- *   T1. The application's code runs only if the client has reached the same database on the same server as Holdfast.
- *       Elsewhere a fence would find no lease, and Holdfast could not ask for the outcome of the commit.
- *   T2. If the client gets no connection or loses it, the error is HF_DB_UNREACHABLE, for which work waits.
- *   T3. The isolation level is the client's own, unless the options ask for serializable.
+ *   client-reaches-the-same-database: The application's code runs only if the client has reached the same database on
+ *     the same server as Holdfast. Elsewhere a fence would find no lease, and Holdfast could not ask for the outcome of
+ *     the commit.
+ *   lost-client-connection-is-unreachable: If the client gets no connection or loses it, the error is
+ *     HF_DB_UNREACHABLE, for which work waits.
+ *   client-keeps-its-isolation-level: The isolation level is the client's own, unless the options ask for serializable.
  */
 import { withTimeout } from '../../base/async/with-timeout.ts'
 import { assert } from '../../base/errors/assert.ts'
@@ -136,7 +138,8 @@ async function readStatus(
  * `options.share` does not apply.
  *
  * @param db - A client, or a function that runs a callback in a transaction.
- * @throws HF_CONFIG_INVALID (effect none) if Holdfast cannot guard `db`, or if it leads to another database (T1).
+ * @throws HF_CONFIG_INVALID (effect none) if Holdfast cannot guard `db`, or if it leads to another database
+ * (client-reaches-the-same-database).
  */
 export function transactThrough<T>(
   db: unknown,
@@ -326,7 +329,10 @@ async function readOnlyError(database: Database): Promise<HoldfastError> {
 /** The errors that say nothing about the work itself, or that mean its timeout. */
 const TRANSIENT = /^HF_DB_(?:CONFLICT|TIMEOUT|LOCK_TIMEOUT|READ_ONLY|FULL|UNREACHABLE)$/
 
-/** Converts the error of a callback if the database has caused it (T2). The application can catch any other as it is. */
+/**
+ * Converts the error of a callback if the database has caused it (lost-client-connection-is-unreachable). The
+ * application can catch any other as it is.
+ */
 async function explainFailure(connection: ClientConnection, thrown: unknown): Promise<unknown> {
   // postgres.js must first report a lost connection, because it throws an uncaught error if it has to write to one.
   await new Promise<void>((resolve) => afterMicrotasks(resolve))

@@ -2,13 +2,15 @@
  * Runs Holdfast's statements in a transaction of the application's own SQL library.
  *
  * Invariants:
- *   X1. Every statement goes to that transaction and to no other connection.
- *   X2. `rowCount` is the number of affected rows, even if the statement returns none.
- *   X3. Nothing is sent from inside a transaction on one of Holdfast's connections, because the two would commit
- *       separately.
- *   X4. A statement is sent only in the transaction that was open at `toExecutor` (`transaction-watch.ts`). Otherwise it
- *       would autocommit, and an event could be published for an order that was rolled back.
- *   X5. The library's type parsers and name mapping do not change a result (`json-rows.ts`).
+ *   statements-stay-in-given-transaction: Every statement goes to that transaction and to no other connection.
+ *   row-count-means-affected-rows: `rowCount` is the number of affected rows, even if the statement returns none.
+ *   nothing-sent-from-other-transactions: Nothing is sent from inside a transaction on one of Holdfast's connections,
+ *     because the two would commit separately.
+ *   ended-transaction-never-autocommits: A statement is sent only in the transaction that was open at `toExecutor`
+ *     (`transaction-watch.ts`). Otherwise it would autocommit, and an event could be published for an order that was
+ *     rolled back.
+ *   library-parsers-change-no-result: The library's type parsers and name mapping do not change a result
+ *     (`json-rows.ts`).
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import { devHooks } from '../../base/world/dev-hooks.ts'
@@ -56,7 +58,7 @@ export function toExecutor(tx: unknown): SqlExecutor {
   return executor
 }
 
-/** Runs one of Holdfast's statements (X2, X5). */
+/** Runs one of Holdfast's statements (row-count-means-affected-rows, library-parsers-change-no-result). */
 export async function runStatement<Row>(
   send: Send,
   text: string,

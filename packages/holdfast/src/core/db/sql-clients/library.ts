@@ -64,7 +64,10 @@ export function kindIf(isKnown: boolean, isTransaction: boolean): ReturnType<Lib
   return isTransaction ? 'transaction' : 'client'
 }
 
-/** Implements O2 of `open-transaction.ts`. @throws HF_DB_OUTSIDE_TRANSACTION (effect none) */
+/**
+ * Implements `client-refuses-other-connections` of `open-transaction.ts`.
+ * @throws HF_DB_OUTSIDE_TRANSACTION (effect none)
+ */
 export function assertMayConnect(library: string): void {
   if (currentTransaction() === undefined && !isDetached()) return
   const example = library === 'Sequelize' ? ', as in `{ transaction: tx }`' : ''

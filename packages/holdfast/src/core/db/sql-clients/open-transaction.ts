@@ -3,16 +3,19 @@
  * client, or a function that runs a callback in a transaction.
  *
  * Invariants:
- *   O1. After the callback has failed, none of its statements takes effect. The server aborts the transaction before
- *       the library sends ROLLBACK, and the gate refuses what follows that. The connection never returns to its pool
- *       inside a transaction.
- *   O2. The client refuses to use another connection inside a Holdfast transaction, because that write would commit
- *       again with each retry. With a function, this continues until the commit, because libraries such as nestjs-cls
- *       fall back to the client as soon as their transaction is over.
- *   O3. The callback cannot commit (`commit-guard.ts`). After its attempt, or its ROLLBACK, O1 applies too.
- *   O4. After the callback has returned, nothing commits if the application rolls back to a savepoint. That would undo
- *       Holdfast's record of the work, but keep the earlier writes, which a retry would repeat.
- *   O5. A function begins the transaction, calls the callback once, and ends the transaction. Otherwise nothing commits.
+ *   failed-callback-takes-no-effect: After the callback has failed, none of its statements takes effect. The server
+ *     aborts the transaction before the library sends ROLLBACK, and the gate refuses what follows that. The connection
+ *     never returns to its pool inside a transaction.
+ *   client-refuses-other-connections: The client refuses to use another connection inside a Holdfast transaction,
+ *     because that write would commit again with each retry. With a function, this continues until the commit, because
+ *     libraries such as nestjs-cls fall back to the client as soon as their transaction is over.
+ *   callback-cannot-commit: The callback cannot commit (`commit-guard.ts`). After its attempt, or its ROLLBACK,
+ *     `failed-callback-takes-no-effect` applies too.
+ *   late-savepoint-rollback-commits-nothing: After the callback has returned, nothing commits if the application rolls
+ *     back to a savepoint. That would undo Holdfast's record of the work, but keep the earlier writes, which a retry
+ *     would repeat.
+ *   function-calls-the-callback-once: A function begins the transaction, calls the callback once, and ends the
+ *     transaction. Otherwise nothing commits.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import { afterMicrotasks } from '../../base/world/node.ts'
@@ -156,7 +159,10 @@ class Opening {
     }
   }
 
-  /** Checks a library or a function that has reported success (O3, O5). */
+  /**
+   * Checks a library or a function that has reported success (callback-cannot-commit,
+   * function-calls-the-callback-once).
+   */
   async #assertEnded(): Promise<void> {
     const open = this.#open
     // The sender refuses the statement without a round trip if the transaction has ended.
@@ -174,7 +180,7 @@ class Opening {
   }
 }
 
-/** Returns the library of a client, and guards the client (O2). */
+/** Returns the library of a client, and guards the client (client-refuses-other-connections). */
 function guardClient(client: unknown): Library {
   const library = findLibrary(client)
   if (library?.kindOf(client) !== 'client')
@@ -186,7 +192,10 @@ function guardClient(client: unknown): Library {
   return library
 }
 
-/** Returns the library of the transaction that a function has opened, and guards its client (O2). */
+/**
+ * Returns the library of the transaction that a function has opened, and guards its client
+ * (client-refuses-other-connections).
+ */
 function guardTransaction(tx: unknown, client: unknown): Library {
   const library = findLibrary(tx)
   if (library?.kindOf(tx) !== 'transaction')

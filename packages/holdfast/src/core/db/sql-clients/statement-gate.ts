@@ -1,4 +1,7 @@
-/** Decides about each statement of a transaction that Holdfast has opened (O1 and O4 in `open-transaction.ts`). */
+/**
+ * Decides about each statement of a transaction that Holdfast has opened (failed-callback-takes-no-effect and
+ * late-savepoint-rollback-commits-nothing in `open-transaction.ts`).
+ */
 import { EndedByCallbackError, notOpenError, openNestedError } from './commit-guard.ts'
 import { listControls } from './control-statements.ts'
 

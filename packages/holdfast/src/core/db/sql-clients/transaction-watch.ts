@@ -4,8 +4,10 @@
  * A driver queues statements. One that is queued behind a ROLLBACK would autocommit, or join the next caller's
  * transaction, although the transaction was open when the statement was issued.
  *
- * Invariant W1: a statement is sent only if the transaction to which it is bound is open after everything that is ahead
- * of it in the driver's queue. Nothing is awaited between that check and the sending.
+ * Invariant:
+ *   statements-need-their-open-transaction: A statement is sent only if the transaction to which it is bound is open
+ *     after everything that is ahead of it in the driver's queue. Nothing is awaited between that check and the
+ *     sending.
  *
  * Rejected: a check on the server needs an extra statement to mark the transaction, and its error would abort the
  * transaction of the next caller.

@@ -5,10 +5,14 @@
  * and a deferred trigger decides at the commit whether to send it (ADR 0118).
  *
  * Invariants:
- *   N1. At most two transactions for each channel are between their notification and the end of their commit.
- *   N2. A commit stays silent only while another one is sending an empty payload, which tells listeners so.
- *   N3. No lock is taken before the commit, whatever `set constraints` the application runs.
- *   N4. A transaction that is being prepared sends nothing, because PostgreSQL would reject it.
+ *   two-notifiers-per-channel: At most two transactions for each channel are between their notification and the end of
+ *     their commit.
+ *   silent-commits-are-announced: A commit stays silent only while another one is sending an empty payload, which tells
+ *     listeners so.
+ *   notification-locks-wait-for-commit: No lock is taken before the commit, whatever `set constraints` the application
+ *     runs.
+ *   prepared-transactions-never-notify: A transaction that is being prepared sends nothing, because PostgreSQL would
+ *     reject it.
  */
 
 /** The application may have changed its role by the time of the commit. */

@@ -3,23 +3,25 @@
  * handlers, and answers for each event.
  *
  * Invariants:
- *   C1. An event is answered as done only after its effect has been committed, by this delivery or an
- *       earlier one.
- *   C2. The effect is committed once per message and edge, while the inbox row is retained.
- *   C3. `prepare` runs outside any transaction and is skipped if the message was already consumed.
- *       Neither does a handler start for it, unless two deliveries race (`EventClaims`).
- *   C4. Each handler invocation has its own transaction. A failure stops only the later events with its
- *       key. The events of a failed batch handler run again one by one.
- *   C5. Any error from the handler rolls back its transaction and is reported as HF_HANDLER_FAILED,
- *       a database error (HF_DB_*) or HF_DEPENDENCY_UNAVAILABLE. An error that a dependency
- *       returned to `prepare` is never passed on as this service's own. `fail` and `retryAfter` roll back too.
- *   C6. The consumer responds at the sender's deadline even if work is still pending. Otherwise,
- *       hung deliveries would eventually occupy all of the service's concurrency slots.
- *       A sender can ask for an earlier response. Running handlers then continue until the deadline.
- *   C7. No event of a delivery is processed unless the caller may deliver all of them.
- *   C8. An event waits for its turn for at most half of the sender's deadline. Its handler's time begins after that.
- *   C9. A prepare phase that ends in time leaves `AFTER_PREPARE_MS_MIN` to the transaction, within the sender's
- *       deadline. With less, an ordinary wait for a connection would fail the event and repeat its calls.
+ *   done-means-committed: An event is answered as done only after its effect has been committed, by this delivery or an
+ *     earlier one.
+ *   event-takes-effect-once: The effect is committed once per message and edge, while the inbox row is retained.
+ *   consumed-events-skip-prepare: `prepare` runs outside any transaction and is skipped if the message was already
+ *     consumed. Neither does a handler start for it, unless two deliveries race (`EventClaims`).
+ *   handler-failure-affects-one-key: Each handler invocation has its own transaction. A failure stops only the later
+ *     events with its key. The events of a failed batch handler run again one by one.
+ *   handler-errors-roll-back: Any error from the handler rolls back its transaction and is reported as
+ *     HF_HANDLER_FAILED, a database error (HF_DB_*) or HF_DEPENDENCY_UNAVAILABLE. An error that a dependency returned
+ *     to `prepare` is never passed on as this service's own. `fail` and `retryAfter` roll back too.
+ *   consumer-responds-by-the-deadline: The consumer responds at the sender's deadline even if work is still pending.
+ *     Otherwise, hung deliveries would eventually occupy all of the service's concurrency slots. A sender can ask for
+ *     an earlier response. Running handlers then continue until the deadline.
+ *   whole-delivery-is-authorized-first: No event of a delivery is processed unless the caller may deliver all of them.
+ *   event-wait-is-bounded: An event waits for its turn for at most half of the sender's deadline. Its handler's time
+ *     begins after that.
+ *   prepare-leaves-time-to-commit: A prepare phase that ends in time leaves `AFTER_PREPARE_MS_MIN` to the transaction,
+ *     within the sender's deadline. With less, an ordinary wait for a connection would fail the event and repeat its
+ *     calls.
  */
 import { toResultKind } from '../delivery/failures.ts'
 import { classifyError, unwrapError } from '../../queue/classify-error.ts'
@@ -446,7 +448,7 @@ async function consumeAndReport(
   }
 }
 
-/** Waits for a slot, and consumes the events unless the delivery has been closed meanwhile (C8). */
+/** Waits for a slot, and consumes the events unless the delivery has been closed meanwhile (event-wait-is-bounded). */
 async function consumeInTurn(
   delivery: DeliveryContext,
   first: ReceivedEvent,

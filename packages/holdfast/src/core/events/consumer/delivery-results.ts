@@ -2,10 +2,11 @@
  * Collects what has happened to each event of a delivery, and builds the response.
  *
  * Invariants:
- *   R1. The response is 204 only if every event has been committed. Any other has an error status, so a
- *       sender that ignores `results` sends all events again.
- *   R2. No event starts after the response, or behind an unfinished one with its key.
- *   R3. A producer that is not part of the system learns only the class of an error, and not its message.
+ *   success-means-all-committed: The response is 204 only if every event has been committed. Any other has an error
+ *     status, so a sender that ignores `results` sends all events again.
+ *   no-event-starts-after-response: No event starts after the response, or behind an unfinished one with its key.
+ *   outsiders-learn-only-error-class: A producer that is not part of the system learns only the class of an error, and
+ *     not its message.
  */
 import { type AttemptOrigin, originOf } from '../../queue/history.ts'
 import { RetryRequest } from '../../queue/endings.ts'
@@ -72,7 +73,7 @@ export class DeliveryResults {
     return this.#isAnswered || this.#outage !== undefined
   }
 
-  /** True if the event may start (R2). */
+  /** True if the event may start (no-event-starts-after-response). */
   mayStart({ key }: Envelope): boolean {
     return !this.isClosed && !this.#stoppedKeys.has(key)
   }
@@ -212,7 +213,10 @@ function report(
   return { error, traceId }
 }
 
-/** Converts the value of `retryAfter` to a delay, and keeps the reason of `fail` out of the problem document (R3). */
+/**
+ * Converts the value of `retryAfter` to a delay, and keeps the reason of `fail` out of the problem document
+ * (outsiders-learn-only-error-class).
+ */
 function toWireError({ world }: Runtime, error: HoldfastError): HoldfastError {
   const { code, detail } = error
   if (error instanceof RetryRequest)

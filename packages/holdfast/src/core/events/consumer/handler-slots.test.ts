@@ -4,7 +4,7 @@ import { HandlerSlots } from './handler-slots.ts'
 
 const hang = (): Promise<void> => new Promise(() => {})
 
-test('L2, L3: a free slot goes to the account that holds the fewest, and a long wait fails', async () => {
+test('fewest-handlers-go-first, slot-timeout-uses-no-attempt: a free slot goes to the account that holds the fewest, and a long wait fails', async () => {
   const timeouts: (() => void)[] = []
   const slots = new HandlerSlots(3, { after: (_ms, run) => (timeouts.push(run), () => {}) })
   const first = Promise.withResolvers<void>()
@@ -22,7 +22,7 @@ test('L2, L3: a free slot goes to the account that holds the fewest, and a long 
   await assert.rejects(third, { code: 'HF_OVERLOADED' })
 })
 
-test('L4: an account whose handlers hang leaves a slot for the others', async () => {
+test('last-quarter-is-reserved: an account whose handlers hang leaves a slot for the others', async () => {
   const slots = new HandlerSlots(4, { after: () => () => {} })
   let started = 0
   for (let n = 0; n < 10; n += 1) void slots.run('evil', 1_000, () => ((started += 1), hang()))

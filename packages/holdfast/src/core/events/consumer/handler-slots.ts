@@ -2,11 +2,11 @@
  * Enforces the `concurrency` of a subscription across all deliveries that an instance receives.
  *
  * Invariants:
- *   L1. At most `concurrency` handlers of the subscription run at a time.
- *   L2. A free slot goes to the account that holds the fewest, and then to the longest waiter.
- *   L3. A wait that is too long fails with status 503, which uses no attempt.
- *   L4. One account cannot take the last quarter of the slots, unless there is only one.
- *   L5. An event holds one slot. A second delivery waits for the first without a slot or a connection.
+ *   subscription-concurrency-is-bounded: At most `concurrency` handlers of the subscription run at a time.
+ *   fewest-handlers-go-first: A free slot goes to the account that holds the fewest, and then to the longest waiter.
+ *   slot-timeout-uses-no-attempt: A wait that is too long fails with status 503, which uses no attempt.
+ *   last-quarter-is-reserved: One account cannot take the last quarter of the slots, unless there is only one.
+ *   one-slot-per-event: An event holds one slot. A second delivery waits for the first without a slot or a connection.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Timers } from '../../base/world/world.ts'
@@ -62,7 +62,7 @@ export class HandlerSlots {
     return work
   }
 
-  /** Returns a promise for the end of those events that are running, if there are any (L5). */
+  /** Returns a promise for the end of those events that are running, if there are any (one-slot-per-event). */
   findRunning(ids: readonly string[]): Promise<unknown> | undefined {
     const running = ids.flatMap((id) => this.#runningById.get(id) ?? [])
     return running.length === 0 ? undefined : Promise.all(running)

@@ -15,7 +15,7 @@ function eventsOf(pairs: readonly (readonly [string, Schedulable['subscription']
   }))
 }
 
-test('K1, K2: every event runs once, in order per key, with at most four handlers at a time', async () => {
+test('event-waits-for-its-predecessors, delivery-concurrency-is-bounded: every event runs once, in order per key, with at most four handlers at a time', async () => {
   const pair = fc.tuple(
     fc.constantFrom('', 'a', 'b', 'c', 'd', 'e', '0'),
     fc.constantFrom<Schedulable['subscription']>(single, batchOfThree, batchOfHundred),

@@ -3,10 +3,10 @@
  * different keys run in parallel.
  *
  * Invariants:
- *   K1. An event starts only after every earlier event with its key has ended, unless both are
- *       in one batch, where they keep their order.
- *   K2. At most `concurrency` handlers of one delivery run at a time.
- *   K3. In a sharded service, the events of a batch belong to one bucket.
+ *   event-waits-for-its-predecessors: An event starts only after every earlier event with its key has ended, unless
+ *     both are in one batch, where they keep their order.
+ *   delivery-concurrency-is-bounded: At most `concurrency` handlers of one delivery run at a time.
+ *   one-bucket-per-batch: In a sharded service, the events of a batch belong to one bucket.
  */
 import type { Subscription } from '../../model/subscription.ts'
 

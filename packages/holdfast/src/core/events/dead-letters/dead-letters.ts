@@ -8,15 +8,15 @@
  * reason.
  *
  * Invariants:
- *   K1. A redriven event is delivered before the later ones with its key. One that had given up its
- *       place goes behind those that are waiting.
- *   K2. A message that has outlived the consumer's inbox retention can still be delivered if it is
- *       known to have had no effect. Either its last error proves that, or the operator confirms it
- *       (`RenewalOptions`).
- *   K3. The statement that applies a decision also records it, with the operator and the message.
- *       The record of a skipped message includes its payload.
- *   K4. A decision about many messages is applied in ordered batches. If a batch fails, the earlier
- *       ones stay applied, and repeating the decision applies the rest.
+ *   redrive-keeps-key-order: A redriven event is delivered before the later ones with its key. One that had given up
+ *     its place goes behind those that are waiting.
+ *   expired-redrive-needs-no-effect: A message that has outlived the consumer's inbox retention can still be delivered
+ *     if it is known to have had no effect. Either its last error proves that, or the operator confirms it
+ *     (`RenewalOptions`).
+ *   decisions-are-recorded-atomically: The statement that applies a decision also records it, with the operator and the
+ *     message. The record of a skipped message includes its payload.
+ *   decisions-apply-in-ordered-batches: A decision about many messages is applied in ordered batches. If a batch fails,
+ *     the earlier ones stay applied, and repeating the decision applies the rest.
  */
 import { type AuditedChange, auditStatement } from '../../db/audit.ts'
 import type { Database } from '../../db/database.ts'
@@ -286,7 +286,8 @@ export async function listDecisions(database: Database): Promise<readonly Decisi
 
 /**
  * Retries dead letters and failing events now, with all of their attempts, and returns how many there were.
- * `forceExpired` states that none has had an effect, so that they are delivered however old they are (K2).
+ * `forceExpired` states that none has had an effect, so that they are delivered however old they are
+ * (expired-redrive-needs-no-effect).
  */
 export async function redrive(
   database: Database,

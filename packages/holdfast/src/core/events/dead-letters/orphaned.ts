@@ -6,10 +6,10 @@
  * only knows the current edges, so without this check those rows would never be sent or noticed.
  *
  * Invariants:
- *   Z1. Orphaned events are left alone until an operator decides, because processes of the previous
- *       release still deliver them during a rolling deploy.
- *   Z2. The check costs one index lookup per edge, plus a count of at most COUNT_MAX rows per
- *       unknown edge.
+ *   orphaned-events-await-an-operator: Orphaned events are left alone until an operator decides, because processes of
+ *     the previous release still deliver them during a rolling deploy.
+ *   orphan-check-cost-is-bounded: The check costs one index lookup per edge, plus a count of at most COUNT_MAX rows per
+ *     unknown edge.
  */
 import type { Database } from '../../db/database.ts'
 import { queryWithRelaySettings } from '../../db/planner-settings.ts'

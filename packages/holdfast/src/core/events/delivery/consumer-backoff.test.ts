@@ -14,7 +14,7 @@ function setUp(): { readonly backoff: ConsumerBackoff; readonly advance: (ms: nu
   return { backoff: new ConsumerBackoff(clock, random), advance }
 }
 
-test('A1: concurrent failures increase the backoff only once', () => {
+test('concurrent-failures-count-once: concurrent failures increase the backoff only once', () => {
   const { backoff, advance } = setUp()
 
   for (let n = 0; n < 16; n += 1) backoff.recordFailure(unreachable)
@@ -26,7 +26,7 @@ test('A1: concurrent failures increase the backoff only once', () => {
   assert.deepEqual([first, isOver, backoff.remainingMs()], [200, true, 400])
 })
 
-test('A2: one successful delivery resets the backoff', () => {
+test('success-resets-the-backoff: one successful delivery resets the backoff', () => {
   const { backoff, advance } = setUp()
   for (let n = 0; n < 5; n += 1) {
     backoff.recordFailure(unreachable)

@@ -2,9 +2,9 @@
  * Exponential backoff for an edge whose consumer is unreachable.
  *
  * Invariants:
- *   A1. Concurrent failures count once, so the delay grows with the length of the outage and not
- *       with load.
- *   A2. One successful delivery resets the backoff.
+ *   concurrent-failures-count-once: Concurrent failures count once, so the delay grows with the length of the outage
+ *     and not with load.
+ *   success-resets-the-backoff: One successful delivery resets the backoff.
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import type { Clock, Random } from '../../base/world/world.ts'

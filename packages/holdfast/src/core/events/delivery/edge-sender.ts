@@ -3,11 +3,13 @@
  * queue share it, and with it what is known about the consumer.
  *
  * Invariants:
- *   V1. An outage of the whole consumer pauses the edge, and changes nothing about an event.
- *   V2. An error counts against an event only if the consumer has named it, or it was alone in its request.
- *   V3. A timeout or a lost connection counts only if the consumer has passed a health probe just before.
- *       After a failed probe, it is an outage.
- *   V4. An event behind an unfinished one with its key is not done, whatever the consumer says.
+ *   outage-changes-no-event: An outage of the whole consumer pauses the edge, and changes nothing about an event.
+ *   only-attributable-errors-count: An error counts against an event only if the consumer has named it, or it was alone
+ *     in its request.
+ *   timeouts-count-after-health-probe: A timeout or a lost connection counts only if the consumer has passed a health
+ *     probe just before. After a failed probe, it is an outage.
+ *   done-requires-done-predecessors: An event behind an unfinished one with its key is not done, whatever the consumer
+ *     says.
  */
 import { DELIVERABLE_MS } from '../envelope/retention.ts'
 import type { Code } from '../../base/errors/code.ts'
@@ -70,7 +72,7 @@ const UNTRIED: History = {
 export interface Sent<Event> {
   readonly done: readonly Event[]
   readonly endings: readonly EventRelease[]
-  /** True if the request has met an outage (V1). */
+  /** True if the request has met an outage (outage-changes-no-event). */
   readonly isOutage: boolean
 }
 
@@ -391,7 +393,7 @@ function classOf(kind: Result['kind'], error: unknown): ErrorClass {
   return kind === 'failed' ? 'failed' : 'waiting'
 }
 
-/** Interprets the error of a whole request (V2). */
+/** Interprets the error of a whole request (only-attributable-errors-count). */
 function toResult(error: unknown, isAttributable: boolean): Result {
   if (!isAttributable) return { kind: 'unknown', error }
   if (isHoldfastError(error)) return { kind: toResultKind(error), error }

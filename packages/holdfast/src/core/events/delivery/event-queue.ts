@@ -3,10 +3,11 @@
  * own slots, and each slot holds one request.
  *
  * Invariants:
- *   E1. In a request, the first event of each ordering key belongs to one account, so turns divide the consumer's
- *       time. The events behind them can belong to any account, because no turn could change their order.
- *   E2. An event that has been tried is sent alone, and has the whole timeout.
- *   E3. A slot makes at most ten requests per second that complete nothing, which bounds the load of retries.
+ *   one-account-per-request: In a request, the first event of each ordering key belongs to one account, so turns divide
+ *     the consumer's time. The events behind them can belong to any account, because no turn could change their order.
+ *   tried-events-are-sent-alone: An event that has been tried is sent alone, and has the whole timeout.
+ *   fruitless-requests-are-rate-limited: A slot makes at most ten requests per second that complete nothing, which
+ *     bounds the load of retries.
  */
 import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'

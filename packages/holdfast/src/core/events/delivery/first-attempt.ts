@@ -3,9 +3,11 @@
  * moves to the work queue, so nothing that is slow or failing stays ahead of other keys.
  *
  * Invariants:
- *   F1. An event is sent only after the previous one with its key is done, or behind it in the same batch.
- *   F2. The events that are neither done nor moved are the last ones of their keys.
- *   F3. No batch starts once the attempt has lasted for `BATCH_WAIT`, unless a broker acknowledges it.
+ *   event-is-sent-after-predecessor: An event is sent only after the previous one with its key is done, or behind it in
+ *     the same batch.
+ *   unfinished-events-are-a-suffix: The events that are neither done nor moved are the last ones of their keys.
+ *   late-batches-never-start: No batch starts once the attempt has lasted for `BATCH_WAIT`, unless a broker
+ *     acknowledges it.
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import type { Clock } from '../../base/world/world.ts'

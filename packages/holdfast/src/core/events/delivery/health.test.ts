@@ -15,13 +15,13 @@ function failingAt(timesMs: readonly number[], error: unknown = denied) {
   return { streaks, time }
 }
 
-test('P1: a short burst of failures, or a few isolated ones, is not reported', () => {
+test('only-lasting-failures-are-unhealthy: a short burst of failures, or a few isolated ones, is not reported', () => {
   assert.deepEqual(failingAt([0, 1, 2, 3, 4_999]).streaks.problems(), [])
   assert.deepEqual(failingAt([0, 30_000]).streaks.problems(), [])
   assert.deepEqual(failingAt([0, 50_000, 100_000]).streaks.problems(), [])
 })
 
-test('P2: persistent failures are reported until that activity succeeds', () => {
+test('one-success-restores-health: persistent failures are reported until that activity succeeds', () => {
   const { streaks } = failingAt([0, 2_000, 5_000])
 
   streaks.recordSuccess('outbox')
@@ -34,7 +34,7 @@ test('P2: persistent failures are reported until that activity succeeds', () => 
   assert.deepEqual(streaks.problems(), [])
 })
 
-test('P2: an activity that is no longer attempted is no longer reported', () => {
+test('one-success-restores-health: an activity that is no longer attempted is no longer reported', () => {
   const { streaks, time } = failingAt([0, 2_000, 5_000])
 
   time.nowMs = 45_000

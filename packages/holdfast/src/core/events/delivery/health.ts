@@ -5,10 +5,10 @@
  * while another (such as deleting delivered rows) fails.
  *
  * Invariants:
- *   P1. An activity is reported after FAILURES_MIN consecutive failures that span at least
- *       SPAN_MS_MIN.
- *   P2. One success ends the report. So does EXPIRY_MS without an attempt, as when another instance
- *       has taken over.
+ *   only-lasting-failures-are-unhealthy: An activity is reported after FAILURES_MIN consecutive failures that span at
+ *     least SPAN_MS_MIN.
+ *   one-success-restores-health: One success ends the report. So does EXPIRY_MS without an attempt, as when another
+ *     instance has taken over.
  */
 import { catalog } from '../../base/errors/catalog.ts'
 import { isHoldfastError } from '../../base/errors/error.ts'

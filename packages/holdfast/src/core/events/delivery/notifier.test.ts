@@ -36,7 +36,7 @@ function setUp(): {
   }
 }
 
-test('H1: a thousand transactions within the debounce interval send one notification', () => {
+test('notifications-are-debounced: a thousand transactions within the debounce interval send one notification', () => {
   const { notifier, notifications, runTimers } = setUp()
   notifier.listen(() => {})
 
@@ -48,7 +48,7 @@ test('H1: a thousand transactions within the debounce interval send one notifica
   assert.equal(notifications(), 1)
 })
 
-test('H1: a transaction after a notification sends another one', () => {
+test('notifications-are-debounced: a transaction after a notification sends another one', () => {
   const { notifier, notifications, runTimers } = setUp()
   notifier.listen(() => {})
 

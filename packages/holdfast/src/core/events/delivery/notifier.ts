@@ -8,9 +8,9 @@
  * covers all commits of a short interval.
  *
  * Invariants:
- *   H1. At most one notification is sent every DEBOUNCE_MS, and none while this process holds all
- *       partitions.
- *   H2. A lost notification only delays delivery by one poll interval.
+ *   notifications-are-debounced: At most one notification is sent every DEBOUNCE_MS, and none while this process holds
+ *     all partitions.
+ *   lost-notification-only-delays: A lost notification only delays delivery by one poll interval.
  */
 import type { Database } from '../../db/database.ts'
 import type { Timers } from '../../base/world/world.ts'

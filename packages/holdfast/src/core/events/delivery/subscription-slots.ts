@@ -3,9 +3,9 @@
  * a request carries. It does no I/O.
  *
  * Invariants:
- *   U1. A subscription has at least `SLOTS_PER_HANDLER` slots, whatever the others do.
- *   U2. Subscriptions that only the consumer's pool limits divide one allowance while they are busy. Otherwise the
- *       backlogs of many would wait for a connection until they time out.
+ *   subscriptions-keep-minimum-slots: A subscription has at least `SLOTS_PER_HANDLER` slots, whatever the others do.
+ *   busy-subscriptions-share-one-allowance: Subscriptions that only the consumer's pool limits divide one allowance
+ *     while they are busy. Otherwise the backlogs of many would wait for a connection until they time out.
  */
 import type { Clock } from '../../base/world/world.ts'
 import { BATCH_SIZE_MAX } from '../../model/batch-subscription.ts'

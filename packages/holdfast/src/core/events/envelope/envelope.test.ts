@@ -15,7 +15,7 @@ const message: Message = {
   attempt: 3,
 }
 
-test('V1: a message round-trips, except for its attempt number', () => {
+test('envelope-round-trips: a message round-trips, except for its attempt number', () => {
   const { attempt: _, ...rest } = message
 
   assert.deepEqual(readEnvelope(writeEnvelope(message, 'orders')), rest)
@@ -40,7 +40,7 @@ test('the bytes are a CloudEvent 1.0 in structured mode', () => {
   })
 })
 
-test('V2: the error names every invalid attribute', () => {
+test('envelopes-are-validated-first: the error names every invalid attribute', () => {
   const invalid = {
     specversion: 1,
     id: 'x'.repeat(256),
@@ -85,7 +85,7 @@ test('a binary-mode request decodes to the same event', () => {
   })
 })
 
-test('V1: a message round-trips in binary mode, and every attribute is a valid header value', () => {
+test('envelope-round-trips: a message round-trips in binary mode, and every attribute is a valid header value', () => {
   const { attempt: _, ...rest } = { ...message, hlc: '0123456789abcdef', version: 2 }
   const { headers, body } = writeBinary({ ...message, ...rest }, 'orders')
 
@@ -94,7 +94,7 @@ test('V1: a message round-trips in binary mode, and every attribute is a valid h
   assert.ok(Object.values(headers).every((each) => /^[!-~]+$/.test(each)))
 })
 
-test('V2: the error names the invalid part of a binary-mode request', () => {
+test('envelopes-are-validated-first: the error names the invalid part of a binary-mode request', () => {
   const cases: [Record<string, string>, string, RegExp][] = [
     [{ ...binary, 'ce-id': '' }, '{}', /'id'/],
     [{ ...binary, 'ce-subject': '%' }, '{}', /ce-subject/],

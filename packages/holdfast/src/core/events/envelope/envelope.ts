@@ -6,9 +6,10 @@
  * deduplicated per edge.
  *
  * Invariants:
- *   V1. `readEnvelope(writeEnvelope(message))` equals the message, except for `attempt`, which is
- *       sent as a header.
- *   V2. Untrusted input is bounded and validated before it reaches a row, a log or a handler.
+ *   envelope-round-trips: `readEnvelope(writeEnvelope(message))` equals the message, except for `attempt`, which is
+ *     sent as a header.
+ *   envelopes-are-validated-first: Untrusted input is bounded and validated before it reaches a row, a log or a
+ *     handler.
  *
  * @see CloudEvents 1.0.2, JSON event format, and the Distributed Tracing extension for
  *   `traceparent`.

@@ -19,13 +19,14 @@
  * locate the expired rows.
  *
  * Invariants:
- *   G1. A message that carries its emission time is not executed if its inbox row may have been
- *       deleted.
- *   G2. An event's row is retained for EVENT_RETENTION_MS, and an idempotency key for its command's
- *       `retention`. The keys of `runOnce` and `respondOnce`, and the records of dead-letter
- *       decisions, are retained for a year.
- *   G3. A transient key (`core/transaction/inbox-id.ts`) is retained for TRANSIENT_RETENTION_MS at most.
- *   G4. A row of an unknown kind is retained, because it may be of a newer release's command.
+ *   expired-messages-never-run: A message that carries its emission time is not executed if its inbox row may have been
+ *     deleted.
+ *   retention-follows-the-kind: An event's row is retained for EVENT_RETENTION_MS, and an idempotency key for its
+ *     command's `retention`. The keys of `runOnce` and `respondOnce`, and the records of dead-letter decisions, are
+ *     retained for a year.
+ *   transient-keys-expire-early: A transient key (`core/transaction/inbox-id.ts`) is retained for
+ *     TRANSIENT_RETENTION_MS at most.
+ *   unknown-kinds-are-retained: A row of an unknown kind is retained, because it may be of a newer release's command.
  */
 import { getHybridClock, parseHlc } from '../../base/time/hlc.ts'
 import { assert } from '../../base/errors/assert.ts'
@@ -57,7 +58,7 @@ const BLOCKS_PER_RANGE = 128
 
 const BLOCKS_SQL = `(pg_relation_size('hf.inbox') / current_setting('block_size')::int)::int`
 
-/** A row's retention, given `retentionsByKind` as $1. It is null for an unknown kind (G4). */
+/** A row's retention, given `retentionsByKind` as $1. It is null for an unknown kind (unknown-kinds-are-retained). */
 const RETENTION_SQL = `($1::jsonb -> kind::text)::float8 * interval '1 millisecond'`
 
 /**
@@ -90,7 +91,7 @@ export async function countInboxRanges(database: Executor): Promise<number> {
 
 /**
  * Deletes the expired rows in one block range of the inbox and returns their number. PostgreSQL 14
- * and later read only that range. Without a contract, the keys of commands are retained (G4).
+ * and later read only that range. Without a contract, the keys of commands are retained (unknown-kinds-are-retained).
  */
 export async function purgeInboxRange(
   database: Executor,

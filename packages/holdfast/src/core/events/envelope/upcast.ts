@@ -6,9 +6,10 @@
  * is upgraded.
  *
  * Invariants:
- *   W1. A handler only ever receives a payload in the version that its own contract declares.
- *   W2. A newer version is rejected with HF_EVENT_VERSION_UNSUPPORTED, which never dead-letters a
- *       message.
+ *   handlers-get-their-own-version: A handler only ever receives a payload in the version that its own contract
+ *     declares.
+ *   newer-versions-never-dead-letter: A newer version is rejected with HF_EVENT_VERSION_UNSUPPORTED, which never
+ *     dead-letters a message.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Event, NamedOperation } from '../../model/event.ts'

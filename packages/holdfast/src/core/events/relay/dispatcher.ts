@@ -3,10 +3,12 @@
  * what is not done to the work queue.
  *
  * Invariants:
- *   D1. The rows of a fetch are deleted or moved before the next fetch, unless the edge has met an outage.
- *   D2. A late event of an account goes to the queue without an attempt, so that accounts take turns.
- *       Events without one stay in order of arrival, which is cheaper.
- *   D3. An event of a slow subscription also goes to the queue, so that it does not hold up those of the others.
+ *   fetches-finish-before-the-next: The rows of a fetch are deleted or moved before the next fetch, unless the edge has
+ *     met an outage.
+ *   late-account-events-are-queued: A late event of an account goes to the queue without an attempt, so that accounts
+ *     take turns. Events without one stay in order of arrival, which is cheaper.
+ *   slow-subscriptions-are-queued: An event of a slow subscription also goes to the queue, so that it does not hold up
+ *     those of the others.
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import { sleep } from '../../base/world/wait.ts'

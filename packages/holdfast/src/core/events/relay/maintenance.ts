@@ -3,12 +3,12 @@
  * delivery of leftover waiting events.
  *
  * Invariants:
- *   P1. No error stops maintenance. The next round picks up any unfinished work.
- *   P2. It runs one statement at a time, each on a bounded part of a table, so that it does not
- *       delay other work.
- *   P3. A round continues where the previous one ended and never scans a range twice.
- *   P4. A round limits only the ranges in which little has expired, so cleanup speeds up with the
- *       rate of writes.
+ *   no-error-stops-maintenance: No error stops maintenance. The next round picks up any unfinished work.
+ *   maintenance-statements-are-small: It runs one statement at a time, each on a bounded part of a table, so that it
+ *     does not delay other work.
+ *   rounds-never-rescan: A round continues where the previous one ended and never scans a range twice.
+ *   cleanup-keeps-up-with-writes: A round limits only the ranges in which little has expired, so cleanup speeds up with
+ *     the rate of writes.
  */
 import { randomInteger } from '../../base/world/random.ts'
 import type { Runtime } from '../../runtime/runtime.ts'

@@ -2,15 +2,15 @@
  * Manages the leases that allow this process to relay outbox partitions.
  *
  * Invariants:
- *   U1. By the database clock, at most one process holds a partition. The holder treats its lease
- *       as expired earlier than the database does (L2 in `lease.ts`).
- *   U2. A dispatch never continues under a new lease. It stops when the fencing token changes, even
- *       if the same process has reacquired the partition.
- *   U3. A relay that cannot reach a consumer does not prevent other relays from trying. It releases
- *       the edge during any backoff that is longer than a lease. Backoff delays grow, so an outage
- *       that affects all relays causes little lease contention.
- *   U4. A relay remembers that it has taken over an expired lease, because an event may have crashed
- *       the previous holder.
+ *   one-holder-per-partition: By the database clock, at most one process holds a partition. The holder treats its lease
+ *     as expired earlier than the database does (holder-stops-before-expiry in `lease.ts`).
+ *   dispatch-ends-with-its-lease: A dispatch never continues under a new lease. It stops when the fencing token
+ *     changes, even if the same process has reacquired the partition.
+ *   failing-relay-releases-the-edge: A relay that cannot reach a consumer does not prevent other relays from trying. It
+ *     releases the edge during any backoff that is longer than a lease. Backoff delays grow, so an outage that affects
+ *     all relays causes little lease contention.
+ *   lease-takeovers-are-remembered: A relay remembers that it has taken over an expired lease, because an event may
+ *     have crashed the previous holder.
  */
 import { createLeaseStore } from '../../db/leases/lease.ts'
 import { HeldLeases } from '../../db/leases/held-leases.ts'
@@ -74,13 +74,13 @@ export class PartitionLeases {
 
   /**
    * The database timeline, taken from the high bits of the fencing tokens. It increases after a
-   * failover (L5 in `lease.ts`).
+   * failover (failover-never-reissues-tokens in `lease.ts`).
    */
   get timeline(): bigint {
     return this.#timeline
   }
 
-  /** Returns true once after any of the partitions was taken over (U4). */
+  /** Returns true once after any of the partitions was taken over (lease-takeovers-are-remembered). */
   takeInherited(partitions: readonly Partition[]): boolean {
     return partitions.filter((each) => this.#inherited.delete(leaseNameOf(each))).length > 0
   }

@@ -9,19 +9,18 @@
  * message by at most one poll interval.
  *
  * Invariants:
- *   Y1. A message leaves the outbox only after its consumer or a broker has acknowledged it, or by
- *       moving to the work queue.
- *   Y2. No transaction is open while a message is in flight.
- *   Y3. One relay at a time sends a partition, and it checks its lease before each message. After a
- *       process pause two relays may send the same messages, but the inbox deduplicates them and
- *       order is preserved.
- *   Y4. Messages are delivered in order per key. `first-attempt.ts` ensures this within a fetch, and
- *       `core/transaction/outbox/waiting.ts` after it.
- *   Y5. One edge cannot block another. The holder of an edge's first partition also sends its waiting
- *       events, so the load on a consumer does not grow with the producer's instances.
- *   Y6. No error stops the relay. After database errors it backs off exponentially.
- *   Y7. A relay whose own work keeps failing reports that in `health` (`health.ts`).
- *   Y8. An idle relay holds no lease, so it renews none, and any instance can deliver at once.
+ *   message-stays-until-acknowledged: A message leaves the outbox only after its consumer or a broker has acknowledged
+ *     it, or by moving to the work queue.
+ *   sending-holds-no-transaction: No transaction is open while a message is in flight.
+ *   one-relay-per-partition: One relay at a time sends a partition, and it checks its lease before each message. After
+ *     a process pause two relays may send the same messages, but the inbox deduplicates them and order is preserved.
+ *   delivery-is-ordered-per-key: Messages are delivered in order per key. `first-attempt.ts` ensures this within a
+ *     fetch, and `core/transaction/outbox/waiting.ts` after it.
+ *   edges-never-block-each-other: One edge cannot block another. The holder of an edge's first partition also sends its
+ *     waiting events, so the load on a consumer does not grow with the producer's instances.
+ *   no-error-stops-the-relay: No error stops the relay. After database errors it backs off exponentially.
+ *   failing-relay-reports-unhealthy: A relay whose own work keeps failing reports that in `health` (`health.ts`).
+ *   idle-relay-holds-no-lease: An idle relay holds no lease, so it renews none, and any instance can deliver at once.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { Deadline } from '../../base/time/deadline.ts'

@@ -6,11 +6,11 @@
  * acknowledge them immediately and deliver them later.
  *
  * Invariants of every implementation (test/conformance):
- *   R1. A delivery resolves only after the consumer has committed every effect, now or earlier. A
- *       queued broker resolves once it has stored the messages.
- *   R2. A failed delivery rejects within `timeoutMs`, and its effects may or may not have been
- *       committed. A `PartialDeliveryError` has the consumer's answer for each event.
- *   R3. Messages with the same key that are delivered together take effect in order.
+ *   delivery-resolves-after-commit: A delivery resolves only after the consumer has committed every effect, now or
+ *     earlier. A queued broker resolves once it has stored the messages.
+ *   failed-delivery-rejects-in-time: A failed delivery rejects within `timeoutMs`, and its effects may or may not have
+ *     been committed. A `PartialDeliveryError` has the consumer's answer for each event.
+ *   one-delivery-keeps-key-order: Messages with the same key that are delivered together take effect in order.
  */
 import type { BrokerGuarantees } from '../../model/broker-guarantees.ts'
 import type { WireHandler } from '../../base/world/network.ts'

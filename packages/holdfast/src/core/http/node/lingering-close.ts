@@ -6,11 +6,11 @@
  * waits for the peer to close.
  *
  * Invariants:
- *   H1. Written data arrives if the peer reads it within `LINGER_MS`, regardless of what the peer
- *       sends.
- *   H2. The socket is destroyed after `LINGER_MS`, whether or not the peer has closed it.
- *   H3. Socket errors during this time are ignored, because an error without a listener would crash
- *       the process.
+ *   written-data-survives-closing: Written data arrives if the peer reads it within `LINGER_MS`, regardless of what the
+ *     peer sends.
+ *   lingering-is-bounded: The socket is destroyed after `LINGER_MS`, whether or not the peer has closed it.
+ *   lingering-ignores-socket-errors: Socket errors during this time are ignored, because an error without a listener
+ *     would crash the process.
  */
 import type { Duplex } from 'node:stream'
 import { afterUnref } from '../../base/world/node.ts'

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { fetchHandler } from './mount.ts'
 
-test('M3: a read that is still pending when a fetch handler responds is rejected', async () => {
+test('body-reads-end-with-response: a read that is still pending when a fetch handler responds is rejected', async () => {
   const reads: Promise<unknown>[] = []
   const respondEarly = fetchHandler(async ({ readBody }) => {
     reads.push(Promise.resolve(readBody(9)).catch((error: unknown) => error))

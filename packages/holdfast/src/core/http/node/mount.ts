@@ -2,12 +2,13 @@
  * Adapters that mount a service in any server based on `node:http` or the `fetch` API.
  *
  * Invariants:
- *   M1. The body is read only on demand and only up to the requested limit. If it exceeds the
- *       limit, the rest is not buffered and the connection closes after the response.
- *   M2. The handler's signal aborts if the client disconnects before the response is complete.
- *   M3. Reading a body ends no later than the response. A read that is still pending then is
- *       rejected, and its buffers are released. Node.js itself does not notify the reader of an
- *       incomplete request when the response is sent.
+ *   body-is-read-on-demand: The body is read only on demand and only up to the requested limit. If it exceeds the
+ *     limit, the rest is not buffered and the connection closes after the response.
+ *   disconnect-aborts-the-handler: The handler's signal aborts if the client disconnects before the response is
+ *     complete.
+ *   body-reads-end-with-response: Reading a body ends no later than the response. A read that is still pending then is
+ *     rejected, and its buffers are released. Node.js itself does not notify the reader of an incomplete request when
+ *     the response is sent.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
 import { HoldfastError } from '../../base/errors/error.ts'
@@ -407,7 +408,7 @@ async function* fetchChunks(request: Request, responded: AbortSignal): AsyncGene
   }
 }
 
-/** Returns the bytes if they are within the limit (W1). @throws HF_BODY_TOO_LARGE */
+/** Returns the bytes if they are within the limit (forwarded-bodies-keep-size-limit). @throws HF_BODY_TOO_LARGE */
 export function withinLimit(bytes: Uint8Array, bytesMax: number): Uint8Array {
   if (bytes.length > bytesMax) throw tooLargeError(`received ${bytes.length} bytes`, bytesMax)
   return bytes

@@ -2,11 +2,11 @@
  * The HTTP server, built directly on `node:http`.
  *
  * Invariants:
- *   L1. A client that sends slowly, too much or malformed data receives a problem details response
- *       and holds one connection for at most 36 s, whether or not it disconnects. Uploads and
- *       streamed responses have their own limits (`services/server/streaming`).
- *   L2. After `close`, no connection is accepted. It resolves when the last request has finished,
- *       or after `CLOSE_MS_MAX`, when all remaining connections are destroyed.
+ *   bad-clients-are-cut-off: A client that sends slowly, too much or malformed data receives a problem details response
+ *     and holds one connection for at most 36 s, whether or not it disconnects. Uploads and streamed responses have
+ *     their own limits (`services/server/streaming`).
+ *   server-close-is-bounded: After `close`, no connection is accepted. It resolves when the last request has finished,
+ *     or after `CLOSE_MS_MAX`, when all remaining connections are destroyed.
  */
 import type { Server, ServerOptions } from 'node:http'
 import type { AddressInfo, Socket } from 'node:net'

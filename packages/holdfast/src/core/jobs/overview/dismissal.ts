@@ -1,7 +1,7 @@
 /**
  * Dismisses failures that will not be repaired, so that problems, groups of errors and alerts no longer count them.
  *
- * It only sets the mark of `IS_DISMISSED_SQL`. A group is dismissed under G1 to G3 of `group-repair.ts`.
+ * It only sets the mark of `IS_DISMISSED_SQL`. A group is dismissed under the invariants of `group-repair.ts`.
  */
 import { usageError } from '../../base/errors/error.ts'
 import { auditStatement } from '../../db/audit.ts'
@@ -108,7 +108,7 @@ function assertReason({ operator }: OperationCall): void {
 
 const markSql = (bind: Bind, rows: readonly WorkKey[], condition: string): string => `
   with batch as materialized (
-    -- Lock the rows in the order of the primary key, and decide again (G3).
+    -- Lock the rows in the order of the primary key, and decide again (group-is-rechecked-under-lock).
     select name as job_name, tenant as job_tenant, id as job_id, bucket as job_bucket,
       ${CAN_DISMISS} and ${condition} as is_match
     from json_array_elements(${bind(JSON.stringify(rows.map(({ name, tenant, id }) => [name, tenant, id])))}::json)

@@ -3,10 +3,12 @@
  * next batch.
  *
  * Invariants:
- *   G1. A repair leaves out work that has failed or was retried since its preview (`revisions.ts`). It therefore ends,
- *       and retries nothing twice, even if the work fails again at once or a batch is sent twice.
- *   G2. The rule of every repair applies (`../risks.ts`).
- *   G3. The group and G1 are checked again under the lock of each row.
+ *   repair-skips-work-since-preview: A repair leaves out work that has failed or was retried since its preview
+ *     (`revisions.ts`). It therefore ends, and retries nothing twice, even if the work fails again at once or a batch
+ *     is sent twice.
+ *   group-repairs-check-risks: The rule of every repair applies (`../risks.ts`).
+ *   group-is-rechecked-under-lock: The group and `repair-skips-work-since-preview` are checked again under the lock of
+ *     each row.
  */
 import { usageError } from '../../base/errors/error.ts'
 import { auditStatement } from '../../db/audit.ts'
@@ -56,7 +58,7 @@ export interface GroupMember extends Candidate {
 
 /** Conditions on a row of `hf.job`. */
 export interface GroupConditions {
-  /** It has an unresolved error from before the repair began (G1). */
+  /** It has an unresolved error from before the repair began (repair-skips-work-since-preview). */
   readonly hasOldError: (bind: Bind) => string
   /** That error also belongs to the group. */
   readonly isMember: (bind: Bind) => string

@@ -2,10 +2,11 @@
  * Counts what a worker does in memory, and adds it to `hf.job_statistic` every ten seconds (ADR 0129).
  *
  * Invariants:
- *   R1. No attempt waits for the recorder or runs a statement for it. It has its own loop, so that a slow sample cannot
- *       delay a heartbeat.
- *   R2. Nothing is added twice. A write that fails is not repeated, so it loses its counts, as a crash does.
- *   R3. The periods of the stored samples do not overlap, however many workers there are.
+ *   attempts-never-wait-for-recorder: No attempt waits for the recorder or runs a statement for it. It has its own
+ *     loop, so that a slow sample cannot delay a heartbeat.
+ *   counts-are-never-added-twice: Nothing is added twice. A write that fails is not repeated, so it loses its counts,
+ *     as a crash does.
+ *   sample-periods-never-overlap: The periods of the stored samples do not overlap, however many workers there are.
  */
 import { assert } from '../../base/errors/assert.ts'
 import { uuid } from '../../base/world/random.ts'
@@ -32,7 +33,10 @@ const PENDING_MAX = 10_000
 /** How long a drain waits for the last write. */
 const STOP_MS = 1_000
 
-/** Selects the database's time, and the start of the next sample if this worker is to take it (R3). */
+/**
+ * Selects the database's time, and the start of the next sample if this worker is to take it
+ * (sample-periods-never-overlap).
+ */
 const CLAIM_SAMPLE = `
   with created as (
     -- The first sample does not look back. Earlier arrivals have no counted completions, and would suggest an outage.

@@ -6,12 +6,12 @@ import { canonicalJson, checkShape, isRepresentableAsJson, parseJson } from './j
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
 const deep = (levels: number): string => '['.repeat(levels) + ']'.repeat(levels)
 
-test('J1: 64 levels of nesting are accepted and 65 are rejected', () => {
+test('parsed-json-is-safe: 64 levels of nesting are accepted and 65 are rejected', () => {
   assert.doesNotThrow(() => parseJson(bytes(deep(64))))
   assert.throws(() => parseJson(bytes(deep(65))), /nests more than 64 levels/)
 })
 
-test('J1: the key __proto__ is rejected at any depth and when escaped', () => {
+test('parsed-json-is-safe: the key __proto__ is rejected at any depth and when escaped', () => {
   for (const text of [
     '{"__proto__":1}',
     '[{"a":{"__proto__":{}}}]',
@@ -32,7 +32,7 @@ test('any other JSON document gives the same result as JSON.parse', () => {
   )
 })
 
-test('J2: the canonical form does not depend on the order of keys', () => {
+test('canonical-json-ignores-key-order: the canonical form does not depend on the order of keys', () => {
   const keys = fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 3 }))
   fc.assert(
     fc.property(keys, (value) => {
@@ -43,7 +43,7 @@ test('J2: the canonical form does not depend on the order of keys', () => {
   )
 })
 
-test('J2: different JSON values have different canonical forms', () => {
+test('canonical-json-ignores-key-order: different JSON values have different canonical forms', () => {
   fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 3 }), fc.jsonValue({ maxDepth: 3 }), (left, right) => {
       const isSame = canonicalJson(left) === canonicalJson(right)

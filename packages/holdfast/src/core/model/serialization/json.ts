@@ -2,10 +2,10 @@
  * Parses untrusted JSON, and writes canonical JSON.
  *
  * Invariants:
- *   J1. The result of `parseJson` nests at most 64 levels deep, not counting its envelope, and has
- *       no own key `__proto__`. Code that traverses or merges it therefore cannot overflow the
- *       stack or change a prototype.
- *   J2. `canonicalJson` depends only on the value, not on the order in which its keys were added.
+ *   parsed-json-is-safe: The result of `parseJson` nests at most 64 levels deep, not counting its envelope, and has no
+ *     own key `__proto__`. Code that traverses or merges it therefore cannot overflow the stack or change a prototype.
+ *   canonical-json-ignores-key-order: `canonicalJson` depends only on the value, not on the order in which its keys
+ *     were added.
  *
  * Source: RFC 8259. The canonical form sorts keys by code unit, as RFC 8785 does.
  */
@@ -41,7 +41,7 @@ export function parseJson(
 }
 
 /**
- * Checks that parsed JSON is safe to traverse and merge (J1).
+ * Checks that parsed JSON is safe to traverse and merge (parsed-json-is-safe).
  *
  * @throws HF_REQUEST_MALFORMED (effect none)
  */
@@ -50,7 +50,7 @@ export function checkShape(value: unknown, depth = 0): void {
   if (problem !== undefined) throw malformedError(problem)
 }
 
-/** Describes the first violation of J1, if there is one. The recursion stops at `DEPTH_MAX`. */
+/** Describes the first violation of `parsed-json-is-safe`, if there is one. The recursion stops at `DEPTH_MAX`. */
 function findProblem(value: unknown, depth = 0): string | undefined {
   if (typeof value !== 'object' || value === null) return undefined
   if (depth >= DEPTH_MAX) return `the JSON nests more than ${DEPTH_MAX} levels deep`

@@ -158,7 +158,7 @@ function models(depth: number): fc.Arbitrary<Model> {
 const cases = models(3).chain((model) => model.samples.map((sample) => ({ model, ...sample })))
 
 for (const library of ['zod', 'valibot', 'arktype'] as const) {
-  test(`Z1, Z2, Z3: a value of a ${library} schema arrives transformed once, without undeclared fields`, async () => {
+  test(`transforms-apply-once, undeclared-fields-are-never-sent, sender-validates-what-receiver-parses: a value of a ${library} schema arrives transformed once, without undeclared fields`, async () => {
     const property = fc.asyncProperty(cases, async ({ model, sent, expected }) => {
       const result = await serialize(model[library], sent, 'output')
       if (result.issues !== undefined) assert.fail(JSON.stringify(result.issues))

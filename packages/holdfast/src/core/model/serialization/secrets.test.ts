@@ -30,7 +30,7 @@ test('tokens, flags and similar names are not secrets', () => {
   assert.equal(isSecret('pin', true), false)
 })
 
-test('S1: a field that the schema does not declare is ignored', () => {
+test('only-schema-fields-are-secret: a field that the schema does not declare is ignored', () => {
   assert.equal(holdsSecret(z.looseObject({}), { password: 'a' }), false)
   assert.equal(holdsSecret(z3.object({}), { password: 'a' }, {}), false)
   assert.equal(holdsSecret(z3.object({ password: z3.string() }), { password: 'a' }), true)

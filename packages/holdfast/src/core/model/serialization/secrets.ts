@@ -5,8 +5,8 @@
  * included, because they cannot be guessed.
  *
  * Invariant:
- *   S1. If the schema's fields are known, only their names count. A client therefore cannot make an
- *       ordinary command slow by adding a field.
+ *   only-schema-fields-are-secret: If the schema's fields are known, only their names count. A client therefore cannot
+ *     make an ordinary command slow by adding a field.
  */
 import type { Schema } from '../schema.ts'
 import { childrenOf } from './dates.ts'

@@ -164,7 +164,7 @@ const sent: Readonly<Record<string, readonly [Schema, value: unknown, json: unkn
 }
 
 for (const [name, [schema, value, json]] of Object.entries(sent)) {
-  test(`Z2: exactly the declared fields are sent for ${name}`, async () => {
+  test(`undeclared-fields-are-never-sent: exactly the declared fields are sent for ${name}`, async () => {
     const result = await serialize(schema, value, 'event')
 
     if (result.issues !== undefined) assert.fail(describeIssues(result.issues))

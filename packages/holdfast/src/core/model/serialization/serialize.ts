@@ -7,12 +7,12 @@
  * result instead.
  *
  * Invariants:
- *   Z1. A transform or a default takes effect exactly once: a parsed result is parsed again only if that is
- *       known to change nothing.
- *   Z2. A field that the schema does not declare is never sent. If it cannot be removed, nothing is
- *       sent.
- *   Z3. The sender validates the JSON that the receiver will parse, in the same way.
- *   Z4. The value is read before `serialize` returns, even if the schema is asynchronous.
+ *   transforms-apply-once: A transform or a default takes effect exactly once: a parsed result is parsed again only if
+ *     that is known to change nothing.
+ *   undeclared-fields-are-never-sent: A field that the schema does not declare is never sent. If it cannot be removed,
+ *     nothing is sent.
+ *   sender-validates-what-receiver-parses: The sender validates the JSON that the receiver will parse, in the same way.
+ *   value-is-read-synchronously: The value is read before `serialize` returns, even if the schema is asynchronous.
  *
  * Rejected alternatives: ADR 0030.
  */

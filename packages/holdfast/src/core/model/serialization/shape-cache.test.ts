@@ -1,6 +1,6 @@
 /**
- * A small value must not cost exponential time with a recursive schema (K1). The values count how often they are
- * read, so that a regression fails instead of hanging.
+ * A small value must not cost exponential time with a recursive schema (shapes-per-position-are-bounded). The values
+ * count how often they are read, so that a regression fails instead of hanging.
  */
 // oxlint-disable no-restricted-globals -- dates are test data here, and no clock is read.
 import assert from 'node:assert/strict'
@@ -62,7 +62,7 @@ const filters: Readonly<Record<string, readonly [Schema, isOverLimit: boolean]>>
 }
 
 for (const [name, [schema, isOverLimit]] of Object.entries(filters)) {
-  test(`K1: ${name} rejects a deep value without discriminators on both sides`, async () => {
+  test(`shapes-per-position-are-bounded: ${name} rejects a deep value without discriminators on both sides`, async () => {
     const received = await validate(schema, nested({ at: at.toISOString() }))
     const sent = await serialize(schema, nested({ at }), 'input')
 
@@ -76,7 +76,7 @@ for (const [name, [schema, isOverLimit]] of Object.entries(filters)) {
     }
   })
 
-  test(`K1: ${name} accepts a deep valid value`, async () => {
+  test(`shapes-per-position-are-bounded: ${name} accepts a deep valid value`, async () => {
     const value = nested({ op: 'after', at }, { op: 'or' })
 
     const sent = await serialize(schema, value, 'input')
@@ -112,7 +112,7 @@ const undiscriminated: Readonly<Record<string, Schema>> = {
 }
 
 for (const [name, schema] of Object.entries(undiscriminated)) {
-  test(`K1: dates are encoded and restored in a deep value of ${name}`, () => {
+  test(`shapes-per-position-are-bounded: dates are encoded and restored in a deep value of ${name}`, () => {
     const fields = schema === Both ? {} : { c: 1 }
     const value = nested({ ...fields, args: [], at }, fields)
     const json = nested({ ...fields, args: [], at: at.toISOString() }, fields)

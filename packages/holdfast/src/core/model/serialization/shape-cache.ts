@@ -7,8 +7,8 @@
  * three options.
  *
  * Invariant:
- *   K1. At most `SHAPES_MAX` unions, intersections and lazy schemas are applied to one position,
- *       each once.
+ *   shapes-per-position-are-bounded: At most `SHAPES_MAX` unions, intersections and lazy schemas are applied to one
+ *     position, each once.
  */
 import type { Issue } from '../schema.ts'
 import type { Shape } from './shape.ts'

@@ -106,7 +106,7 @@ test('the depth and the expansion of shared references are bounded', async () =>
   }
 })
 
-test('T1: JSON is stored as it is, and is read unchanged even if it imitates a mark', async () => {
+test('payloads-cannot-imitate-marks: JSON is stored as it is, and is read unchanged even if it imitates a mark', async () => {
   const imitation = fc.constantFrom(
     '12',
     'NaN',
@@ -128,7 +128,7 @@ test('T1: JSON is stored as it is, and is read unchanged even if it imitates a m
   )
 })
 
-test('T2: a reader that ignores marks gets a date and a bigint as strings', async () => {
+test('marks-preserve-the-structure: a reader that ignores marks gets a date and a bigint as strings', async () => {
   for (const schema of [UNTYPED, z.object({ at: z.date(), id: z.any() })])
     assert.deepEqual(JSON.parse((await write(schema, { at, id: 7n })) ?? ''), {
       at: at.toISOString(),

@@ -6,12 +6,14 @@
  * '12' is `"12"`.
  *
  * Invariants:
- *   T1. `JSON.stringify` never escapes a letter or a digit. No payload can therefore imitate a mark.
- *   T2. A reader that ignores marks, such as the console, sees the same structure,
- *       with a string in place of each marked value.
- *   T3. The text is stored as `json` or `text`, and read as text. `jsonb` would remove the marks.
- *   T4. The text can contain NUL and lone surrogates, on which PostgreSQL's JSON operators fail. No
- *       statement applies an operator to it.
+ *   payloads-cannot-imitate-marks: `JSON.stringify` never escapes a letter or a digit. No payload can therefore imitate
+ *     a mark.
+ *   marks-preserve-the-structure: A reader that ignores marks, such as the console, sees the same structure, with a
+ *     string in place of each marked value.
+ *   stored-json-is-never-jsonb: The text is stored as `json` or `text`, and read as text. `jsonb` would remove the
+ *     marks.
+ *   stored-json-gets-no-operators: The text can contain NUL and lone surrogates, on which PostgreSQL's JSON operators
+ *     fail. No statement applies an operator to it.
  *
  * ASP.NET AJAX marked its dates with a redundant escape too. Rejected alternatives: ADR 0110.
  */
@@ -89,7 +91,7 @@ function revive(text: string): unknown {
   return parseTimestamp(text) ?? text
 }
 
-/** Returns the text as a reader that ignores marks sees it (T2). */
+/** Returns the text as a reader that ignores marks sees it (marks-preserve-the-structure). */
 export function withoutMarks(text: string): string {
   return mayHaveMarks(text) ? JSON.stringify(JSON.parse(text)) : text
 }

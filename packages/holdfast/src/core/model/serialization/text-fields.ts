@@ -3,10 +3,10 @@
  * values that a schema expects.
  *
  * Invariants:
- *   T1. Text is converted only where the schema expects another type. Text that does not convert is
- *       left unchanged, so the schema reports it.
- *   T2. The result is JSON, and a date is a timestamp. A request therefore has the same fingerprint
- *       whether its input was sent as text or as JSON.
+ *   text-converts-only-where-expected: Text is converted only where the schema expects another type. Text that does not
+ *     convert is left unchanged, so the schema reports it.
+ *   text-and-json-share-fingerprints: The result is JSON, and a date is a timestamp. A request therefore has the same
+ *     fingerprint whether its input was sent as text or as JSON.
  */
 import { isHoldfastError } from '../../base/errors/error.ts'
 import type { Schema } from '../schema.ts'

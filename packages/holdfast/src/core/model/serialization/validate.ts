@@ -2,11 +2,12 @@
  * Validates a value against its schema. Both sides of an edge use this module.
  *
  * Invariants:
- *   V1. The sender of an invalid value receives at most 20 issues, each with a path and a message
- *       of at most 200 characters.
- *   V2. If a schema throws, the value is invalid. The sender receives only the name of the error,
- *       because its message may contain sensitive data.
- *   V3. A value reaches its schema only if that has a bounded cost (`validation-cost.ts`).
+ *   validation-issues-are-bounded: The sender of an invalid value receives at most 20 issues, each with a path and a
+ *     message of at most 200 characters.
+ *   throwing-schema-means-invalid: If a schema throws, the value is invalid. The sender receives only the name of the
+ *     error, because its message may contain sensitive data.
+ *   cost-is-checked-before-validation: A value reaches its schema only if that has a bounded cost
+ *     (`validation-cost.ts`).
  */
 import { isError } from '../../base/errors/is-error.ts'
 import type { Issue, Schema, SchemaResult } from '../schema.ts'
@@ -81,7 +82,7 @@ function resultOfError(cause: unknown): ValidationResult<never> {
   return { issues: [{ message: `the schema threw ${kind}` }], cause }
 }
 
-/** Returns the issues in a bounded form that can be sent to the client (V1). */
+/** Returns the issues in a bounded form that can be sent to the client (validation-issues-are-bounded). */
 export function publicIssues(issues: readonly Issue[]): readonly PublicIssue[] {
   return issues.slice(0, ISSUES_MAX).map(({ path = [], message }) => ({
     path: path

@@ -69,7 +69,7 @@ const HOSTILE: Readonly<Record<string, readonly [Schema, unknown]>> = {
 }
 
 for (const [name, [schema, value]] of Object.entries(HOSTILE)) {
-  test(`C1: the error names the limit for ${name}`, async () => {
+  test(`validation-checks-are-bounded: the error names the limit for ${name}`, async () => {
     const { issues = [] } = await validate(schema, value)
 
     assert.match(describeIssues(issues), /^[^;]*\d{5,} [^;]*which is the limit/)
@@ -100,19 +100,19 @@ const LEGITIMATE: Readonly<Record<string, readonly [Schema, unknown]>> = {
 }
 
 for (const [name, [schema, value]] of Object.entries(LEGITIMATE)) {
-  test(`C2: a large valid value is accepted: ${name}`, async () => {
+  test(`schema-alone-judges-cheap-values: a large valid value is accepted: ${name}`, async () => {
     assert.equal(describeIssues((await validate(schema, value)).issues ?? []), '')
   })
 }
 
-test('C2: a transform that modifies its argument takes effect once', async () => {
+test('schema-alone-judges-cheap-values: a transform that modifies its argument takes effect once', async () => {
   const schema = z.array(z.preprocess(increment, z.object({ count: z.number() })))
   const value = Array.from({ length: 9_000 }, () => ({ count: 0 }))
 
   assert.deepEqual(await validate(schema, value), { value: repeat(9_000, { count: 1 }) })
 })
 
-test('C2: the function of a lazy schema is not called for an absent value', async () => {
+test('schema-alone-judges-cheap-values: the function of a lazy schema is not called for an absent value', async () => {
   const chosen = v.lazy((value) => (Object.keys(value as object).length > 0 ? ValibotRow : v.any()))
 
   assert.equal((await validate(v.object({ row: v.optional(chosen) }), {})).issues, undefined)
@@ -126,7 +126,7 @@ test('the first issues follow the limit, with their full paths', async () => {
   assert.equal(publicIssues(issues)[1]?.path, 'lines.1.f0')
 })
 
-test('C1: choosing the option for a path parameter does not validate a hostile body', () => {
+test('validation-checks-are-bounded: choosing the option for a path parameter does not validate a hostile body', () => {
   let checks = 0
   const item = z.unknown().refine(() => (checks += 1) < 0)
   const schema = z.union([z.object({ id: z.number(), items: z.array(item) }), z.object({})])
@@ -136,7 +136,7 @@ test('C1: choosing the option for a path parameter does not validate a hostile b
   assert.ok(checks < 60_000)
 })
 
-test('V1: a long key is not repeated in full in the error', async () => {
+test('validation-issues-are-bounded: a long key is not repeated in full in the error', async () => {
   const value = { ['k'.repeat(100_000)]: {} }
   const { issues = [] } = await validate(z.record(z.string(), Row), value)
 

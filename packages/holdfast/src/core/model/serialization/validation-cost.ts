@@ -7,10 +7,11 @@
  * the value in small parts, and stops when too many have failed.
  *
  * Invariants:
- *   C1. A library receives a whole value only if that takes at most `CHECKS_MAX` checks, of which
- *       at most `FAILED_CHECKS_MAX` are in parts that are invalid.
- *   C2. A value that is within these limits is judged by its schema alone.
- *   C3. Without a shape, the parts cannot be validated, so the number of values is limited instead.
+ *   validation-checks-are-bounded: A library receives a whole value only if that takes at most `CHECKS_MAX` checks, of
+ *     which at most `FAILED_CHECKS_MAX` are in parts that are invalid.
+ *   schema-alone-judges-cheap-values: A value that is within these limits is judged by its schema alone.
+ *   shapeless-values-are-counted: Without a shape, the parts cannot be validated, so the number of values is limited
+ *     instead.
  *
  * Rejected alternatives: ADR 0082.
  */
@@ -46,7 +47,9 @@ const PATH_CHARS_PER_CHECK = 256
 /** The issue for an enum lists its choices, so it counts again for each such number of them. */
 const CHOICES_PER_CHECK = 16
 
-/** The limits of C3. Objects have a lower one, because each can lack any number of fields. */
+/**
+ * The limits of `shapeless-values-are-counted`. Objects have a lower one, because each can lack any number of fields.
+ */
 const OPAQUE_VALUES_MAX = 100_000
 const OPAQUE_OBJECTS_MAX = 10_000
 

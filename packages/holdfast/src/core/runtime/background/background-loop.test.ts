@@ -32,7 +32,7 @@ function startLoop(options: Omit<LoopOptions, 'name'>) {
   return { world, loop, steps, errors }
 }
 
-test('L1, L2: wakeups during a step cause one more step after it', async () => {
+test('loop-steps-never-overlap, wakeup-is-never-lost: wakeups during a step cause one more step after it', async () => {
   const { promise: finished, resolve } = Promise.withResolvers<number>()
   const { world, loop, steps } = startLoop({ step: () => finished })
 
@@ -46,7 +46,7 @@ test('L1, L2: wakeups during a step cause one more step after it', async () => {
   assert.deepEqual(steps, [0, 10, 1_010])
 })
 
-test('L3: failures are reported and backed off despite wakeups, and a success resets the backoff', async () => {
+test('no-error-ends-the-loop: failures are reported and backed off despite wakeups, and a success resets the backoff', async () => {
   const { world, loop, steps, errors } = startLoop({
     step: async () => (steps.length === 6 ? 0 : Promise.reject(new Error('down'))),
   })
@@ -66,7 +66,7 @@ test('L3: failures are reported and backed off despite wakeups, and a success re
   })
 })
 
-test('L1: stopping ends a wait or a backoff at once', async () => {
+test('loop-steps-never-overlap: stopping ends a wait or a backoff at once', async () => {
   for (const result of [60_000, 'failed'] as const) {
     const { world, loop, steps } = startLoop({ step: async () => result })
     await settle()

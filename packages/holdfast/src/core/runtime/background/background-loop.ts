@@ -3,10 +3,10 @@
  * idle, backoff after a failure, and the error report. A worker supplies only its step.
  *
  * Invariants:
- *   L1. Steps never overlap, and none begins after `stop`.
- *   L2. A wakeup is never lost. One that arrives during a step ends the wait that follows it.
- *   L3. No error ends the loop. A failed step is followed by a backoff that wakeups do not shorten, so
- *       traffic cannot make a failing worker spin.
+ *   loop-steps-never-overlap: Steps never overlap, and none begins after `stop`.
+ *   wakeup-is-never-lost: A wakeup is never lost. One that arrives during a step ends the wait that follows it.
+ *   no-error-ends-the-loop: No error ends the loop. A failed step is followed by a backoff that wakeups do not shorten,
+ *     so traffic cannot make a failing worker spin.
  */
 import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
 import { pause } from '../../base/async/pause.ts'

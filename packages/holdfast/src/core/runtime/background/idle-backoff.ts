@@ -5,12 +5,13 @@
  * time at which it next has work. One probe evaluates the expressions of all sleeping workers.
  *
  * Invariants:
- *   I1. A wakeup ends the sleep at once, so work that this process creates is not delayed.
- *   I2. Work that is scheduled for later starts on time if a probe has seen it. Any other work is
- *       found within `PROBE_MS`, unless probes are slow.
- *   I3. A failed probe wakes every worker, which then handles and reports the failure as usual.
- *   I4. A worker that was woken polls normally for `IDLE_AFTER_MS`, so a wrong expression cannot
- *       cause more load than no backoff would.
+ *   wakeup-ends-idle-sleep: A wakeup ends the sleep at once, so work that this process creates is not delayed.
+ *   probes-find-outside-work: Work that is scheduled for later starts on time if a probe has seen it. Any other work is
+ *     found within `PROBE_MS`, unless probes are slow.
+ *   failed-probe-wakes-every-worker: A failed probe wakes every worker, which then handles and reports the failure as
+ *     usual.
+ *   woken-workers-poll-normally: A worker that was woken polls normally for `IDLE_AFTER_MS`, so a wrong expression
+ *     cannot cause more load than no backoff would.
  */
 import type { Database } from '../../db/database.ts'
 import { Deadline } from '../../base/time/deadline.ts'

@@ -2,11 +2,12 @@
  * Emits the events of contracts that no service implements, into the tables that an application shares with its
  * workers (ADR 0127).
  *
- * The emitting process need not know the subscribers, because the insert reads the active subscriptions (X5 in
- * `writer.ts`).
+ * The emitting process need not know the subscribers, because the insert reads the active subscriptions
+ * (every-active-subscription-gets-rows in `writer.ts`).
  *
  * Invariant: an event gets at least one row, or the emit throws. The check and the insert see the same subscriptions,
- * because reading them blocks every change until the transaction ends (S1 in `subscriptions.ts`).
+ * because reading them blocks every change until the transaction ends (active-subscriptions-miss-no-event in
+ * `subscriptions.ts`).
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Executor } from '../../db/connection.ts'

@@ -14,17 +14,16 @@
  * (`core/transaction/external-transaction.ts`).
  *
  * Invariants:
- *   L1. An event is rejected or dropped only if the last measurement, the events that this process
- *       has committed since, and the events of the current transaction together reach the
- *       contract's limit.
- *   L2. Measuring takes at most one twentieth of the time.
- *   L3. Delayed events, dead letters and the events that they block do not count toward the age of
- *       a backlog. After an operator's decision, a dead letter's age counts from that decision, as
- *       does the age of events that it blocked for more than a day (`dead-letters.ts`).
- *   L4. The events of the account with the largest backlog do not count against other accounts. One
- *       tenant therefore cannot make the others fail, and a backlog stays below twice its limit.
- *   L5. The age of the two accounts with the oldest events counts only against themselves. It takes
- *       three to show that the subscriber is behind.
+ *   only-full-backlogs-reject: An event is rejected or dropped only if the last measurement, the events that this
+ *     process has committed since, and the events of the current transaction together reach the contract's limit.
+ *   backlog-measuring-is-cheap: Measuring takes at most one twentieth of the time.
+ *   held-events-do-not-age: Delayed events, dead letters and the events that they block do not count toward the age of
+ *     a backlog. After an operator's decision, a dead letter's age counts from that decision, as does the age of events
+ *     that it blocked for more than a day (`dead-letters.ts`).
+ *   largest-backlog-spares-other-accounts: The events of the account with the largest backlog do not count against
+ *     other accounts. One tenant therefore cannot make the others fail, and a backlog stays below twice its limit.
+ *   backlog-age-needs-three-accounts: The age of the two accounts with the oldest events counts only against
+ *     themselves. It takes three to show that the subscriber is behind.
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import type { Event, EventGroup } from '../../model/event.ts'
@@ -59,7 +58,10 @@ export interface Backlog {
   readonly isQueued: boolean
   /** The events with an active subscription on this edge, for example `orders.placed`. */
   readonly subscribed: readonly string[]
-  /** The accounts that L4 and L5 single out. They are measured once the backlog has reached half of a limit. */
+  /**
+   * The accounts that `largest-backlog-spares-other-accounts` and `backlog-age-needs-three-accounts` single out. They
+   * are measured once the backlog has reached half of a limit.
+   */
   readonly accounts?: { readonly largest: LargestAccount; readonly oldest: OldestAccounts }
 }
 
@@ -72,7 +74,10 @@ interface LargestAccount {
 /** The three accounts with the oldest events, oldest first. */
 type OldestAccounts = readonly { readonly account: string; readonly oldestMs: number }[]
 
-/** Returns the part of a backlog that counts against the events of an account (L4, L5). */
+/**
+ * Returns the part of a backlog that counts against the events of an account (largest-backlog-spares-other-accounts,
+ * backlog-age-needs-three-accounts).
+ */
 export function backlogFor(backlog: Backlog, account = ''): Backlog {
   if (backlog.accounts === undefined) return backlog
   const { largest, oldest } = backlog.accounts
@@ -187,7 +192,7 @@ export class BacklogGauge {
       )
       undeclaredByDatabase.set(this.#database, subtractRoutes(active, this.#declared))
     } finally {
-      // The delay also applies after a failed measurement (L2).
+      // The delay also applies after a failed measurement (backlog-measuring-is-cheap).
       const durationMs = this.#clock.monotonicMs() - startedMs
       this.#nextMeasurement = Deadline.in(
         this.#clock,
@@ -236,14 +241,15 @@ function eventsOf(contract: EventGroup): readonly Event[] {
 }
 
 /**
- * Since when an event on the work queue has waited, or null if its age does not count (L3). Blocked events
- * can be left out, because none is older than the first event with its key.
+ * Since when an event on the work queue has waited, or null if its age does not count (held-events-do-not-age). Blocked
+ * events can be left out, because none is older than the first event with its key.
  */
 const WAITING_SINCE = `case when status in ('scheduled', 'ready', 'running') then enqueued_at end`
 
 /**
- * Selects the account with the most pending events on an edge, and the three with the oldest (L4, L5). Unlike
- * `MEASURE`, it reads the rows of the outbox and not only an index, so it runs only while the backlog is large.
+ * Selects the account with the most pending events on an edge, and the three with the oldest
+ * (largest-backlog-spares-other-accounts, backlog-age-needs-three-accounts). Unlike `MEASURE`, it reads the rows of the
+ * outbox and not only an index, so it runs only while the backlog is large.
  *
  * - $1: the number of events at which counting stops.
  * - $2: the edge.

@@ -6,7 +6,8 @@
  * that is responsible.
  *
  * Invariants:
- *   S1. It runs at most one statement every CHECK_INTERVAL_MS and reports at most once a minute.
+ *   transaction-monitor-is-rate-limited: It runs at most one statement every CHECK_INTERVAL_MS and reports at most once
+ *     a minute.
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import { HoldfastError } from '../../base/errors/error.ts'

@@ -14,16 +14,16 @@
  * to the database's clock.
  *
  * Invariants:
- *   W1. No row is, or ever will be, below the watermark of its kind. It is at most the lowest row,
- *       and at most a sequence value or a time whose writers have all ended.
- *   W2. The sequence, the writers and the lowest rows are read by three separate statements, in
- *       that order. A single statement would use a snapshot from before the writers ended.
- *   W3. An unexpected state can delay messages but cannot lose them. The lowest row is searched for
- *       from the start every FULL_SCAN_INTERVAL_MS, and all watermarks are reset if the sequence
- *       or the clock goes backward or the database connection is lost. Only `delayed` depends on the
- *       clock, and the order of a key does not depend on it.
- *   W4. Watermarks hold only on the server on which they were found, because another one may lack
- *       commits and reuse their numbers. Each scan reports its server, even behind a pooler.
+ *   no-row-below-the-watermark: No row is, or ever will be, below the watermark of its kind. It is at most the lowest
+ *     row, and at most a sequence value or a time whose writers have all ended.
+ *   watermark-reads-are-separate: The sequence, the writers and the lowest rows are read by three separate statements,
+ *     in that order. A single statement would use a snapshot from before the writers ended.
+ *   wrong-watermark-only-delays: An unexpected state can delay messages but cannot lose them. The lowest row is
+ *     searched for from the start every FULL_SCAN_INTERVAL_MS, and all watermarks are reset if the sequence or the
+ *     clock goes backward or the database connection is lost. Only `delayed` depends on the clock, and the order of a
+ *     key does not depend on it.
+ *   watermarks-belong-to-one-server: Watermarks hold only on the server on which they were found, because another one
+ *     may lack commits and reuse their numbers. Each scan reports its server, even behind a pooler.
  *
  * Rejected alternative: the `xmin` horizon. The long-running transaction itself holds it back, and
  * it ignores a transaction that has allocated a `seq` but has no transaction ID yet.
@@ -122,7 +122,7 @@ export class LowWatermarks {
     return this.#watermarks.get(nameOf(partition)) ?? NO_WATERMARK
   }
 
-  /** The watermarks for the scans of a relay (W4). */
+  /** The watermarks for the scans of a relay (watermarks-belong-to-one-server). */
   readonly lookup: WatermarkLookup = Object.assign((partition: Partition) => this.get(partition), {
     validator: () => {
       const expected = this.#checkpoint?.server
@@ -253,7 +253,10 @@ const SELECT_WRITERS = `
 /** Formats a time in ISO 8601. Unlike a cast to text, this does not depend on the session's `DateStyle`. */
 const toIso = (time: string): string => `to_json(${time}) #>> '{}'`
 
-/** Returns the SQL for the lowest value of a column among the matching rows, but at most `settled` (W1). */
+/**
+ * Returns the SQL for the lowest value of a column among the matching rows, but at most `settled`
+ * (no-row-below-the-watermark).
+ */
 const selectLowest = (column: string, condition: string, settled: string): string =>
   `least(${settled}, (
     select ${column}

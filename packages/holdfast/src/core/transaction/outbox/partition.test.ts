@@ -8,7 +8,7 @@ test('the hash matches the published FNV-1a test vectors', () => {
   assert.equal(hash('foobar'), 0xbf9cf968)
 })
 
-test('P1: the partition and slot of a key do not depend on the message', () => {
+test('key-partition-never-changes: the partition and slot of a key do not depend on the message', () => {
   const partitions = ['1', '2', '3'].map((id) => partitionOf({ key: 'o1', id }))
 
   assert.equal(new Set(partitions).size, 1)
@@ -27,7 +27,7 @@ test('messages with and without keys are spread over all partitions', () => {
   assert.equal(unkeyed.size, PARTITIONS)
 })
 
-test('P1: a key outside ASCII keeps the partition and slot that are stored for it', () => {
+test('key-partition-never-changes: a key outside ASCII keeps the partition and slot that are stored for it', () => {
   const key = 'größe-€😀'
 
   assert.equal(partitionOf({ key, id: '1' }), 2)

@@ -6,7 +6,8 @@
  * stable. If a key changed partitions while it had pending messages, two relays would send them.
  *
  * Invariants:
- *   P1. A producer's key maps to the same partition and slot on every machine and in every version.
+ *   key-partition-never-changes: A producer's key maps to the same partition and slot on every machine and in every
+ *     version.
  *
  * Source: the 32-bit FNV-1a hash (Fowler, Noll and Vo), applied to UTF-8 bytes.
  */

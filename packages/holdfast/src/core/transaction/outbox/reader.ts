@@ -5,14 +5,16 @@
  * skip any row whose transaction allocated its number early and committed late.
  *
  * Invariants:
- *   Q1. A row leaves the outbox only when it has been delivered, or moves to the work queue (`waiting.ts`).
- *   Q2. The statement that fetches a row also says whether its key has waiting events. A separate one
- *       could miss an event that another relay moves in between.
- *   Q4. Only the database clock decides what is due.
- *   Q5. The outcome of a delivery is written to the message's own row or to none. After a failover,
- *       the new primary may reuse the `seq` of an in-flight message for a different one.
- *   Q6. A shard returns no row of a bucket that it does not own.
- *   Q7. In a cluster, a row is returned only when its transaction is visible on every server.
+ *   rows-leave-delivered-or-queued: A row leaves the outbox only when it has been delivered, or moves to the work queue
+ *     (`waiting.ts`).
+ *   fetch-also-reports-waiting-events: The statement that fetches a row also says whether its key has waiting events. A
+ *     separate one could miss an event that another relay moves in between.
+ *   database-clock-decides-due-events: Only the database clock decides what is due.
+ *   outcome-reaches-only-its-row: The outcome of a delivery is written to the message's own row or to none. After a
+ *     failover, the new primary may reuse the `seq` of an in-flight message for a different one.
+ *   shards-fetch-only-owned-buckets: A shard returns no row of a bucket that it does not own.
+ *   fetched-rows-are-visible-everywhere: In a cluster, a row is returned only when its transaction is visible on every
+ *     server.
  */
 import { assert } from '../../base/errors/assert.ts'
 import type { Database } from '../../db/database.ts'
@@ -44,7 +46,7 @@ export interface PartitionGroup {
 export interface OutboxRow extends StoredEvent {
   readonly partition: number
   readonly seq: string
-  /** True if its key has waiting events (Q2). */
+  /** True if its key has waiting events (fetch-also-reports-waiting-events). */
   readonly isBlocked: boolean
 }
 
@@ -237,9 +239,9 @@ const FETCHED = `hf.outbox where ${IS_GIVEN}`
 /**
  * Selects the IDs of the rows of `IS_GIVEN`, and waits until the synchronous standbys have them.
  *
- * A row can be visible before a synchronous standby has it (I4 in `core/transaction/inbox.ts`). If it were
- * delivered then, a failover could lose the transaction that emitted an already delivered event.
- * Locking any row makes this commit wait until everything written before it is replicated.
+ * A row can be visible before a synchronous standby has it (replay-locks-the-earlier-claim in
+ * `core/transaction/inbox.ts`). If it were delivered then, a failover could lose the transaction that emitted an
+ * already delivered event. Locking any row makes this commit wait until everything written before it is replicated.
  */
 const AWAIT_STANDBY = `
   select id
@@ -247,7 +249,7 @@ const AWAIT_STANDBY = `
     and exists (select 1 from ${FETCHED} limit 1 for key share)`
 
 /**
- * Deletes the rows of `IS_GIVEN` that have one of the IDs $4 (Q5).
+ * Deletes the rows of `IS_GIVEN` that have one of the IDs $4 (outcome-reaches-only-its-row).
  *
  * The hint makes PostgreSQL keep the IDs in a hashed set. Without it they would be joined, and an
  * array would be searched linearly for every row.

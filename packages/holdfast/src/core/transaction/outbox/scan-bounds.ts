@@ -22,7 +22,7 @@ export interface WatermarkLookup {
   /**
    * Returns a check for the watermarks as they are now, so call it when you read them. The check takes the
    * server that has run the scan. If the watermarks are from another server, it discards them and returns
-   * false (W4 in `low-watermark.ts`).
+   * false (watermarks-belong-to-one-server in `low-watermark.ts`).
    */
   readonly validator?: () => (server: string) => boolean
 }

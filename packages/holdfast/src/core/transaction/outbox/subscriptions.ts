@@ -9,14 +9,15 @@
  * `hf.subscription` is the table. A trigger copies it into the definition of the view
  * `hf.active_subscription`, which is what the insert reads. PostgreSQL locks a view until the
  * reading transaction ends and always uses its latest definition, whatever the isolation level.
- * That gives S1 without a table scan or a serialization failure.
+ * That gives `active-subscriptions-miss-no-event` without a table scan or a serialization failure.
  *
  * Invariants:
- *   S1. Every event that commits after a subscription's activation has a row for that subscription.
- *       Activation waits for the transactions that have already emitted.
- *   S2. A host activates the subscriptions that it declares before it handles anything.
- *   S3. On a shared database only an operator retires a subscription, because a rollback looks
- *       exactly like a removal. Until then the backlog limit of the event applies.
+ *   active-subscriptions-miss-no-event: Every event that commits after a subscription's activation has a row for that
+ *     subscription. Activation waits for the transactions that have already emitted.
+ *   subscriptions-activate-before-handling: A host activates the subscriptions that it declares before it handles
+ *     anything.
+ *   only-operators-retire-shared-subscriptions: On a shared database only an operator retires a subscription, because a
+ *     rollback looks exactly like a removal. Until then the backlog limit of the event applies.
  *
  * Rejected alternatives are in ADR 0033.
  */

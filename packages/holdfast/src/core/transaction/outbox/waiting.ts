@@ -4,13 +4,13 @@
  * The sender keeps them in its own database. That is the producer, or the consumer behind a broker.
  *
  * Invariants:
- *   A1. Of the waiting events with one ordering key, all but the first are `blocked`, and the first is not.
- *       A `failed` dead letter has given up its place, and does not count.
- *   A2. A transaction that adds events locks their edge, and one that ends events shares that lock.
- *       Otherwise an event could be blocked behind one that has just been deleted.
- *   A3. An event enters with or after the earlier ones of its key. It enters in the transaction that
- *       deletes it from the outbox, or before its broker is acknowledged.
- *   A4. An event that waits already, or that an operator has skipped, does not enter again.
+ *   only-first-event-is-unblocked: Of the waiting events with one ordering key, all but the first are `blocked`, and
+ *     the first is not. A `failed` dead letter has given up its place, and does not count.
+ *   adding-events-locks-the-edge: A transaction that adds events locks their edge, and one that ends events shares that
+ *     lock. Otherwise an event could be blocked behind one that has just been deleted.
+ *   events-enter-in-key-order: An event enters with or after the earlier ones of its key. It enters in the transaction
+ *     that deletes it from the outbox, or before its broker is acknowledged.
+ *   events-enter-the-queue-once: An event that waits already, or that an operator has skipped, does not enter again.
  *
  * Source: the sequenced dead-letter queue of Axon Framework, which also queues the later events of a key.
  */
@@ -53,7 +53,7 @@ export interface ClaimedEvent extends ClaimedItem {
 
 /**
  * An event that an attempt has not completed, and how it returns to the queue. An attempt reports only the first
- * such event of each ordering key, because the later ones stay blocked behind it (A1).
+ * such event of each ordering key, because the later ones stay blocked behind it (only-first-event-is-unblocked).
  */
 export interface EventRelease {
   readonly event: StoredEvent
@@ -106,7 +106,10 @@ export const selectWaitingKeys = (edge: string, keys: string): string => `
 export const skipIdSql = (edge: string, id: string): string =>
   `hf.inbox_id('dead:' || ${edge}, ${id} || '/skip')`
 
-/** Locks the edges that a query selects, until the transaction ends (A2). The fixed order prevents deadlocks. */
+/**
+ * Locks the edges that a query selects, until the transaction ends (adding-events-locks-the-edge). The fixed order
+ * prevents deadlocks.
+ */
 export const lockEdgesSql = (edges: string, mode: '' | '_shared' = ''): string => `
   select count(pg_advisory_xact_lock${mode}('hf.waiting_event'::regclass::oid::int, hashtext(edge)))
   from (
@@ -150,8 +153,8 @@ export function withLockedRows(
 }
 
 /**
- * Returns the statements that unblock the first event of some keys, which restores A1 after events were
- * removed.
+ * Returns the statements that unblock the first event of some keys, which restores `only-first-event-is-unblocked`
+ * after events were removed.
  *
  * `keys` is a query with `params`. Each of its rows has an edge, an ordering key, and a `seq` before which
  * the key has no events. `tried` has the IDs of events that `owner` has sent without success. Such an event
@@ -221,9 +224,9 @@ function releaseAll(edge: string, owner: string, endings: readonly EventRelease[
         ) as ending
         where ctid = location`,
     ),
-    // A `failed` dead letter gives up its place (A1). If it has just left the outbox, it still has its `seq`
-    // from there. That is lower than its `seq` on the queue, so the search for the next event can start at
-    // it.
+    // A `failed` dead letter gives up its place (only-first-event-is-unblocked). If it has just left the outbox, it
+    // still has its `seq` from there. That is lower than its `seq` on the queue, so the search for the next event can
+    // start at it.
     ...readyAfter(
       edge,
       skipped.map(({ event }) => event),
@@ -267,12 +270,13 @@ const ACCOUNT_LENGTH_MAX = 400
  * - $2: the IDs of the events whose first attempt has failed. They enter as `running`, for `releaseAll`.
  *
  * If an event is on the queue already, the statement locks its row. That makes this commit wait until the row is
- * replicated (I4 in `core/transaction/inbox.ts`).
+ * replicated (replay-locks-the-earlier-claim in `core/transaction/inbox.ts`).
  */
 const insertSql = (incoming: string): string => `
   with ${incoming},
   fresh as materialized (
-    -- The incoming events that are not on the queue yet (A4), each once, numbered within their ordering key.
+    -- The incoming events that are not on the queue yet (events-enter-the-queue-once), each once, numbered within their
+    -- ordering key.
     select *, row_number() over (partition by key order by place) as position
     from (
       select distinct on (id) *, hf.inbox_id($1, id) as row_id
@@ -298,7 +302,8 @@ const insertSql = (incoming: string): string => `
     case status when 'running' then '${FIRST_ATTEMPT}' end, case when status <> 'blocked' then clock_timestamp() end
   from fresh,
     lateral (
-      -- An event is blocked if its key has an earlier one, in this batch or on the queue (A1).
+      -- An event is blocked if its key has an earlier one, in this batch or on the queue
+      -- (only-first-event-is-unblocked).
       select case
         when key <> '' and position > 1
           or key in (${selectWaitingKeys('$1::text', 'select key from fresh where position = 1')}) then 'blocked'
@@ -324,10 +329,11 @@ const LOCK_OUTBOX_ROWS = `
  * Moves events from the outbox to the queue. $1 and $2 are those of `insertSql`, and $3, $4 and $5 have the
  * partition, the `seq` and the ID of each event.
  *
- * The IDs are compared because a `seq` can belong to another event after a failover (Q5 in `reader.ts`).
+ * The IDs are compared because a `seq` can belong to another event after a failover (outcome-reaches-only-its-row in
+ * `reader.ts`).
  */
 const MOVE = insertSql(`incoming as (
-    -- Take the events out of the outbox (A3).
+    -- Take the events out of the outbox (events-enter-in-key-order).
     delete from hf.outbox
     where ${isListed('select $1::text, * from unnest($3::smallint[], $4::bigint[])')}
       and ${withoutIndex('id in (select unnest($5::text[]))')}
@@ -336,7 +342,7 @@ const MOVE = insertSql(`incoming as (
 
 /** Adds events from a broker. $1 and $2 are those of `insertSql`, and $3 is a JSON array of `StoredEvent`. */
 const ENQUEUE = insertSql(`incoming as (
-    -- The received events, except those that an operator has skipped (A4).
+    -- The received events, except those that an operator has skipped (events-enter-the-queue-once).
     select ordinality as place, id, key, coalesce(payload, 'null') as payload, headers,
       ${inMs('-"ageMs"')} as created_at, -1 as bucket
     from rows from (
@@ -410,8 +416,8 @@ const FIND_WAITING = `
     ) as ids`
 
 /**
- * Returns the events from a broker that are known already (A4), or whose keys have waiting events.
- * Returns `undefined` if `precondition` selects no row.
+ * Returns the events from a broker that are known already (events-enter-the-queue-once), or whose keys have waiting
+ * events. Returns `undefined` if `precondition` selects no row.
  *
  * @throws HF_DB_*
  */
@@ -495,7 +501,7 @@ const TAKE_ALONG = `
     from taken
   ),
   held as materialized (
-    -- The other accounts whose events have to wait because of crashes (K4 in crashes.ts).
+    -- The other accounts whose events have to wait because of crashes (crashes-per-account-are-bounded in crashes.ts).
     select account
     from (${selectHeldAccounts('waiting_event')}) as each
     where name = $1

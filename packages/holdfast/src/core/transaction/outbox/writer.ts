@@ -6,16 +6,15 @@
  * subscriber does not delay the others.
  *
  * Invariants:
- *   X1. The rows are written only through the handler's transaction, so they exist if and only if
- *       it commits.
- *   X2. For each key of an edge, `seq` order is commit order. The key's lock is taken before `seq`
- *       is allocated and is held until the transaction ends.
- *   X3. Locks are taken last and in a fixed order, so they are held briefly and cannot deadlock
- *       with each other.
- *   X4. `afterCommit` emits telemetry and wakes the relay. It is called only after the commit.
- *   X5. The statement writes a row for every active subscription, including those that this release
- *       does not declare (`subscriptions.ts`). It therefore runs even if the release knows no
- *       subscriber.
+ *   outbox-rows-share-the-transaction: The rows are written only through the handler's transaction, so they exist if
+ *     and only if it commits.
+ *   sequence-order-is-commit-order: For each key of an edge, `seq` order is commit order. The key's lock is taken
+ *     before `seq` is allocated and is held until the transaction ends.
+ *   key-locks-cannot-deadlock: Locks are taken last and in a fixed order, so they are held briefly and cannot deadlock
+ *     with each other.
+ *   relay-wakes-after-commit: `afterCommit` emits telemetry and wakes the relay. It is called only after the commit.
+ *   every-active-subscription-gets-rows: The statement writes a row for every active subscription, including those that
+ *     this release does not declare (`subscriptions.ts`). It therefore runs even if the release knows no subscriber.
  *
  * Rejected alternative: NOTIFY inside the transaction, which serializes all commits in the cluster
  * (ADR 0005).
@@ -428,7 +427,7 @@ const ROWS = `
 
 /**
  * The values of an outbox row. A due time in the past becomes the current time, because it could otherwise be
- * below a watermark (W1 in `low-watermark.ts`).
+ * below a watermark (no-row-below-the-watermark in `low-watermark.ts`).
  */
 const COLUMNS = `
   select edge, partition, id, key, payload::jsonb, headers::jsonb,
@@ -443,8 +442,8 @@ const INSERT_INTO = `insert into hf.outbox (edge, partition, id, key, payload, h
 const INSERT = `${INSERT_INTO} ${COLUMNS} from ${ROWS}`
 
 /**
- * Locks the ordering keys of a batch, and then inserts it (X2). $11 and $12 have the two halves of each
- * `LockSlot`.
+ * Locks the ordering keys of a batch, and then inserts it (sequence-order-is-commit-order). $11 and $12 have the two
+ * halves of each `LockSlot`.
  *
  * `seq` is allocated for the rows that the join produces, and it produces none until all locks are acquired.
  */

@@ -5,12 +5,12 @@
  * object with the field `error`, and with `code`, `detail` and `fix` if it is a `HoldfastError`.
  *
  * Invariants:
- *   M1. Nothing about a request is examined before its token has been accepted. Tokens are compared
- *       in constant time.
- *   M2. A read-only token changes nothing and reads no payloads.
- *   M3. Every change commits together with its audit entry, which names the token.
- *   M4. At most `DATABASE_CALLS_MAX` requests use a database at once, so that consoles cannot
- *       take the connection pool away from its service.
+ *   admin-token-is-checked-first: Nothing about a request is examined before its token has been accepted. Tokens are
+ *     compared in constant time.
+ *   read-only-admins-cannot-write: A read-only token changes nothing and reads no payloads.
+ *   admin-changes-commit-with-audit: Every change commits together with its audit entry, which names the token.
+ *   admin-database-calls-are-bounded: At most `DATABASE_CALLS_MAX` requests use a database at once, so that consoles
+ *     cannot take the connection pool away from its service.
  */
 import { createHash, timingSafeEqual } from 'node:crypto'
 import type { Code } from '../../base/errors/code.ts'

@@ -16,7 +16,7 @@ test('the admin port is off unless it is set, and then listens on the loopback i
   assert.equal(readAdminConfig(VALID, [])?.host, '127.0.0.1')
 })
 
-test('A1, A2: unsafe admin settings are rejected without showing a token', () => {
+test('admin-port-needs-a-token, admin-errors-omit-tokens: unsafe admin settings are rejected without showing a token', () => {
   const cases = [
     [{ HOLDFAST_ADMIN_TOKEN: '' }, /needs HOLDFAST_ADMIN_TOKEN/],
     [{ HOLDFAST_ADMIN_TOKEN: SECRET.slice(1) }, /32 to 256 characters/],

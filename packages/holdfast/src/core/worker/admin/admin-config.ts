@@ -2,9 +2,9 @@
  * Reads the settings of the admin port.
  *
  * Invariants:
- *   A1. The port is opened only with a token, and outside the loopback interface only with TLS or
- *       explicit permission.
- *   A2. An error message never includes a token.
+ *   admin-port-needs-a-token: The port is opened only with a token, and outside the loopback interface only with TLS or
+ *     explicit permission.
+ *   admin-errors-omit-tokens: An error message never includes a token.
  */
 import { isLoopback } from '../../http/client-address.ts'
 import type { AdminToken } from '../../operate/registry.ts'

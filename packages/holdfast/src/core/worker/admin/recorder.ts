@@ -2,11 +2,12 @@
  * Keeps the recent spans, logs, changes and counts of a process in memory until a console reads them.
  *
  * Invariants:
- *   R1. Memory is bounded, whether or not a console reads. A reader learns how much it has lost.
- *   R2. Each kind of record has its own buffer, so a flood of failures cannot overwrite the breaker
- *       change or the leader change that explains it.
- *   R3. A slice of counts ends when it is read or when its minute ends. Without a reader, the
- *       buffer therefore covers six hours.
+ *   recorder-memory-is-bounded: Memory is bounded, whether or not a console reads. A reader learns how much it has
+ *     lost.
+ *   one-buffer-per-record-kind: Each kind of record has its own buffer, so a flood of failures cannot overwrite the
+ *     breaker change or the leader change that explains it.
+ *   slices-end-on-read: A slice of counts ends when it is read or when its minute ends. Without a reader, the buffer
+ *     therefore covers six hours.
  */
 import type { FinishedSpan, SpanListener } from '../../telemetry/span.ts'
 import type { LogListener, LogRecord } from '../../telemetry/log.ts'

@@ -3,9 +3,10 @@
  * through here, so they can overlap and arrive in any order.
  *
  * Invariants:
- *   F1. An event is applied only if its version is one above its stream's position.
- *   F2. The position's row is locked first, and changes in the handler's transaction.
- *   F3. If the owner has lost commits and issues the version of the position again, that is reported.
+ *   followers-apply-only-next-version: An event is applied only if its version is one above its stream's position.
+ *   follower-position-is-locked-first: The position's row is locked first, and changes in the handler's transaction.
+ *   reissued-versions-are-reported: If the owner has lost commits and issues the version of the position again, that is
+ *     reported.
  */
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import { useOf } from '../../../core/runtime/use.ts'

@@ -2,11 +2,12 @@
  * Reads the owner's history once for each follower, and then stops.
  *
  * One instance at a time claims the work. The claim only saves effort: applying a page twice is
- * harmless (F1 in `apply.ts`), so it needs no fencing.
+ * harmless (followers-apply-only-next-version in `apply.ts`), so it needs no fencing.
  *
  * Invariants:
- *   B1. The cursor passes an event only after the event has been applied.
- *   B2. A complete backfill costs one statement when an instance starts, and none after that.
+ *   cursor-passes-only-applied-events: The cursor passes an event only after the event has been applied.
+ *   complete-backfill-costs-one-statement: A complete backfill costs one statement when an instance starts, and none
+ *     after that.
  */
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import {

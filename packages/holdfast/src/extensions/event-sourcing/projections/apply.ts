@@ -78,7 +78,7 @@ export function projectionFailedError(
   })
 }
 
-/** Creates the error for a projection that is parked (C3 in `crash-watch.ts`). */
+/** Creates the error for a projection that is parked (repeated-crashes-park-the-projection in `crash-watch.ts`). */
 export function projectionCrashedError(
   projection: Projection,
   rows: readonly EventRow[],

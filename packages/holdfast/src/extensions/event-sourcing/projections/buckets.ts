@@ -5,12 +5,12 @@
  * live version has applied all of its events, so its rows arrive complete.
  *
  * Invariants:
- *   P10. A batch gives `apply` the events of one bucket at a time, and commits only while the shard
- *        has not handed that bucket over. The fence is sent with COMMIT, so a slow `apply` never
- *        keeps a move from sealing or reopening the bucket.
- *   P11. Only the first pass of a build reads events that another shard has appended.
- *   P12. While a shard takes part in a move, no version is cleared or built there. A version that
- *        is added meanwhile waits, and so has no rows on either shard.
+ *   projection-batches-are-fenced: A batch gives `apply` the events of one bucket at a time, and commits only while the
+ *     shard has not handed that bucket over. The fence is sent with COMMIT, so a slow `apply` never keeps a move from
+ *     sealing or reopening the bucket.
+ *   only-builds-read-foreign-events: Only the first pass of a build reads events that another shard has appended.
+ *   moves-freeze-projection-versions: While a shard takes part in a move, no version is cleared or built there. A
+ *     version that is added meanwhile waits, and so has no rows on either shard.
  */
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import { IS_MOVING_SQL, JOIN_MOVE_LOCK } from '../../../core/db/tables/buckets.ts'
@@ -22,7 +22,7 @@ import { type Projection, type ProjectionId, projectionLabel } from '../declarat
 import type { EventRow } from '../streams/stored-event.ts'
 import { placeStream } from '../streams/placement.ts'
 
-/** Keeps the shard from joining a move until the transaction ends (P12). */
+/** Keeps the shard from joining a move until the transaction ends (moves-freeze-projection-versions). */
 export const PREVENT_JOINING: Statement = {
   text: `select pg_advisory_xact_lock_shared(${JOIN_MOVE_LOCK})`,
   params: [],
@@ -32,7 +32,10 @@ const SET_BUCKET = `select set_config('holdfast.bucket', $1, true)`
 
 const FENCE = 'select count(hf.enter_bucket_to_project(bucket)) from unnest($1::int[]) as bucket'
 
-/** Calls `work` for the rows of each bucket, and fences the commit (P10). Without shards, it is called once. */
+/**
+ * Calls `work` for the rows of each bucket, and fences the commit (projection-batches-are-fenced). Without shards, it
+ * is called once.
+ */
 export async function forEachBucket(
   { shards }: ServiceContext,
   tx: Transaction,
@@ -55,7 +58,7 @@ export async function forEachBucket(
   return undefined
 }
 
-/** Enforces P12 for the transaction that begins to clear a version. @throws HF_USAGE */
+/** Enforces `moves-freeze-projection-versions` for the transaction that begins to clear a version. @throws HF_USAGE */
 export async function assertNotMoving(tx: Transaction, id: ProjectionId): Promise<void> {
   const [, found] = await tx.queryAll([
     PREVENT_JOINING,

@@ -6,13 +6,13 @@
  * new snapshot and applies, in pages, the events that are visible in it but not in the previous one.
  *
  * Invariants:
- *   P1. A batch locks the checkpoint before it reads, and commits it with the projection's writes.
- *       A projector that was paused or partitioned therefore holds the lock or commits nothing.
- *   P2. Snapshots are taken under that lock, so always on the primary. A standby's snapshot does
- *       not list open transactions, and their events would count as applied.
- *   P3. Each committed event belongs to exactly one pass. An open transaction delays no other event.
- *   P4. Transaction IDs are compared only within an epoch, and each server starts a new one
- *       (T4 in `core/db/restore.ts`).
+ *   checkpoint-commits-with-its-writes: A batch locks the checkpoint before it reads, and commits it with the
+ *     projection's writes. A projector that was paused or partitioned therefore holds the lock or commits nothing.
+ *   snapshots-come-from-the-primary: Snapshots are taken under that lock, so always on the primary. A standby's
+ *     snapshot does not list open transactions, and their events would count as applied.
+ *   one-pass-per-event: Each committed event belongs to exactly one pass. An open transaction delays no other event.
+ *   transaction-ids-compare-within-epoch: Transaction IDs are compared only within an epoch, and each server starts a
+ *     new one (one-epoch-per-server in `core/db/restore.ts`).
  *
  * Based on the ticks of PgQ (Kreen, PGCon 2009). ADR 0058 has the rejected alternatives.
  */
@@ -48,7 +48,7 @@ const PAGE_SEQ_RANGE = 100_000
  */
 const BOUNDS_EVENTS_MAX = 'case when p.applied_epoch < 0 then 10000 else 1000000 end'
 
-/** A first pass also reads the events from other shards (P11), which the backlog omits. */
+/** A first pass also reads the events from other shards (only-builds-read-foreign-events), which the backlog omits. */
 const HAS_BOUNDS = `count(*) < ${BOUNDS_EVENTS_MAX}
   and (p.applied_epoch >= 0 or not hf.is_shard())`
 
@@ -64,7 +64,7 @@ export async function lockCheckpoint(
   return (await tx.query<Checkpoint>(LOCK, [name, version, announced ?? null])).rows[0]
 }
 
-/** P12 in `buckets.ts`. */
+/** See `moves-freeze-projection-versions` in `buckets.ts`. */
 const IS_SUSPENDED = `(p.state = 'clearing' or p.state = 'building' and ${IS_MOVING_SQL})`
 
 const LOCK = `

@@ -6,10 +6,11 @@
  * and after a crash has been counted.
  *
  * Invariants:
- *   C1. After a counted crash, the events of one batch are applied singly, each announced.
- *   C2. The projections of a worker apply such events one at a time, so a crash counts against one.
- *   C3. After CRASHES_MAX in a row, the projection is parked: it makes one attempt per hour, or when an
- *       operator retries it.
+ *   crash-makes-events-apply-singly: After a counted crash, the events of one batch are applied singly, each announced.
+ *   crash-counts-against-one-projection: The projections of a worker apply such events one at a time, so a crash counts
+ *     against one.
+ *   repeated-crashes-park-the-projection: After CRASHES_MAX in a row, the projection is parked: it makes one attempt
+ *     per hour, or when an operator retries it.
  */
 import type { Checkpoint } from './checkpoint.ts'
 
@@ -21,7 +22,7 @@ export const PARKED: { readonly delayMs: number; readonly crashes: number } = {
   crashes: CRASHES_MAX - 1,
 }
 
-/** The watch that has the turn under C2. The projectors of a worker share it. */
+/** The watch that has the turn under `crash-counts-against-one-projection`. The projectors of a worker share it. */
 export interface Turn {
   holder?: CrashWatch | undefined
 }
@@ -43,7 +44,7 @@ export class CrashWatch {
     this.#turn = turn
   }
 
-  /** Returns true if the next batch must have one event (C1). */
+  /** Returns true if the next batch must have one event (crash-makes-events-apply-singly). */
   isSuspect({ crashes, revision }: Checkpoint): boolean {
     if (crashes > 0 && revision !== this.announced) this.#suspectEvents = this.#batchSize
     return this.#suspectEvents > 0

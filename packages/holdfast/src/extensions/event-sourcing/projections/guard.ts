@@ -6,8 +6,9 @@
  * no round trip. The text can be misleading, because a column can have the name of a table. A version
  * that is not live therefore fails a statement only if the transaction has locked one of its tables.
  *
- * Invariant P13: a statement that reads a version which is not live returns no rows, if it names one
- * of its tables, or a view, function or table with a policy that leads to one.
+ * Invariant:
+ *   only-live-versions-return-rows: A statement that reads a version which is not live returns no rows, if it names one
+ *     of its tables, or a view, function or table with a policy that leads to one.
  */
 import { type HoldfastError, isHoldfastError } from '../../../core/base/errors/error.ts'
 import type { Database, Transaction } from '../../../core/db/database.ts'
@@ -38,7 +39,7 @@ export class ProjectionGuard {
     }
   }
 
-  /** Returns an executor whose statements can fail with HF_PROJECTION_NOT_READY (P13). */
+  /** Returns an executor whose statements can fail with HF_PROJECTION_NOT_READY (only-live-versions-return-rows). */
   wrap(executor: HandlerExecutor, tx: Transaction, access: Access): HandlerExecutor {
     // The checks are queued first and not awaited, so that the handler's statements keep their order.
     const startChecks = (text: string): (() => Promise<void>) | undefined => {

@@ -3,7 +3,7 @@
  *
  * The background projector also visits every event, and applies those that this module did not:
  * events from before the version was live, and from releases that do not declare it. Until it has,
- * handlers do not read that version (P9).
+ * handlers do not read that version (inline-versions-are-complete).
  */
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import type { Database, Transaction } from '../../../core/db/database.ts'

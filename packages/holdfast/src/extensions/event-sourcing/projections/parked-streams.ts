@@ -5,9 +5,10 @@
  * which ones those are. The row moves with its bucket, so another shard can apply them.
  *
  * Invariants:
- *   P15. Each event that the checkpoint has passed is either applied, or after `version` and up to
- *        `last_version` of its stream's row. Those columns change only under the checkpoint's lock.
- *   P16. A stream is retried only while its shard owns the bucket, because a move does not wait for it.
+ *   passed-events-applied-or-parked: Each event that the checkpoint has passed is either applied, or after `version`
+ *     and up to `last_version` of its stream's row. Those columns change only under the checkpoint's lock.
+ *   only-owners-retry-streams: A stream is retried only while its shard owns the bucket, because a move does not wait
+ *     for it.
  */
 import { isHeldSql, isOwnedSql } from '../../../core/db/bucket-fence.ts'
 import type { Statement } from '../../../core/db/connection.ts'
@@ -57,7 +58,7 @@ const PASS = `
   where (projection, s.stream, s.tenant, stream_id) = ($1, given.stream, given.tenant, given.id)
   returning s.stream, s.tenant, stream_id as "streamId"`
 
-/** Records the events of parked streams for later (P15), and returns the others. */
+/** Records the events of parked streams for later (passed-events-applied-or-parked), and returns the others. */
 export async function withoutParked(
   tx: Transaction,
   id: ProjectionId,
@@ -78,7 +79,7 @@ const SELECT_DUE = `
       and version <= least(s.last_version, s.version + case s.attempts when 0 then $2 else 1 end)) as e
   where bytes <= ${PAGE_BYTES_MAX} or e.version = s.version + 1 order by e.version`
 
-/** Returns up to `limit` missing events of one stream that is due for a retry (P16). */
+/** Returns up to `limit` missing events of one stream that is due for a retry (only-owners-retry-streams). */
 export async function readParkedEvents(
   tx: Transaction,
   id: ProjectionId,

@@ -1,8 +1,9 @@
 /**
  * The positions of an inline projection: the last event of each stream that it has applied.
  *
- * Invariant P5: the appending transaction and the background projector both advance the position
- * before they apply an event, and its row lock lets only one of them do that.
+ * Invariant:
+ *   position-lock-picks-one-applier: The appending transaction and the background projector both advance the position
+ *     before they apply an event, and its row lock lets only one of them do that.
  */
 import type { Transaction } from '../../../core/db/database.ts'
 import { type ProjectionId, projectionLabel } from '../declarations/projection.ts'

@@ -1,9 +1,9 @@
 /**
  * Applies one version of a projection in the background, one batch per transaction.
  *
- * Invariant P6: no event is skipped. After a failure the batch is halved until a single event
- * fails. The projection then stops at that event, or parks its stream (`parked-streams.ts`), and
- * retries it with a backoff.
+ * Invariant:
+ *   projector-skips-no-event: No event is skipped. After a failure the batch is halved until a single event fails. The
+ *     projection then stops at that event, or parks its stream (`parked-streams.ts`), and retries it with a backoff.
  */
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import { findDatabaseError } from '../../../core/db/sqlstate.ts'

@@ -5,9 +5,11 @@
  * to be switched, so two releases can run at once, and a rollback needs no step of its own.
  *
  * Invariants:
- *   P8. A transaction never commits after reading a version that was being built or cleared.
- *   P9. An inline version is read only if it includes every committed event.
- *   P14. A response is marked as stale if its handler may have read rows that have stopped changing.
+ *   unfinished-versions-are-never-read: A transaction never commits after reading a version that was being built or
+ *     cleared.
+ *   inline-versions-are-complete: An inline version is read only if it includes every committed event.
+ *   stopped-projections-read-as-stale: A response is marked as stale if its handler may have read rows that have
+ *     stopped changing.
  */
 import type { Transaction } from '../../../core/db/database.ts'
 import type { Access } from '../../../core/runtime/handler-hooks.ts'
@@ -96,7 +98,7 @@ interface Choice {
 
 /**
  * Chooses among the live ones of `versions`, and keeps the transaction from committing if that one is
- * cleared (P8).
+ * cleared (unfinished-versions-are-never-read).
  *
  * @throws HF_PROJECTION_NOT_READY (effect none)
  */
@@ -125,7 +127,8 @@ export async function holdLiveVersion(
     })
   }
   if (chosen.isFailing || chosen.parkedMs !== null) context?.onStaleRead?.(behindMs(chosen))
-  // This raises a conflict if a rebuild has begun since, and the transaction runs again (P8).
+  // This raises a conflict if a rebuild has begun since, and the transaction runs again
+  // (unfinished-versions-are-never-read).
   tx.beforeCommit({ text: 'select hf.assert_projection($1)', params: [chosen.generation] })
   const held = heldByTransaction.get(tx) ?? new Set()
   heldByTransaction.set(tx, held.add(projectionLabel({ name, version: chosen.version })))

@@ -1,8 +1,9 @@
 /**
  * The startup step of projections: creates the checkpoint of a new version.
  *
- * Invariant P7: a version starts on empty tables that no other version has, and its streams,
- * tables and mode never change. Otherwise events would be applied twice or not at all.
+ * Invariant:
+ *   versions-own-their-tables: A version starts on empty tables that no other version has, and its streams, tables and
+ *     mode never change. Otherwise events would be applied twice or not at all.
  */
 import type { Database, Transaction } from '../../../core/db/database.ts'
 import { IS_MOVING_SQL } from '../../../core/db/tables/buckets.ts'
@@ -61,7 +62,7 @@ export async function registerProjection(
 }
 
 // A version that has no events to catch up on is live from the start. Its checkpoint is then the
-// present, because a first pass would apply the events of buckets that arrive later (P11).
+// present, because a first pass would apply the events of buckets that arrive later (only-builds-read-foreign-events).
 const INSERT = `
   insert into hf.projection (name, version, streams, tables, is_inline, state, applied_epoch, applied_snapshot)
   select $1, $2, $3, $4, $5, case when must_build then 'building' else 'live' end,

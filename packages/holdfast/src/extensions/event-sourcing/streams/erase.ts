@@ -2,10 +2,10 @@
  * Erases personal data by rewriting a stream's events in place (ADR 0057).
  *
  * Invariants:
- *   R1. Versions, types and IDs do not change, and each payload still matches its schema.
- *   R2. The events, their undelivered copies and the snapshot change in one transaction.
- *   R3. Every payload is replaced by its current version, because an older one may hold fields
- *       that an upcaster or the schema drops, and that `redact` therefore does not know.
+ *   erasure-keeps-the-structure: Versions, types and IDs do not change, and each payload still matches its schema.
+ *   erasure-is-atomic: The events, their undelivered copies and the snapshot change in one transaction.
+ *   erasure-upcasts-every-payload: Every payload is replaced by its current version, because an older one may hold
+ *     fields that an upcaster or the schema drops, and that `redact` therefore does not know.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { assert } from '../../../core/base/errors/assert.ts'

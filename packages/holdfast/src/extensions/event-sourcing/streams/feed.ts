@@ -4,10 +4,11 @@
  * The order depends on no transaction ID or sequence, so a position stays valid after a restore.
  *
  * Invariants:
- *   H1. A page is served only if the caller's subscriptions were active before it was read. Every
- *       event that the page misses is therefore delivered (S1 in `core/transaction/outbox/subscriptions.ts`).
- *   H2. A caller receives only payloads of the events that it subscribes to.
- *   H3. A request that has a tenant receives only that tenant's events.
+ *   pages-need-active-subscriptions: A page is served only if the caller's subscriptions were active before it was
+ *     read. Every event that the page misses is therefore delivered (active-subscriptions-miss-no-event in
+ *     `core/transaction/outbox/subscriptions.ts`).
+ *   feed-serves-only-subscribed-payloads: A caller receives only payloads of the events that it subscribes to.
+ *   feed-is-scoped-to-tenant: A request that has a tenant receives only that tenant's events.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import { entryPointOf } from '../../../services/model/tenancy.ts'
@@ -57,7 +58,7 @@ export async function readFeed(
   }
 }
 
-/** Reads the table, because the view can be newer than the transaction's snapshot (H1). */
+/** Reads the table, because the view can be newer than the transaction's snapshot (pages-need-active-subscriptions). */
 async function assertSubscribed(
   tx: StreamTransaction,
   owner: string,

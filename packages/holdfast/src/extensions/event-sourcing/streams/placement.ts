@@ -1,8 +1,9 @@
 /**
  * Places streams in the buckets of a sharded service.
  *
- * Invariant B1: a stream's bucket depends only on its ID and tenant, and only a transaction of that
- * bucket can use it. Two shards therefore never have different streams with the same key.
+ * Invariant:
+ *   one-bucket-per-stream: A stream's bucket depends only on its ID and tenant, and only a transaction of that bucket
+ *     can use it. Two shards therefore never have different streams with the same key.
  */
 import type { ShardRouter } from '../../../services/context/shards.ts'
 import type { ServiceContext } from '../../../services/context/service-context.ts'
@@ -25,7 +26,7 @@ export function placeStream(
   return shards.place(stream.shardBy, context, `a stream '${stream.name}'`)
 }
 
-/** Enforces B1. @throws HF_STREAM_INVALID, HF_SHARD_KEY_INVALID (effect none) */
+/** Enforces `one-bucket-per-stream`. @throws HF_STREAM_INVALID, HF_SHARD_KEY_INVALID (effect none) */
 export function assertInBucket({ shards, bucket, database }: StreamScope, key: StreamKey): void {
   if (shards === undefined) return
   const subject = `stream '${key.stream.name}'`

@@ -2,10 +2,11 @@
  * Snapshots cache the state of a stream, so that a read folds only the events that follow.
  *
  * Invariants:
- *   N1. A snapshot is used only by code with the fingerprint of the code that computed it.
- *   N2. A state is stored only if reading it back yields an equal value.
- *   N3. A snapshot is written only under the stream's lock, so it cannot restore erased data.
- *   N4. A snapshot that cannot be written or read costs time, but fails nothing.
+ *   snapshots-match-their-code: A snapshot is used only by code with the fingerprint of the code that computed it.
+ *   only-exact-states-are-stored: A state is stored only if reading it back yields an equal value.
+ *   snapshots-need-the-stream-lock: A snapshot is written only under the stream's lock, so it cannot restore erased
+ *     data.
+ *   snapshot-failure-only-costs-time: A snapshot that cannot be written or read costs time, but fails nothing.
  */
 import { createHash } from 'node:crypto'
 import { inspect, isDeepStrictEqual } from 'node:util'
@@ -23,7 +24,7 @@ const STATE_LENGTH_MAX = 4_000_000
 
 const fingerprints = new WeakMap<Stream, string>()
 
-/** Identifies the code that computes the stream's state, if the stream has snapshots (N1). */
+/** Identifies the code that computes the stream's state, if the stream has snapshots (snapshots-match-their-code). */
 export function fingerprintOf(stream: Stream): string | undefined {
   if (stream.snapshot === undefined) return undefined
   const known = fingerprints.get(stream)
@@ -50,7 +51,9 @@ export async function decodeSnapshot(
   return result.issues === undefined ? { state: result.value } : undefined
 }
 
-/** Builds the statement that stores a snapshot, or returns the reason why there is none (N2). */
+/**
+ * Builds the statement that stores a snapshot, or returns the reason why there is none (only-exact-states-are-stored).
+ */
 export async function snapshotStatement(
   key: StreamKey,
   { state, version }: { readonly state: unknown; readonly version: number },

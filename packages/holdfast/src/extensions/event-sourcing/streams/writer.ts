@@ -6,13 +6,15 @@
  * COMMIT. They are sent earlier if the handler reads a stream again or creates a savepoint.
  *
  * Invariants:
- *   W1. Versions start at 1 and have no gaps. The lock serializes writers, and the primary key
- *       rejects a second event with the same version.
- *   W2. An append with a stale expected version changes nothing, and the transaction stays usable.
- *   W3. An event is in its stream if and only if it was given to the outbox. The stream's lock is
- *       held until the commit, so the outbox has the events in stream order.
- *   W4. Operations run one at a time, in the order of the calls.
- *   W5. A transaction does not commit if a rollback to the handler's own savepoint undid an append.
+ *   stream-versions-have-no-gaps: Versions start at 1 and have no gaps. The lock serializes writers, and the primary
+ *     key rejects a second event with the same version.
+ *   stale-append-changes-nothing: An append with a stale expected version changes nothing, and the transaction stays
+ *     usable.
+ *   stream-and-outbox-agree: An event is in its stream if and only if it was given to the outbox. The stream's lock is
+ *     held until the commit, so the outbox has the events in stream order.
+ *   stream-operations-run-in-order: Operations run one at a time, in the order of the calls.
+ *   undone-append-prevents-commit: A transaction does not commit if a rollback to the handler's own savepoint undid an
+ *     append.
  */
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import type { WriteScope } from '../../../core/runtime/handler-hooks.ts'
@@ -151,7 +153,8 @@ export class Writer {
 
   /** Call it before the handler rolls back to a savepoint, and `flush` before it creates one. */
   beforeRollback(): void {
-    // The buffered appends are newer than every savepoint. `close` finds that they are missing (W5).
+    // The buffered appends are newer than every savepoint. `close` finds that they are missing
+    // (undone-append-prevents-commit).
     this.#takeUnsent()
     // A stream with appends either is still locked, or has lost them and fails the transaction.
     for (const locked of this.#locked.values()) locked.isHeld = locked.sentVersion !== undefined
@@ -177,7 +180,10 @@ export class Writer {
       if (version === 0) this.#tx.beforeCommit(deleteIfEmptyStatement(key))
   }
 
-  /** A handler's own savepoint can undo events that were sent, but not their messages (W3, W5). */
+  /**
+   * A handler's own savepoint can undo events that were sent, but not their messages (stream-and-outbox-agree,
+   * undone-append-prevents-commit).
+   */
   async #assertNotRolledBack({ key, sentVersion }: Locked): Promise<void> {
     if (sentVersion === undefined) return
     const own = this.appended.filter(
@@ -188,7 +194,7 @@ export class Writer {
     throw invalidUse(key.stream, 'a rollback to a savepoint undid an append. Append outside it')
   }
 
-  /** W4 */
+  /** See `stream-operations-run-in-order`. */
   #enqueue<T>(operation: () => Promise<T>): Promise<T> {
     assert(this.#isOpen, 'streams must be used before the handler returns')
     const result = this.#queue.then(operation)
@@ -269,7 +275,7 @@ export class Writer {
       }
       return { row, resolve }
     })
-    // This throws if the transaction has too many events, so nothing is changed before it (W3).
+    // This throws if the transaction has too many events, so nothing is changed before it (stream-and-outbox-agree).
     this.#addEvents(added)
     const rows = added.map(({ row }) => row)
     for (const row of rows) this.#appended.set(row.id, row)

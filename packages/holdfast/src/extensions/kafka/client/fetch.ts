@@ -3,9 +3,10 @@
  * and parses a whole response, so one hostile record could exhaust the memory.
  *
  * Invariants:
- *   F1. One batch is decompressed at a time, and nothing that is returned refers to it.
- *   F2. Reading ends after `READ_MAX`. The next fetch continues within that batch.
- *   F3. A record that is too large is returned without its content, so that it can become a dead letter.
+ *   batches-are-decompressed-singly: One batch is decompressed at a time, and nothing that is returned refers to it.
+ *   fetch-size-is-bounded: Reading ends after `READ_MAX`. The next fetch continues within that batch.
+ *   oversized-records-lose-their-content: A record that is too large is returned without its content, so that it can
+ *     become a dead letter.
  *
  * @see Apache Kafka 4.1, "Protocol" (Fetch, version 13) and "Message Format".
  */

@@ -5,8 +5,10 @@
  * they are out of range.
  *
  * Invariants:
- *   L1. A fetch returns the records that directly follow the position, or reports that some are lost.
- *   L2. The position passes transaction markers, aborted records and the gaps that compaction leaves.
+ *   fetches-skip-no-record: A fetch returns the records that directly follow the position, or reports that some are
+ *     lost.
+ *   position-passes-markers-and-gaps: The position passes transaction markers, aborted records and the gaps that
+ *     compaction leaves.
  */
 import { Consumer, FetchIsolationLevels, ListOffsetTimestamps } from '@platformatic/kafka'
 import type { Position } from '../positions.ts'

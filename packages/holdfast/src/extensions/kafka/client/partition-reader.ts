@@ -6,13 +6,15 @@
  * already committed.
  *
  * Invariants:
- *   P1. The position passes a record only after its events have been committed or are waiting.
- *   P2. The first records that a reader finds may have crashed the previous one, and are marked so.
- *   P3. If messages are lost, or keys may have changed partitions, the partition stops until an
- *       operator resumes it.
- *   P4. A reader holds the records of one fetch, however large the lag is.
- *   P5. Records are delivered only from the stored position. Otherwise they would overtake those whose
- *       commits the database has lost.
+ *   position-passes-only-handled-records: The position passes a record only after its events have been committed or are
+ *     waiting.
+ *   first-records-are-crash-suspects: The first records that a reader finds may have crashed the previous one, and are
+ *     marked so.
+ *   lost-messages-stop-the-partition: If messages are lost, or keys may have changed partitions, the partition stops
+ *     until an operator resumes it.
+ *   reader-holds-one-fetch: A reader holds the records of one fetch, however large the lag is.
+ *   delivery-starts-at-stored-position: Records are delivered only from the stored position. Otherwise they would
+ *     overtake those whose commits the database has lost.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import { toDate } from '../../../core/base/world/timestamp.ts'

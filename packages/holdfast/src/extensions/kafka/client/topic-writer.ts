@@ -6,10 +6,11 @@
  * would not prevent those after a restart, so consumers have to deduplicate in any case.
  *
  * Invariants:
- *   W1. A write resolves only when all in-sync replicas have it, and the topic's settings were
- *       safe at most CHECK_INTERVAL_MS earlier.
- *   W2. A key keeps its partition when partitions are added, until an operator accepts them.
- *   W3. Only a message that Kafka rejects can become a dead letter. After other failures, events wait.
+ *   writes-reach-in-sync-replicas: A write resolves only when all in-sync replicas have it, and the topic's settings
+ *     were safe at most CHECK_INTERVAL_MS earlier.
+ *   added-partitions-move-no-key: A key keeps its partition when partitions are added, until an operator accepts them.
+ *   only-rejected-messages-dead-letter: Only a message that Kafka rejects can become a dead letter. After other
+ *     failures, events wait.
  */
 import { type Admin, murmur2, ProduceAcks, Producer } from '@platformatic/kafka'
 import { HoldfastError, isHoldfastError } from '../../../core/base/errors/error.ts'

@@ -1,8 +1,8 @@
 /**
  * A leader declares work that one instance of a service at a time does, in repeated rounds.
  *
- * A round has the phases of a handler, so S1 in `handler.ts` applies. The declaration lists all
- * that a round can affect, and what protects each effect from a leader that has been replaced.
+ * A round has the phases of a handler, so `no-calls-inside-transactions` in `handler.ts` applies. The declaration lists
+ * all that a round can affect, and what protects each effect from a leader that has been replaced.
  */
 import { type Duration, durationMs } from '../../../core/base/time/duration.ts'
 import type { Contract } from '../../../calls/model/contract.ts'

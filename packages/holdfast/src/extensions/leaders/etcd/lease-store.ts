@@ -1,5 +1,6 @@
 /**
- * A lease store in etcd. It keeps L2 to L4 of `lease.ts`, and etcd's clock decides expiry.
+ * A lease store in etcd. It keeps `holder-stops-before-expiry`, `lease-tokens-never-decrease` and
+ * `lease-rows-are-never-deleted` of `lease.ts`, and etcd's clock decides expiry.
  *
  * Each name has two keys. `<name>/holder` is attached to an etcd lease and disappears with it.
  * `<name>/token` holds the last token and is never deleted. One transaction writes both, provided

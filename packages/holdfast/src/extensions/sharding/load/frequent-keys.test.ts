@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { FrequentKeys } from './frequent-keys.ts'
 
-test('K1, K2: counts stay within their error bound, in any order of keys', () => {
+test('frequent-keys-are-bounded, counts-are-never-too-high: counts stay within their error bound, in any order of keys', () => {
   const key = fc.oneof(fc.nat(2), fc.nat(500)).map(String)
   fc.assert(
     fc.property(fc.array(key, { size: 'large' }), fc.integer({ min: 1, max: 20 }), (keys, size) => {

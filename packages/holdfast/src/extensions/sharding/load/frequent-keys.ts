@@ -2,11 +2,11 @@
  * Finds the most frequent keys of a stream in constant memory (Misra and Gries, 1982).
  *
  * Invariants, after n keys:
- *   K1. At most `capacity` keys are held.
- *   K2. A count is never too high, and is too low by at most n / (capacity + 1).
+ *   frequent-keys-are-bounded: At most `capacity` keys are held.
+ *   counts-are-never-too-high: A count is never too high, and is too low by at most n / (capacity + 1).
  *
  * Space-Saving has the same bound but overestimates, so it could blame a key that was seen once.
- * These counts can also be added up across instances without losing K2.
+ * These counts can also be added up across instances without losing `counts-are-never-too-high`.
  */
 
 /** Counts keys approximately. Adding one takes constant time on average. */

@@ -3,11 +3,11 @@
  * seconds, so that the load of all instances can be added up.
  *
  * Invariants:
- *   L1. Its memory is bounded by the number of buckets and `KEYS_TRACKED`.
- *   L2. Recording never waits and never fails. A sample that cannot be stored is dropped.
- *   L3. Without operations it runs no statements, except one that deletes the last samples when
- *       they expire, because they contain keys.
- *   L4. Keys are written only to the service's own database, and never to telemetry or logs.
+ *   load-meter-memory-is-bounded: Its memory is bounded by the number of buckets and `KEYS_TRACKED`.
+ *   recording-load-never-fails: Recording never waits and never fails. A sample that cannot be stored is dropped.
+ *   idle-meter-runs-no-statement: Without operations it runs no statements, except one that deletes the last samples
+ *     when they expire, because they contain keys.
+ *   sampled-keys-stay-in-database: Keys are written only to the service's own database, and never to telemetry or logs.
  */
 import type { Database } from '../../../core/db/database.ts'
 import type { World } from '../../../core/base/world/world.ts'

@@ -10,13 +10,14 @@
  * Vitess's VDiff does the same.
  *
  * Invariants:
- *   L1. The buckets are sealed only after replication has been fast enough for the pause.
- *   L2. The move is reverted if either server has restarted since it began. After a failover,
- *       replication can skip transactions without an error.
- *   L3. The subscription is disabled in the transaction that confirms the copy, so nothing that
- *       happens on the source afterward reaches the target.
- *   L4. That transaction also reads the seal's marker. A subscription commits asynchronously, so a
- *       crash can undo changes that the mover has seen, and L2 misses the crash of a single backend.
+ *   seal-waits-for-fast-replication: The buckets are sealed only after replication has been fast enough for the pause.
+ *   restart-reverts-the-move: The move is reverted if either server has restarted since it began. After a failover,
+ *     replication can skip transactions without an error.
+ *   confirmation-disables-the-subscription: The subscription is disabled in the transaction that confirms the copy, so
+ *     nothing that happens on the source afterward reaches the target.
+ *   confirmation-reads-the-seal-marker: That transaction also reads the seal's marker. A subscription commits
+ *     asynchronously, so a crash can undo changes that the mover has seen, and `restart-reverts-the-move` misses the
+ *     crash of a single backend.
  */
 import type { Transaction } from '../../../core/db/database.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'

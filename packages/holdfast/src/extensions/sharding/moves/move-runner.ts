@@ -2,8 +2,10 @@
  * Runs the steps of one move in this process, from the one that was started last, and reports its progress.
  *
  * Invariants:
- *   R1. A step runs only after `hf.move` has recorded it. So either a revert or the cut-over starts first.
- *   R2. A cut-over that has started is repeated until it has either succeeded or thrown `MoveAborted`.
+ *   move-steps-are-recorded-first: A step runs only after `hf.move` has recorded it. So either a revert or the cut-over
+ *     starts first.
+ *   started-cut-over-is-finished: A cut-over that has started is repeated until it has either succeeded or thrown
+ *     `MoveAborted`.
  */
 import type { Database } from '../../../core/db/database.ts'
 import type { Code } from '../../../core/base/errors/code.ts'

@@ -6,12 +6,13 @@
  * mover that has died.
  *
  * Invariants:
- *   O1. The target opens the buckets only after the source has committed `handed-over`, which it
- *       does only while they are sealed. So at most one shard owns a bucket.
- *   O2. The source hands over only after the target has committed `confirmed`: it has every row.
- *   O3. The directory names the target only after it has opened the buckets.
- *   O4. The source takes the buckets back after `handed-over` only if the target has committed that
- *       it will never open them.
+ *   opening-follows-hand-over: The target opens the buckets only after the source has committed `handed-over`, which it
+ *     does only while they are sealed. So at most one shard owns a bucket.
+ *   hand-over-follows-confirmation: The source hands over only after the target has committed `confirmed`: it has every
+ *     row.
+ *   directory-is-updated-last: The directory names the target only after it has opened the buckets.
+ *   taking-back-needs-target-refusal: The source takes the buckets back after `handed-over` only if the target has
+ *     committed that it will never open them.
  *
  * Based on Vitess's SwitchTraffic and Citus's shard transfer (ADR 0061).
  */
@@ -106,7 +107,10 @@ export async function unseal(
   })
 }
 
-/** Commits the move, and returns the target's epochs (O1). The caller must ensure O2. */
+/**
+ * Commits the move, and returns the target's epochs (opening-follows-hand-over). The caller must ensure
+ * `hand-over-follows-confirmation`.
+ */
 export async function handOver(source: Participant, timeoutMs: number): Promise<readonly number[]> {
   return source.changeIn(
     'sealed',
@@ -144,7 +148,7 @@ export async function openTarget(
 
 /**
  * Finishes the cut-over of buckets that were handed over. It can be repeated. Returns false if they
- * went back to the source (O4).
+ * went back to the source (taking-back-needs-target-refusal).
  */
 export async function finishHandOver({ source, target, directory }: Parties): Promise<boolean> {
   const { move } = source
@@ -164,8 +168,8 @@ export async function finishHandOver({ source, target, directory }: Parties): Pr
 }
 
 /**
- * Restores O1 if the target has opened the buckets, but a failover has cost the source its hand-over.
- * It does nothing if the target is unreachable, which must not delay a revert.
+ * Restores `opening-follows-hand-over` if the target has opened the buckets, but a failover has cost the source its
+ * hand-over. It does nothing if the target is unreachable, which must not delay a revert.
  *
  * @throws Error if the source may have accepted writes since. It then keeps its rows.
  */

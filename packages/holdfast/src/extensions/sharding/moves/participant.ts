@@ -7,10 +7,11 @@
  * A move that does not complete ends with `reverting` and `reverted` on both.
  *
  * Invariants:
- *   F1. Every transaction of a move that changes a shard first locks the move's part there.
- *   F2. A shard rejects a mover after it has seen one with a higher token.
- *   F3. Every change requires a phase, and the final phases allow none. So even a mover with the
- *       highest token cannot repeat an old step after the buckets have moved on.
+ *   move-transactions-lock-their-part: Every transaction of a move that changes a shard first locks the move's part
+ *     there.
+ *   shards-reject-older-movers: A shard rejects a mover after it has seen one with a higher token.
+ *   move-changes-require-a-phase: Every change requires a phase, and the final phases allow none. So even a mover with
+ *     the highest token cannot repeat an old step after the buckets have moved on.
  *
  * The lock is advisory because a transaction that has locked a row cannot create a replication slot.
  */
@@ -70,7 +71,10 @@ export class Participant {
   readonly move: MoveIdentity
   readonly #token: number | undefined
 
-  /** Without a token, only F1 and F3 apply. That suffices to end a cut-over. */
+  /**
+   * Without a token, only `move-transactions-lock-their-part` and `move-changes-require-a-phase` apply. That suffices
+   * to end a cut-over.
+   */
   constructor({ name, database }: MoverShard, move: MoveIdentity, token: number | undefined) {
     this.name = name
     this.database = database

@@ -6,14 +6,15 @@
  * that opens the buckets puts them back. That is the target, or the source if the cut-over fails.
  *
  * Invariants:
- *   E1. The rows receive new `seq` values in their original order, before any handler can emit in
- *       their bucket. Delayed events and dead letters remain so, and an overdue event becomes due now.
- *   E2. A delivery that is in flight at the seal is repeated by the new owner. Both relays send an
- *       event only after its predecessor was acknowledged, so the consumer's inbox keeps the order.
- *   E3. `hf.cancelable_event` is no longer written. It is still carried, because version 0.3 may start or finish
- *       the same move.
- *   E4. The rows keep the columns that a newer version of Holdfast has added.
- *   E5. An ordering key can span buckets, so both sides decide again which of its waiting events is first.
+ *   moved-events-keep-their-order: The rows receive new `seq` values in their original order, before any handler can
+ *     emit in their bucket. Delayed events and dead letters remain so, and an overdue event becomes due now.
+ *   new-owner-repeats-deliveries: A delivery that is in flight at the seal is repeated by the new owner. Both relays
+ *     send an event only after its predecessor was acknowledged, so the consumer's inbox keeps the order.
+ *   cancelable-events-are-still-moved: `hf.cancelable_event` is no longer written. It is still carried, because version
+ *     0.3 may start or finish the same move.
+ *   moved-rows-keep-unknown-columns: The rows keep the columns that a newer version of Holdfast has added.
+ *   moves-recompute-the-first-event: An ordering key can span buckets, so both sides decide again which of its waiting
+ *     events is first.
  */
 import type { Statement } from '../../../core/db/connection.ts'
 import type { Transaction } from '../../../core/db/database.ts'
@@ -33,7 +34,10 @@ const HOLDING_TABLES: Readonly<Record<string, string>> = {
   'hf.waiting_event': 'hf.move_waiting_event',
 }
 
-/** An overdue event could be below a watermark (W1 in `core/transaction/outbox/low-watermark.ts`). */
+/**
+ * An overdue event could be below a watermark (no-row-below-the-watermark in
+ * `core/transaction/outbox/low-watermark.ts`).
+ */
 const DUE_AT = 'case when due_at is not null then greatest(due_at, clock_timestamp()) end'
 
 /** The second condition selects the partial index. */
@@ -85,7 +89,7 @@ const RELEASED_STATUS = `case
   when status <> 'failed' and exists (select from hf.waiting_event where ${hasKeySql('whole_row.name', 'whole_row.ordering_key')}) then 'blocked'
   when status = 'running' then 'ready' else status end`
 
-/** Builds the statements that put them back (E1). */
+/** Builds the statements that put them back (moved-events-keep-their-order). */
 export function releaseEvents(buckets: readonly number[]): readonly Statement[] {
   const withBuckets = (text: string): Statement => ({ text, params: [buckets] })
   const released = [

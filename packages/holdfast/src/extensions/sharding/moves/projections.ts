@@ -2,13 +2,14 @@
  * Lets the projections of a bucket settle before it leaves a shard (`extensions/event-sourcing/projections/buckets.ts`).
  *
  * Invariants:
- *   V1. A move copies nothing unless both shards have the same versions, and all are live. Once both
- *       have joined the move, that cannot change (P12).
- *   V2. Buckets are handed over only when they are sealed and every live version has applied all of
- *       their events. The service's instances apply them, not the mover.
- *   V3. The buckets are sealed only after the projections have been fast enough for the pause.
- *   V4. The verification holds projections back, and never waits for them. Its pause makes requests
- *       wait with their connections, so a projector might not get one.
+ *   moves-need-equal-projection-versions: A move copies nothing unless both shards have the same versions, and all are
+ *     live. Once both have joined the move, that cannot change (moves-freeze-projection-versions).
+ *   hand-over-waits-for-projections: Buckets are handed over only when they are sealed and every live version has
+ *     applied all of their events. The service's instances apply them, not the mover.
+ *   seal-waits-for-fast-projections: The buckets are sealed only after the projections have been fast enough for the
+ *     pause.
+ *   verification-never-waits-for-projections: The verification holds projections back, and never waits for them. Its
+ *     pause makes requests wait with their connections, so a projector might not get one.
  */
 import type { Database, Transaction } from '../../../core/db/database.ts'
 import { type ProjectionId, projectionLabel } from '../../event-sourcing/declarations/projection.ts'
@@ -30,7 +31,10 @@ interface Shard {
   readonly database: Database
 }
 
-/** Returns what prevents the streams and projections from moving between two shards (V1). */
+/**
+ * Returns what prevents the streams and projections from moving between two shards
+ * (moves-need-equal-projection-versions).
+ */
 export async function findProjectionProblems(
   service: Service,
   shards: readonly Shard[],
@@ -89,7 +93,10 @@ const SELECT_BACKLOGS = `
       from hf.projection_backlog(p, ${BACKLOG_MAX}, is_inline)) as events) as backlog
   where state = 'live' and (first is not null or total = ${BACKLOG_MAX}) order by name, version`
 
-/** Waits until the projections are close behind the buckets' streams (V3). @throws MoveAborted */
+/**
+ * Waits until the projections are close behind the buckets' streams (seal-waits-for-fast-projections).
+ * @throws MoveAborted
+ */
 export async function catchUpProjections(run: MoveRun): Promise<void> {
   const { scope, world, move } = run
   // The shard knows which projections run. The mover's release may declare fewer.
@@ -111,12 +118,15 @@ export async function catchUpProjections(run: MoveRun): Promise<void> {
   }
 }
 
-/** Waits, while the buckets are sealed, until all their events are applied (V2). */
+/** Waits, while the buckets are sealed, until all their events are applied (hand-over-waits-for-projections). */
 export async function drainProjections(run: MoveRun, deadline: Deadline): Promise<void> {
   await waitWhilePending(run, deadline, async () => (await readBacklogs(run, until(deadline)))[0])
 }
 
-/** Keeps projectors from committing rows of the buckets until `tx` ends (V4). Lock the buckets first. */
+/**
+ * Keeps projectors from committing rows of the buckets until `tx` ends (verification-never-waits-for-projections). Lock
+ * the buckets first.
+ */
 export async function holdProjections(tx: Transaction, buckets: readonly number[]): Promise<void> {
   await tx.query(
     'select from hf.shard_bucket where bucket = any($1::int[]) order by bucket for update',

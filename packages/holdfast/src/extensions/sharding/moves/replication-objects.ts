@@ -2,12 +2,12 @@
  * Creates and drops the publication, the replication slots and the subscription of a move.
  *
  * Invariants:
- *   R1. Each is named after the move and created behind its fence, so the teardown finds it and no
- *       old mover can create it again.
- *   R2. A publication commits only if the replica identity of each table contains the column of its
- *       row filter. Otherwise PostgreSQL would reject the application's updates and deletes.
- *   R3. The teardown of each shard succeeds without the other, so an unreachable target cannot make
- *       the source retain WAL.
+ *   replication-objects-are-fenced: Each is named after the move and created behind its fence, so the teardown finds it
+ *     and no old mover can create it again.
+ *   publications-need-replica-identity: A publication commits only if the replica identity of each table contains the
+ *     column of its row filter. Otherwise PostgreSQL would reject the application's updates and deletes.
+ *   shards-tear-down-independently: The teardown of each shard succeeds without the other, so an unreachable target
+ *     cannot make the source retain WAL.
  */
 import type { Transaction } from '../../../core/db/database.ts'
 import { isHoldfastError } from '../../../core/base/errors/error.ts'
@@ -85,7 +85,7 @@ async function publish(run: MoveRun, tx: Transaction): Promise<void> {
   // TRUNCATE ignores row filters, and would empty the target's tables.
   await tx.script(`create publication ${name} for table ${[...filtered, marker].join(', ')}
     with (publish = 'insert, update, delete', publish_via_partition_root = true)`)
-  // The tables are locked now, so this is what the commit will publish (R2).
+  // The tables are locked now, so this is what the commit will publish (publications-need-replica-identity).
   const problems = (await readTables(tx, run.tables))
     .filter(({ declared, identityHasKey }) => !declared.isFramework || !identityHasKey)
     .flatMap(findReplicationProblems)
@@ -141,7 +141,10 @@ function toLibpqUrl(url: string): string {
   return kept.length === 0 ? base : `${base}?${kept.join('&')}`
 }
 
-/** Drops everything that exists (R3). The parts must have left the phase `prepared`, if they can. */
+/**
+ * Drops everything that exists (shards-tear-down-independently). The parts must have left the phase `prepared`, if they
+ * can.
+ */
 export async function stopReplication(run: MoveRun): Promise<void> {
   try {
     await run.target.change((tx) => unsubscribe(run, tx))

@@ -3,11 +3,12 @@
  * others, and closes their outdated copies.
  *
  * Invariants:
- *   V1. A copy is outdated if its shard can serve it although any shard or the directory has a higher
- *       epoch (W2 in `routing/ownership.ts`). Closing it deletes no row.
- *   V2. A move that is running causes no finding. The shards have no common snapshot, so a finding
- *       counts only if a second reading has it too, with the same epochs.
- *   V3. Only an operator gives a bucket without an owner to a shard, because its data may be lost.
+ *   higher-epoch-outdates-a-copy: A copy is outdated if its shard can serve it although any shard or the directory has
+ *     a higher epoch (owner-epochs-increase in `routing/ownership.ts`). Closing it deletes no row.
+ *   running-moves-cause-no-finding: A move that is running causes no finding. The shards have no common snapshot, so a
+ *     finding counts only if a second reading has it too, with the same epochs.
+ *   only-operators-assign-ownerless-buckets: Only an operator gives a bucket without an owner to a shard, because its
+ *     data may be lost.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { Service } from '../../../services/model/service.ts'
@@ -25,7 +26,7 @@ import { SHORT } from './statement-options.ts'
 
 /** How the shards of a service disagree. */
 export interface OwnerFindings {
-  /** The outdated copies, with their own epochs (V1). */
+  /** The outdated copies, with their own epochs (higher-epoch-outdates-a-copy). */
   readonly outdated: readonly Route[]
   /** The buckets without an owner, with their latest epochs. */
   readonly unowned: readonly Omit<Route, 'shard'>[]
@@ -76,7 +77,8 @@ export async function compareOwners(readable: ReadableShards): Promise<OwnerFind
 
 async function readFindings(readable: ReadableShards): Promise<OwnerFindings> {
   const { shards, directory, isComplete } = readable
-  // The directory is read first, because it learns of an owner last (O3 in `ownership-transfer.ts`).
+  // The directory is read first, because it learns of an owner last (directory-is-updated-last in
+  // `ownership-transfer.ts`).
   const routes = directory === undefined ? [] : await readDirectory(directory.database)
   const results = await Promise.all(
     shards.map(({ name, database }) => database.query<Claim>(SELECT_CLAIMS, [name])),

@@ -2,10 +2,10 @@
  * Carries out a plan as a series of moves, one at a time.
  *
  * Invariants:
- *   A1. It stops at the first move that does not complete. The earlier moves remain, and planning
- *       again continues from there.
- *   A2. Without logical replication a move pauses its buckets for the whole copy. Such moves start
- *       with one bucket, and take more only while the pauses stay short.
+ *   plan-stops-at-first-failure: It stops at the first move that does not complete. The earlier moves remain, and
+ *     planning again continues from there.
+ *   pausing-moves-start-small: Without logical replication a move pauses its buckets for the whole copy. Such moves
+ *     start with one bucket, and take more only while the pauses stay short.
  */
 import type { Operator } from '../../../core/db/audit.ts'
 import type { Move } from '../moves/move.ts'

@@ -1,7 +1,8 @@
 /**
  * Diagnoses uneven load, and says whether moving buckets can help.
  *
- * Invariant F1: a finding names buckets and shards but never a key, so that anyone may read it.
+ * Invariant:
+ *   findings-never-name-keys: A finding names buckets and shards but never a key, so that anyone may read it.
  */
 import {
   type Layout,

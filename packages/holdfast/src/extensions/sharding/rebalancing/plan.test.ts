@@ -55,7 +55,7 @@ test('two heavy buckets on one shard are separated, and light ones make room', (
   assert.deepEqual(percents(plan(layoutOf('ab', 'ab', twoHeavy))), [50, 50])
 })
 
-test('P3: a difference within the tolerance or the sampling error moves nothing', () => {
+test('small-improvements-are-not-planned: a difference within the tolerance or the sampling error moves nothing', () => {
   assert.deepEqual(plan(layoutOf('ab', 'ab', (bucket) => (bucket < 512 ? 105 : 100))).moves, [])
   assert.deepEqual(plan(layoutOf('ab', 'ab', few)).moves, [])
   assert.notDeepEqual(plan(layoutOf('ab', 'ab', (bucket) => 10 * few(bucket))).moves, [])
@@ -143,7 +143,7 @@ const anyLayout = fc
     return { shards, owners, loads: buckets.map(([, load]) => load), isolated: [] }
   })
 
-test('P2: any drained shard ends empty, and any isolated bucket ends alone', () => {
+test('plans-drain-and-isolate: any drained shard ends empty, and any isolated bucket ends alone', () => {
   fc.assert(
     fc.property(anyLayout, (layout) => {
       assert.ok(!planOwners(layout, { kind: 'rebalance', drain: ['a'] }).includes('a'))
@@ -155,7 +155,7 @@ test('P2: any drained shard ends empty, and any isolated bucket ends alone', () 
   )
 })
 
-test('P3: repeated plans for the same load come to an end, within one bucket of the mean', () => {
+test('small-improvements-are-not-planned: repeated plans for the same load come to an end, within one bucket of the mean', () => {
   fc.assert(
     fc.property(anyLayout, (layout) => {
       const { shards, loads } = layout

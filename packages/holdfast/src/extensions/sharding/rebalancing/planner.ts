@@ -7,10 +7,12 @@
  * would carry less load afterward than predicted.
  *
  * Invariants:
- *   P1. A bucket moves at most once, and never to a shard that is drained or reserved for another.
- *   P2. A drained shard ends without buckets, and an isolated bucket ends alone on its shard.
- *   P3. Unless P2 requires moves, a plan is empty if it would improve the balance by less than the
- *       tolerance or the sampling error, and it never makes the busiest shard busier by more.
+ *   buckets-move-at-most-once: A bucket moves at most once, and never to a shard that is drained or reserved for
+ *     another.
+ *   plans-drain-and-isolate: A drained shard ends without buckets, and an isolated bucket ends alone on its shard.
+ *   small-improvements-are-not-planned: Unless `plans-drain-and-isolate` requires moves, a plan is empty if it would
+ *     improve the balance by less than the tolerance or the sampling error, and it never makes the busiest shard busier
+ *     by more.
  */
 import { assert } from '../../../core/base/errors/assert.ts'
 import { HoldfastError, usageError } from '../../../core/base/errors/error.ts'

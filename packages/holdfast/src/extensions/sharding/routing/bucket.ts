@@ -5,10 +5,10 @@
  * is hashed as UTF-8 text, as the 16 bytes of a UUID, or as a big-endian 64-bit integer.
  *
  * Invariants:
- *   K1. Both forms agree for every key, in every version.
- *   K2. Keys that PostgreSQL treats as equal have one bucket. A key is rejected if PostgreSQL would
- *       store something else than what is hashed.
- *   K3. The SQL uses only immutable built-in functions, so it can be a publication's row filter.
+ *   bucket-functions-always-agree: Both forms agree for every key, in every version.
+ *   equal-keys-share-a-bucket: Keys that PostgreSQL treats as equal have one bucket. A key is rejected if PostgreSQL
+ *     would store something else than what is hashed.
+ *   bucket-sql-is-immutable: The SQL uses only immutable built-in functions, so it can be a publication's row filter.
  */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
@@ -26,7 +26,7 @@ const EXPECTED: Readonly<Record<ShardKeyType, string>> = {
 }
 
 /**
- * Returns the one spelling that all equal keys share (K2).
+ * Returns the one spelling that all equal keys share (equal-keys-share-a-bucket).
  *
  * @throws HF_SHARD_KEY_INVALID (effect none). The message does not contain the key.
  */
@@ -41,7 +41,7 @@ export function canonicalKey(keyType: ShardKeyType, key: unknown, of = 'the shar
 
 /**
  * PostgreSQL rejects a value that is too long for a `varchar(n)`, unless the excess consists of
- * spaces. It silently drops those, which would store the row under another key (K2).
+ * spaces. It silently drops those, which would store the row under another key (equal-keys-share-a-bucket).
  *
  * @throws HF_SHARD_KEY_INVALID (effect none)
  */
@@ -58,7 +58,7 @@ export function bucketOf({ buckets, keyType }: BucketScheme, key: unknown): numb
   return createHash('sha256').update(bytes).digest().readUInt16BE(0) % buckets
 }
 
-/** Returns a SQL expression for the bucket of `column`, which must be a quoted identifier (K3). */
+/** Returns a SQL expression for the bucket of `column`, which must be a quoted identifier (bucket-sql-is-immutable). */
 export function bucketSql({ buckets, keyType }: BucketScheme, column: string): string {
   const bytes = {
     // `convert_to` is not immutable. Decoding the escape format yields the same bytes.

@@ -7,11 +7,11 @@
  * cut-over fails.
  *
  * Invariants:
- *   G1. A record is held only under the bucket's shared lock, while the bucket is sealed. So the
- *       source's inbox has all earlier records, and the held ones are final after the hand-over.
- *   G2. The transaction that opens a bucket adds its held records, so no request misses one.
- *   G3. Nothing is held after the pause should have ended. That bounds the table, and the requests
- *       that then wait make the service end the cut-over.
+ *   only-sealed-buckets-hold-records: A record is held only under the bucket's shared lock, while the bucket is sealed.
+ *     So the source's inbox has all earlier records, and the held ones are final after the hand-over.
+ *   opening-adds-held-records: The transaction that opens a bucket adds its held records, so no request misses one.
+ *   holding-ends-with-the-pause: Nothing is held after the pause should have ended. That bounds the table, and the
+ *     requests that then wait make the service end the cut-over.
  */
 import { assert } from '../../../core/base/errors/assert.ts'
 import { BUCKET_LOCK_SPACE } from '../../../core/db/bucket-fence.ts'
@@ -80,7 +80,7 @@ export async function holdBinding(
   return (await tx.query<{ status: number }>(HOLD, [id, kind, bucket, home])).rows[0]?.status
 }
 
-/** Returns the held records of buckets that are no longer sealed (G1), as JSON. */
+/** Returns the held records of buckets that are no longer sealed (only-sealed-buckets-hold-records), as JSON. */
 export async function readHeldBindings(
   source: Executor,
   buckets: readonly number[],
@@ -92,7 +92,10 @@ export async function readHeldBindings(
   return rows[0]?.json ?? '[]'
 }
 
-/** Adds the result of `readHeldBindings` to the inbox, in the transaction that opens the buckets (G2). */
+/**
+ * Adds the result of `readHeldBindings` to the inbox, in the transaction that opens the buckets
+ * (opening-adds-held-records).
+ */
 export async function addBindings(tx: Transaction, json: string): Promise<void> {
   if (json !== '[]') await tx.query(ADD, [json])
 }

@@ -5,11 +5,12 @@
  * unsharded service becomes a sharded one without moving a row. Otherwise the buckets are spread.
  *
  * Invariants:
- *   J1. A database is initialized once, with its shard's name, the bucket scheme and the ID of its
- *       set of shards. A configuration or declaration that differs from those is refused.
- *   J2. Nothing is initialized unless every reachable database has passed that check.
- *   J3. A shard that has joined is never initialized again, so an empty database cannot replace it.
- *   J4. Every step can be repeated, and several instances can run them at the same time.
+ *   shard-identity-is-fixed: A database is initialized once, with its shard's name, the bucket scheme and the ID of its
+ *     set of shards. A configuration or declaration that differs from those is refused.
+ *   all-shards-are-checked-first: Nothing is initialized unless every reachable database has passed that check.
+ *   joined-shards-are-never-reinitialized: A shard that has joined is never initialized again, so an empty database
+ *     cannot replace it.
+ *   joining-is-idempotent: Every step can be repeated, and several instances can run them at the same time.
  */
 import type { Database } from '../../../core/db/database.ts'
 import type { Executor } from '../../../core/db/connection.ts'
@@ -104,7 +105,7 @@ export async function verifyUnsharded({ name }: Service, database: Database): Pr
   )
 }
 
-/** Reads the first shard last, because it is initialized first (J4). */
+/** Reads the first shard last, because it is initialized first (joining-is-idempotent). */
 async function inspect(setup: ShardSetup): Promise<readonly Found[]> {
   const found: Found[] = []
   for (const each of setup.reachable.toReversed()) {

@@ -10,10 +10,12 @@
  * | no row     | The same as `moved`                                       |
  *
  * Invariants:
- *   W1. At most one shard has a bucket in the state `owned`. A move ensures this by sealing the
- *       source before it opens the target.
- *   W2. Each new owner has a higher epoch than every earlier one, so the highest epoch is the latest.
- *   W3. The state changes only under the bucket's exclusive lock (F1 in `core/db/bucket-fence.ts`).
+ *   one-owner-per-bucket: At most one shard has a bucket in the state `owned`. A move ensures this by sealing the
+ *     source before it opens the target.
+ *   owner-epochs-increase: Each new owner has a higher epoch than every earlier one, so the highest epoch is the
+ *     latest.
+ *   ownership-changes-under-exclusive-lock: The state changes only under the bucket's exclusive lock
+ *     (writes-commit-before-the-seal in `core/db/bucket-fence.ts`).
  */
 import { BUCKET_LOCK_SPACE } from '../../../core/db/bucket-fence.ts'
 import type { Executor } from '../../../core/db/connection.ts'
@@ -54,7 +56,10 @@ export async function lockBuckets(tx: Executor, buckets: readonly number[]): Pro
   )
 }
 
-/** Locks buckets and writes their records (W3). The caller is responsible for W1 and W2. */
+/**
+ * Locks buckets and writes their records (ownership-changes-under-exclusive-lock). The caller is responsible for
+ * `one-owner-per-bucket` and `owner-epochs-increase`.
+ */
 export async function writeOwnership(
   tx: Executor,
   records: readonly BucketOwnership[],
@@ -77,7 +82,7 @@ export async function readDirectory(firstShard: Executor): Promise<readonly Rout
   return rows
 }
 
-/** Records owners in the directory. A route never replaces one with a higher epoch (W2). */
+/** Records owners in the directory. A route never replaces one with a higher epoch (owner-epochs-increase). */
 export async function publishRoutes(firstShard: Executor, routes: readonly Route[]): Promise<void> {
   await firstShard.query(
     `insert into hf.shard_route as route (bucket, shard, epoch)

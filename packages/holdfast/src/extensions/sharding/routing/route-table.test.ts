@@ -5,7 +5,7 @@ import type { Database } from '../../../core/db/database.ts'
 import type { BucketOwnership } from './ownership.ts'
 import { type RouteSource, RouteTable } from './route-table.ts'
 
-test('T1: a route goes back to an earlier owner only if the later one was restored too', async () => {
+test('routes-never-lose-epochs: a route goes back to an earlier owner only if the later one was restored too', async () => {
   const records = new Map<string, readonly BucketOwnership[]>([
     ['a', [{ bucket: 0, state: 'moved', epoch: 1 }]],
     ['b', [{ bucket: 0, state: 'owned', epoch: 2 }]],

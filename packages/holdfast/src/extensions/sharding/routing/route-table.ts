@@ -5,10 +5,10 @@
  * shards themselves, so it does not depend on any one database.
  *
  * Invariants:
- *   T1. A route is never replaced by one with a lower epoch. It is forgotten if its own shard no
- *       longer knows that epoch, because that shard was restored to an earlier time.
- *   T2. Each shard is polled by one loop, however many requests wait, and only while some do. A
- *       shard that does not respond does not delay the others.
+ *   routes-never-lose-epochs: A route is never replaced by one with a lower epoch. It is forgotten if its own shard no
+ *     longer knows that epoch, because that shard was restored to an earlier time.
+ *   one-poll-loop-per-shard: Each shard is polled by one loop, however many requests wait, and only while some do. A
+ *     shard that does not respond does not delay the others.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { Database } from '../../../core/db/database.ts'
@@ -109,7 +109,7 @@ export class RouteTable {
     }
   }
 
-  /** Returns false if a later route is known (T1). */
+  /** Returns false if a later route is known (routes-never-lose-epochs). */
   #learn(route: Route): boolean {
     if (route.epoch < (this.#routes.get(route.bucket)?.epoch ?? 0)) return false
     this.#routes.set(route.bucket, route)

@@ -5,12 +5,14 @@
  * phase therefore continues on the new owner, and no handler sees that it did.
  *
  * Invariants:
- *   R1. Every transaction on a bucket is fenced (`core/db/bucket-fence.ts`), except for the key bindings
- *       that a sealed bucket holds (`key-bindings.ts`).
- *   R2. A transaction is repeated only after the fence has rejected it, so it had no effect.
- *   R3. A request waits for a sealed bucket without a connection, and at most until its deadline.
- *   R4. `scatter` gives each bucket to exactly one successful transaction, which has verified in its
- *       own snapshot that its shard owns the bucket.
+ *   bucket-transactions-are-fenced: Every transaction on a bucket is fenced (`core/db/bucket-fence.ts`), except for the
+ *     key bindings that a sealed bucket holds (`key-bindings.ts`).
+ *   only-fenced-transactions-are-repeated: A transaction is repeated only after the fence has rejected it, so it had no
+ *     effect.
+ *   seal-wait-holds-no-connection: A request waits for a sealed bucket without a connection, and at most until its
+ *     deadline.
+ *   scatter-covers-each-bucket-once: `scatter` gives each bucket to exactly one successful transaction, which has
+ *     verified in its own snapshot that its shard owns the bucket.
  */
 import type { KeyBinding, RoutingTarget, ShardRouter } from '../../../services/context/shards.ts'
 import type { ServiceContext } from '../../../services/context/service-context.ts'

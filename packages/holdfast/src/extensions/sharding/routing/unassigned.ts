@@ -6,11 +6,11 @@
  * expires there as usual.
  *
  * Invariants:
- *   U1. No move starts while an unfinished job, a retained run, a job's schedule, or an event that is ordered
- *       or kept for a run, has no bucket.
- *   U2. A shard has all inbox rows without a bucket before it opens a bucket that it has received,
- *       including what compensations have changed in them.
- *   U3. No move starts that would separate a child from a parent that still needs it.
+ *   unassigned-work-blocks-moves: No move starts while an unfinished job, a retained run, a job's schedule, or an event
+ *     that is ordered or kept for a run, has no bucket.
+ *   unassigned-inbox-rows-arrive-first: A shard has all inbox rows without a bucket before it opens a bucket that it
+ *     has received, including what compensations have changed in them.
+ *   moves-keep-children-with-parents: No move starts that would separate a child from a parent that still needs it.
  */
 import { receivePrincipal } from '../../../core/runtime/principal.ts'
 import type { Database } from '../../../core/db/database.ts'
@@ -45,7 +45,7 @@ const IS_UNASSIGNED = `bucket = ${UNASSIGNED_BUCKET}`
  * Assigns old jobs, runs, events and streams to buckets, and copies the old inbox rows to `target`. Call it before
  * a move copies anything. It can be repeated.
  *
- * @throws HF_SHARD_MISMATCH if a row cannot be assigned (U1), HF_DB_*
+ * @throws HF_SHARD_MISMATCH if a row cannot be assigned (unassigned-work-blocks-moves), HF_DB_*
  */
 export async function prepareUnassignedRows(source: Source, target: Database): Promise<void> {
   await assignBuckets(source)
@@ -103,7 +103,10 @@ async function assignAll(source: Source, mode: AssignMode): Promise<void> {
   })
 }
 
-/** Copies the old inbox rows that compensations have changed. Call it after the seal (U2). */
+/**
+ * Copies the old inbox rows that compensations have changed. Call it after the seal
+ * (unassigned-inbox-rows-arrive-first).
+ */
 export async function syncUnassignedInbox(source: Database, target: Database): Promise<void> {
   await copyInbox(source, target, `state = 'cancelled'`)
 }

@@ -5,9 +5,9 @@
  * that no service produced, such as the gateway's 404.
  *
  * Invariants:
- *   C1. An OPTIONS request runs no handler and needs no credentials.
- *   C2. An origin is echoed only if it is listed exactly.
- *   C3. Every response whose CORS headers depend on the origin has `Vary: Origin`.
+ *   preflight-runs-no-handler: An OPTIONS request runs no handler and needs no credentials.
+ *   only-listed-origins-are-echoed: An origin is echoed only if it is listed exactly.
+ *   cors-responses-vary-by-origin: Every response whose CORS headers depend on the origin has `Vary: Origin`.
  *
  * @see https://fetch.spec.whatwg.org/#http-cors-protocol
  */

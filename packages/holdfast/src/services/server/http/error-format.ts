@@ -5,10 +5,10 @@
  * one format, and the application's function cannot see what is hidden from the client (ADR 0091).
  *
  * Invariants:
- *   F1. A response keeps its status, headers and cookies.
- *   F2. A client whose `Accept` starts with problem details receives them, with the API's own body
- *       in the member `body`. Generated clients derive their outcomes from them.
- *   F3. A prebuilt rejection is converted once, so shedding load stays cheap.
+ *   error-format-keeps-status: A response keeps its status, headers and cookies.
+ *   problem-details-stay-available: A client whose `Accept` starts with problem details receives them, with the API's
+ *     own body in the member `body`. Generated clients derive their outcomes from them.
+ *   prebuilt-rejections-convert-once: A prebuilt rejection is converted once, so shedding load stays cheap.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { IncomingRequest, WireResponse } from '../../../core/base/world/network.ts'

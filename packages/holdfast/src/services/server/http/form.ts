@@ -2,9 +2,9 @@
  * Splits query strings and forms into fields.
  *
  * Invariants:
- *   F1. At most 1,000 values are read.
- *   F2. A name is never interpreted as a path, so it cannot build nested objects or reach a
- *       prototype. The only suffixes with a meaning are `[]`, which is removed, and `[json]`.
+ *   form-values-are-bounded: At most 1,000 values are read.
+ *   form-names-are-never-paths: A name is never interpreted as a path, so it cannot build nested objects or reach a
+ *     prototype. The only suffixes with a meaning are `[]`, which is removed, and `[json]`.
  */
 import type { HoldfastError } from '../../../core/base/errors/error.ts'
 import { parseJson } from '../../../core/model/serialization/json.ts'

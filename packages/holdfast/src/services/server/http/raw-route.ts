@@ -2,9 +2,11 @@
  * Runs the handler of a `rawRoute`, which takes a standard `Request` and returns a `Response`.
  *
  * Invariants:
- *   R1. The handler sees the body only within the limit for all bodies, and the response is bounded too.
- *   R2. `X-Forwarded-For` has only the address that Holdfast trusts, because libraries limit rates by it.
- *   R3. The handler may have written anything, so every failure has an unknown effect.
+ *   raw-bodies-are-bounded: The handler sees the body only within the limit for all bodies, and the response is bounded
+ *     too.
+ *   raw-routes-see-trusted-address: `X-Forwarded-For` has only the address that Holdfast trusts, because libraries
+ *     limit rates by it.
+ *   raw-failures-have-unknown-effect: The handler may have written anything, so every failure has an unknown effect.
  */
 import { assert } from '../../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'

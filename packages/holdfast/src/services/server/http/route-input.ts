@@ -3,11 +3,12 @@
  * cookies.
  *
  * Invariants:
- *   I1. A field that is declared as a header or cookie cannot be sent in any other way, and no field
- *       can be in both the body and the query string.
- *   I2. Path parameters override other fields, because they determined how the request was routed.
- *   I3. A webhook's body is parsed only after its signature has been verified. Its query string is
- *       not signed, so it must have none.
+ *   fields-have-one-source: A field that is declared as a header or cookie cannot be sent in any other way, and no
+ *     field can be in both the body and the query string.
+ *   path-parameters-take-precedence: Path parameters override other fields, because they determined how the request was
+ *     routed.
+ *   webhook-input-is-signed: A webhook's body is parsed only after its signature has been verified. Its query string is
+ *     not signed, so it must have none.
  */
 import { assert } from '../../../core/base/errors/assert.ts'
 import type { HttpRoute } from '../../../calls/model/contract.ts'
@@ -135,7 +136,7 @@ function namesOf({ texts, json }: SentFields): readonly string[] {
   return [...texts.keys(), ...json.keys()]
 }
 
-/** Enforces I1 for the names in the query string and the body. */
+/** Enforces `fields-have-one-source` for the names in the query string and the body. */
 function assertSingleSource(http: HttpRoute, names: readonly string[]): void {
   const seen = new Set<string>()
   for (const name of names) {

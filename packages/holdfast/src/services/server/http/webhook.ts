@@ -2,10 +2,11 @@
  * Verifies the signature of a webhook against its raw body.
  *
  * Invariants:
- *   W1. Verification precedes parsing and the inbox, so an unverified request takes no key.
- *   W2. Signatures are compared in constant time, and any configured secret is accepted.
- *   W3. A signed timestamp must be within the tolerance, in the past or in the future.
- *   W4. An error contains no secret and no expected signature.
+ *   verification-precedes-parsing: Verification precedes parsing and the inbox, so an unverified request takes no key.
+ *   signatures-compare-in-constant-time: Signatures are compared in constant time, and any configured secret is
+ *     accepted.
+ *   signed-timestamps-must-be-recent: A signed timestamp must be within the tolerance, in the past or in the future.
+ *   webhook-errors-omit-secrets: An error contains no secret and no expected signature.
  *
  * Sources: the Standard Webhooks specification 1.0, and the webhook guides of Stripe and GitHub.
  */
@@ -83,7 +84,7 @@ export async function verifyWebhook(
   try {
     verified = await verify({ ...sent, secrets, isHmac })
   } catch {
-    // Libraries report a bad signature by throwing, and their errors can quote a secret (W4).
+    // Libraries report a bad signature by throwing, and their errors can quote a secret (webhook-errors-omit-secrets).
     throw unverifiedError('the verifier rejected the request')
   }
   // A verifier in JavaScript may return `false` or `null`.

@@ -2,12 +2,12 @@
  * The stage in which a read-your-writes query waits for the events of its caller's commands.
  *
  * Invariants:
- *   A1. The query sees the effect of every event that its receipts name, or its response is marked as
- *       stale. It does not fail, because forged receipts could then open the callers' circuit breakers.
- *   A2. Waiters take at most a quarter of the instance's requests, and one account a quarter of those.
- *       Other queries look for their events once.
- *   A3. No HTTP cache stores the response. A caller drops a receipt once it is applied, so its next
- *       request would match a response from before its write.
+ *   receipts-are-applied-or-stale: The query sees the effect of every event that its receipts name, or its response is
+ *     marked as stale. It does not fail, because forged receipts could then open the callers' circuit breakers.
+ *   receipt-waiters-are-bounded: Waiters take at most a quarter of the instance's requests, and one account a quarter
+ *     of those. Other queries look for their events once.
+ *   receipt-responses-are-not-cached: No HTTP cache stores the response. A caller drops a receipt once it is applied,
+ *     so its next request would match a response from before its write.
  */
 import {
   emittedAtMs,
@@ -98,7 +98,7 @@ class EventBarrier {
     return receipts.filter((each) => !missing.has(inboxIdOf(each)))
   }
 
-  /** Takes a place among the waiters, if there is one (A2). */
+  /** Takes a place among the waiters, if there is one (receipt-waiters-are-bounded). */
   #admit(incoming: RequestContext): boolean {
     const account = accountNameOf(incoming.principal) ?? incoming.client?.id ?? incoming.caller
     const taken = [...this.#waiting.values()].filter((each) => each === account).length

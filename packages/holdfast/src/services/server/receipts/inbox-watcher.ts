@@ -2,10 +2,11 @@
  * Waits for the inbox rows of events, which any instance of the service may commit.
  *
  * Invariants:
- *   W1. All waiters share at most one statement at a time on each database, and hold no connection.
- *   W2. Each shard is polled separately, so one that is down delays only those whose rows it may have.
- *       A row on any shard proves the effect, because a move copies the two together.
- *   W3. Nothing runs while there is no waiter.
+ *   inbox-waiters-share-one-statement: All waiters share at most one statement at a time on each database, and hold no
+ *     connection.
+ *   inbox-shards-are-polled-separately: Each shard is polled separately, so one that is down delays only those whose
+ *     rows it may have. A row on any shard proves the effect, because a move copies the two together.
+ *   idle-watcher-runs-nothing: Nothing runs while there is no waiter.
  */
 import { Wakeup } from '../../../core/base/async/wakeup.ts'
 import type { Database } from '../../../core/db/database.ts'

@@ -2,9 +2,9 @@
  * The body of a download or an event stream, which outlives its request.
  *
  * Invariants:
- *   B1. The source produces a chunk only when the transport asks for one.
- *   B2. However the stream ends, its slot, its timers and its source are released.
- *   B3. A download that ends early fails, so that a client cannot take it for the whole.
+ *   chunks-are-produced-on-demand: The source produces a chunk only when the transport asks for one.
+ *   ended-streams-release-everything: However the stream ends, its slot, its timers and its source are released.
+ *   truncated-downloads-fail: A download that ends early fails, so that a client cannot take it for the whole.
  */
 import { HoldfastError, isHoldfastError } from '../../../core/base/errors/error.ts'
 import type { ResponseStream } from '../../../core/base/world/network.ts'

@@ -3,8 +3,9 @@
  * requests, so they have their own slots and do not count as load.
  *
  * Invariants:
- *   T1. When all slots of a kind are taken, a client gets one only from a client that has more.
- *   T2. After `drain`, none starts, event streams end at once, and the others within `DRAIN_MS`.
+ *   transfer-slots-are-shared-fairly: When all slots of a kind are taken, a client gets one only from a client that has
+ *     more.
+ *   drain-ends-transfers: After `drain`, none starts, event streams end at once, and the others within `DRAIN_MS`.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { Timers } from '../../../core/base/world/world.ts'

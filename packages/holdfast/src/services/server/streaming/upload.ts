@@ -2,9 +2,9 @@
  * Reads the files of a request on demand, and enforces their limits.
  *
  * Invariants:
- *   U1. Before the prepare phase, the body is read only up to the start of the first file.
- *   U2. The first failure is final. `finish` throws it even if the handler has caught it.
- *   U3. Nothing is written to disk, and only a few chunks are in memory.
+ *   files-are-read-during-prepare: Before the prepare phase, the body is read only up to the start of the first file.
+ *   first-upload-failure-is-final: The first failure is final. `finish` throws it even if the handler has caught it.
+ *   uploads-are-never-buffered: Nothing is written to disk, and only a few chunks are in memory.
  */
 import { createHash, type Hash } from 'node:crypto'
 import { assert } from '../../../core/base/errors/assert.ts'
@@ -63,7 +63,7 @@ export class Upload {
     return this.#hash?.copy().digest('hex') ?? ''
   }
 
-  /** Returns the text fields that precede the first file (U1). */
+  /** Returns the text fields that precede the first file (files-are-read-during-prepare). */
   async open(request: IncomingRequest, timeoutMs: number): Promise<SentFields> {
     assertNotEncoded(request)
     const type = request.headers['content-type'] ?? 'application/octet-stream'
@@ -96,7 +96,7 @@ export class Upload {
     return { file: this.#current?.file, files: this.#listFiles() }
   }
 
-  /** Reads and checks whatever the handler has left. @throws the upload's failure (U2) */
+  /** Reads and checks whatever the handler has left. @throws the upload's failure (first-upload-failure-is-final) */
   async finish(): Promise<void> {
     while (this.#current !== undefined) await this.#nextFile()
     if (this.#failure !== undefined) throw this.#failure

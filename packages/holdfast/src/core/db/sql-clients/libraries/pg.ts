@@ -148,7 +148,10 @@ export function gateConnection(
   }
 }
 
-/** Returns the sender for the current transaction of a client, under W1 of `transaction-watch.ts`. */
+/**
+ * Returns the sender for the current transaction of a client, under `statements-need-their-open-transaction` of
+ * `transaction-watch.ts`.
+ */
 export function pgSender(library: string, connection: unknown): Send {
   const client = expectMembers(library, connection, CLIENT)
   const watch = watchOf(client)

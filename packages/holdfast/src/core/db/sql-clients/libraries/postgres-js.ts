@@ -8,9 +8,10 @@
  * Holdfast's queries are checked when the driver reads their text. Newer versions do that before the assignment, so the
  * connection must be known from an earlier query of the scope. If there is none, a probe is sent first.
  *
- * Invariant J1: the patch refuses only Holdfast's statements, and those of a transaction that Holdfast has opened.
- * The latter include the driver's own `rollback to`, which would undo the writes of the connection's next caller.
- * It also refuses those of a checked client inside such a transaction.
+ * Invariant:
+ *   patch-refuses-only-holdfast-work: The patch refuses only Holdfast's statements, and those of a transaction that
+ *     Holdfast has opened. The latter include the driver's own `rollback to`, which would undo the writes of the
+ *     connection's next caller. It also refuses those of a checked client inside such a transaction.
  */
 import { assert } from '../../../base/errors/assert.ts'
 import { HoldfastError } from '../../../base/errors/error.ts'
@@ -139,7 +140,10 @@ export const postgresJs: Library = {
   gate: gateTransaction,
 }
 
-/** Gates a transaction and all that are nested in it. They refuse every statement after its end (J1). */
+/**
+ * Gates a transaction and all that are nested in it. They refuse every statement after its end
+ * (patch-refuses-only-holdfast-work).
+ */
 function gateTransaction(outermost: unknown, gate: StatementGate): GatedTransaction {
   let nestedCount = 0
   // The driver's own statements for a savepoint cannot be attributed to their transaction, so they are reported here.

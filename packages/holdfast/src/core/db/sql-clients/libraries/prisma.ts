@@ -2,12 +2,15 @@
  * Prisma. It hides its connections, so Holdfast observes the requests and the transactions of its engine.
  *
  * Invariants:
- *   P1. A transaction that Holdfast has opened ends only after its requests have finished. A nested write is one request
- *       with many statements, and Prisma would send the rest of them after the ROLLBACK, where they autocommit.
- *   P2. Prisma's own timeout never ends a request that is still running, for the same reason. The Rust engine waits for
- *       it, but keeps even a finished transaction in memory until its timeout. Other engines get no timeout.
- *   P3. Holdfast's statements in a nested transaction take turns with the rollbacks. Prisma does not refuse those of a
- *       nested transaction that has ended, which would then commit with the outer one.
+ *   prisma-transaction-awaits-its-requests: A transaction that Holdfast has opened ends only after its requests have
+ *     finished. A nested write is one request with many statements, and Prisma would send the rest of them after the
+ *     ROLLBACK, where they autocommit.
+ *   prisma-timeout-interrupts-no-request: Prisma's own timeout never ends a request that is still running, for the same
+ *     reason. The Rust engine waits for it, but keeps even a finished transaction in memory until its timeout. Other
+ *     engines get no timeout.
+ *   nested-statements-alternate-with-rollbacks: Holdfast's statements in a nested transaction take turns with the
+ *     rollbacks. Prisma does not refuse those of a nested transaction that has ended, which would then commit with the
+ *     outer one.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterMicrotasks } from '../../../base/world/node.ts'
@@ -37,7 +40,7 @@ const NAME = 'Prisma'
 /** Prisma's code for a transaction that is closed or has expired. */
 const NOT_OPEN = 'P2028'
 
-/** About 12 days. Holdfast ends the transaction at its own deadline (P2). */
+/** About 12 days. Holdfast ends the transaction at its own deadline (prisma-timeout-interrupts-no-request). */
 const NO_TIMEOUT_MS = 2 ** 30
 
 /** The values of `_engine.name` for the Rust engine of Prisma 5 and 6. */
@@ -98,19 +101,24 @@ interface Observed {
   readonly isRustEngine: boolean
   isGuarded: boolean
   readonly gated: Map<unknown, Gated>
-  /** The last turn of each transaction that has one in progress (P3). */
+  /** The last turn of each transaction that has one in progress (nested-statements-alternate-with-rollbacks). */
   readonly turns: Map<unknown, Promise<void>>
 }
 
 const observed = new WeakMap<object, Observed>()
 
-/** The limits for the transaction that a function of the application is opening (P2). */
+/**
+ * The limits for the transaction that a function of the application is opening (prisma-timeout-interrupts-no-request).
+ */
 const opening = new AsyncLocalStorage<{ readonly limits: ClientLimits; isApplied: boolean }>()
 
 /** Thrown by `gate` if a function has begun its transaction before the engine was observed, as its first call does. */
 export class PrismaLimitsError extends Error {}
 
-/** Calls a function that opens a transaction. If that is one of Prisma, its limits are raised (P2). */
+/**
+ * Calls a function that opens a transaction. If that is one of Prisma, its limits are raised
+ * (prisma-timeout-interrupts-no-request).
+ */
 export function openWithPrismaLimits<T>(limits: ClientLimits, open: () => T): T {
   return opening.run({ limits, isApplied: false }, open)
 }
