@@ -5,7 +5,7 @@
  * it must reject and similar examples that it must accept.
  */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
+import { globSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path/posix'
 import { test } from 'node:test'
 import * as determinism from './architecture/determinism.ts'
@@ -15,7 +15,8 @@ import { DEV, findViolations, type Rule, RUNTIME } from './architecture/rule.ts'
 import { codeOf, commentsOf, importsOf, read, type Source } from './architecture/source.ts'
 import * as style from './architecture/style.ts'
 
-const layers = imports.parseLayers(readFileSync('ARCHITECTURE.md', 'utf8'))
+const maps = ['ARCHITECTURE.md', 'docs/contributing/source-map.md']
+const layers = imports.parseLayers(maps.map((path) => readFileSync(path, 'utf8')).join('\n'))
 const repository = read(
   '{packages/*/src,test,examples,tools,bench,docs}/**/*.{ts,js,mjs,md,sql}',
   'packages/*/bin/*',
@@ -46,45 +47,68 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
   'imports follow the layers': {
     rule: imports.importsFollowLayers(layers),
     rejects: [
-      runtime('model/a.ts', "import { x } from '../host/index.ts'"),
-      runtime('db/a.ts', "import type { X } from '../execution/index.ts'"),
-      runtime('cli/a.ts', "await import('../unlisted/index.ts')"),
-      runtime('host/a.ts', "import { x } from '../index.ts'"),
+      runtime('core/jobs/a.ts', "import { x } from '../../services/host/host.ts'"),
+      runtime('core/db/a.ts', "import type { X } from '../../calls/model/edge.ts'"),
+      runtime('core/db/a.ts', "await import('../../extensions/citus/open-citus.ts')"),
+      runtime('core/client/open-database.ts', "await import('../../extensions/quorum/quorum.ts')"),
+      runtime('console/a.ts', "import type { System } from '../services/model/system.ts'"),
+      runtime('services/a.ts', "import { x } from '../extensions/leaders/election.ts'"),
+      runtime('extensions/leaders/declarations/a.ts', "import { x } from '../election.ts'"),
+      runtime('extensions/leaders/a.ts', "import { x } from './commands/leaders.ts'"),
+      runtime('cli/a.ts', "await import('../unlisted/a.ts')"),
+      runtime('services/a.ts', "import { x } from '../index.ts'"),
       dev('map/a.ts', "import { x } from '../sim/index.ts'"),
     ],
     accepts: [
-      runtime('host/a.ts', "export { edge } from '../model/index.ts'"),
-      runtime('db/a.test.ts', "import { x } from '../adapters/index.ts'"),
-      runtime('index.ts', "export { x } from './cli/index.ts'"),
+      runtime('services/a.ts', "import { x } from '../extensions/leaders/declarations/leader.ts'"),
+      runtime('extensions/leaders/commands/a.ts', "import { x } from '../../../cli/output.ts'"),
+      runtime(
+        'core/client/open-database.ts',
+        "await import('../../extensions/citus/open-citus.ts')",
+      ),
+      runtime('core/db/a.test.ts', "import { x } from '../../serve/serve.ts'"),
+      runtime('index.ts', "export { x } from './core/model/jobs/job.ts'"),
       dev('sim/a.ts', "import { x } from '../map/index.ts'"),
     ],
   },
   'every top-level folder is listed in ARCHITECTURE.md': {
     rule: imports.foldersAreListed(layers),
-    rejects: [runtime('unlisted/index.ts'), dev('model/index.ts')],
+    rejects: [runtime('unlisted/a.ts'), dev('model/index.ts')],
     accepts: [runtime('calls/model/edge.ts'), runtime('index.ts'), dev('map/index.ts')],
   },
-  'the core imports no feature': {
-    rule: imports.coreImportsNoFeature,
+  'the core imports only Citus and a few types from above': {
+    rule: imports.exceptionsStaySmall,
     rejects: [
-      runtime('host/a.ts', "import { ALL_TABLES } from '../features/index.ts'"),
-      runtime('rpc/server/a.ts', "import type { X } from '../../features/workflows/index.ts'"),
-      runtime('host/a.ts', "await import('../adapters/index.ts')"),
+      runtime('core/model/service-types.ts', "export { edge } from '../../calls/model/edge.ts'"),
+      runtime(
+        'core/model/service-types.ts',
+        "export type { A, B, C, D, E, F, G, H, I } from '../../calls/a.ts'",
+      ),
+      runtime(
+        'core/client/open-database.ts',
+        "import { x } from '../../extensions/citus/open-citus.ts'",
+      ),
     ],
-    accepts: [
-      runtime('host/a.ts', "import type { Workflow } from '../model/index.ts'"),
-      runtime('adapters/a.ts', "import { ALL_TABLES } from '../features/index.ts'"),
-    ],
+    accepts: [runtime('core/model/service-types.ts', "export type { A } from '../../calls/a.ts'")],
   },
-  'a feature imports only the features listed before it': {
-    rule: imports.subfoldersFollowLayers(`${RUNTIME}/features`, layers),
+  'imports inside the core follow its layers': {
+    rule: imports.subfoldersFollowLayers(`${RUNTIME}/core`, layers),
     rejects: [
-      runtime('features/leaders/a.ts', "import { x } from '../reconciliation/index.ts'"),
-      runtime('features/workflows/a.ts', "import { ALL_TABLES } from '../index.ts'"),
-      runtime('features/a.ts'),
+      runtime('core/queue/a.ts', "import type { X } from '../jobs/attempt.ts'"),
+      runtime('core/unlisted/a.ts'),
+      runtime('core/a.ts'),
+    ],
+    accepts: [runtime('core/workflows/a.ts', "import { x } from '../jobs/attempt.ts'")],
+  },
+  'an extension imports only the extensions listed before it': {
+    rule: imports.subfoldersFollowLayers(`${RUNTIME}/extensions`, layers),
+    rejects: [
+      runtime('extensions/leaders/a.ts', "import { x } from '../reconciliation/run.ts'"),
+      runtime('extensions/a.ts'),
     ],
     accepts: [
-      runtime('features/sharding/moves/a.ts', "import { x } from '../../workflows/index.ts'"),
+      runtime('extensions/sharding/moves/a.ts', "import { x } from '../../leaders/tables.ts'"),
+      runtime('extensions/leaders/a.ts', "import { x } from '../reconciliation/declarations/a.ts'"),
     ],
   },
   'imports inside the simulator follow its layers': {
@@ -104,41 +128,33 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
       dev('sim/index.ts', "export { x } from './run/simulate.ts'"),
     ],
   },
-  'a folder is imported only through its index.ts': {
+  'a folder of the development tools is imported only through its index.ts': {
     rule: imports.foldersAreImportedThroughIndex,
     rejects: [
-      runtime('rpc/client/a.ts', "import { edge } from '../../model/edge.ts'"),
-      runtime('index.ts', "export { edge } from './model/edge.ts'"),
-      runtime('cli/a.ts', "import { x } from '../adapters/redis/redis.ts'"),
       dev('cli/a.ts', "import type { X } from '../sim/run.ts'"),
-      [
-        runtime('features/workflows/index.ts'),
-        runtime('features/schedules/a.ts', "import { x } from '../workflows/store.ts'"),
-      ],
+      [dev('cli/dev/index.ts'), dev('cli/sim/a.ts', "import { x } from '../dev/watch.ts'")],
     ],
     accepts: [
-      runtime('rpc/client/a.ts', "import { x } from '../protocol/headers.ts'"),
-      runtime('rpc/client/a.ts', "import { edge } from '../../model/index.ts'"),
-      runtime('db/a.ts', "import { x } from '../base/errors/index.ts'"),
-      runtime('node.ts', "export { x } from './adapters/redis/redis.ts'"),
+      dev('cli/sim/a.ts', "import { x } from '../dev/watch.ts'"),
+      dev('cli/a.ts', "import { x } from '../sim/index.ts'"),
     ],
   },
   'an index.ts contains only named re-exports': {
     rule: imports.indexFilesOnlyReExport,
     rejects: [
-      runtime('rpc/index.ts', "export * from './a.ts'"),
+      runtime('calls/index.ts', "export * from './a.ts'"),
       dev('map/index.ts', 'export const port = 80'),
       runtime('index.ts', "import './start.ts'"),
     ],
-    accepts: [runtime('rpc/index.ts', 'export {', '  a, // why', "  type A } from './a.ts'")],
+    accepts: [runtime('calls/index.ts', 'export {', '  a, // why', "  type A } from './a.ts'")],
   },
-  'the runtime never imports holdfast-dev, which uses only two of its entry points': {
+  'the runtime never imports holdfast-dev, which uses only some of its entry points': {
     rule: imports.packagesStaySeparate,
     rejects: [
       runtime('cli/a.ts', "import type { X } from 'holdfast-dev/sim'"),
       runtime('cli/a.ts', "import { x } from '../../../dev/src/sim/index.ts'"),
       dev('sim/a.ts', "import { x } from '../../../holdfast/src/model/index.ts'"),
-      dev('sim/a.ts', "import { serve } from 'holdfast/services'"),
+      dev('sim/a.ts', "import { x } from 'holdfast/kafka'"),
     ],
     accepts: [
       dev(
@@ -146,20 +162,20 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
         "import { edge } from 'holdfast/services'",
         "import { x } from 'holdfast/internal'",
       ),
-      runtime('rpc/a.test.ts', "import { simulate } from 'holdfast-dev/sim'"),
+      runtime('calls/a.test.ts', "import { simulate } from 'holdfast-dev/sim'"),
     ],
   },
-  'the runtime imports third-party packages only in adapters and cli': {
+  'the runtime imports a third-party package only in the folder that adapts it': {
     rule: imports.thirdPartyImportsStayInAdapters,
     rejects: [
-      runtime('rpc/a.ts', "import { Pool } from 'undici'"),
-      runtime('telemetry/a.ts', "const api = await import('@opentelemetry/api')"),
-      runtime('model/a.ts', "import { Cron } from 'croner'"),
+      runtime('calls/a.ts', "import { Pool } from 'undici'"),
+      runtime('core/telemetry/a.ts', "const api = await import('@opentelemetry/api')"),
+      runtime('core/model/a.ts', "import { Cron } from 'croner'"),
     ],
     accepts: [
-      runtime('adapters/a.ts', "import { Pool } from 'undici'"),
-      runtime('model/a.test.ts', "import { z } from 'zod'"),
-      runtime('model/a.ts', "// import { z } from 'zod'"),
+      runtime('calls/http/a.ts', "import { Pool } from 'undici'"),
+      runtime('core/model/a.test.ts', "import { z } from 'zod'"),
+      runtime('core/model/a.ts', "// import { z } from 'zod'"),
       dev('map/a.ts', "import { layout } from '@dagrejs/dagre'"),
     ],
   },
@@ -191,54 +207,65 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
       dev('sim/database/a.ts', String.raw`const FRAMEWORK = /\bhf\./`, "name.startsWith('hf.')"),
       dev('sim/run/a.ts', '// The rows of `hf.workflow`.'),
       dev('sim/run/a.test.ts', "server.peek('select id from hf.workflow')"),
-      runtime('db/a.ts', "database.query('select name from hf.lease')"),
+      runtime('core/db/a.ts', "database.query('select name from hf.lease')"),
     ],
   },
   'only designated folders use files, sockets and the process': {
     rule: determinism.ioStaysInIoFolders,
     rejects: [
-      runtime('db/a.ts', "import { readFileSync } from 'node:fs'"),
-      runtime('db/a.ts', 'const url = process.env.DATABASE_URL'),
-      runtime('rpc/a.ts', 'await fetch(url)'),
-      runtime('model/a.ts', 'const line = `${process.pid}`'),
+      runtime('core/db/a.ts', "import { readFileSync } from 'node:fs'"),
+      runtime('core/db/a.ts', 'const url = process.env.DATABASE_URL'),
+      runtime('calls/a.ts', 'await fetch(url)'),
+      runtime('core/model/a.ts', 'const line = `${process.pid}`'),
       dev('sim/a.ts', 'console.log(edge)'),
     ],
     accepts: [
-      runtime('host/a.ts', "import { readFileSync } from 'node:fs'"),
-      runtime('db/a.ts', "import { createHash } from 'node:crypto'", 'work.process.stop()'),
-      runtime('db/a.ts', '// Unlike process.env, this does not change.', "log('fetch(url)')"),
+      runtime('serve/a.ts', "import { readFileSync } from 'node:fs'"),
+      runtime('core/db/a.ts', "import { createHash } from 'node:crypto'", 'work.process.stop()'),
+      runtime('core/db/a.ts', '// Unlike process.env, this does not change.', "log('fetch(url)')"),
       dev('sim/a.ts', 'process.name'),
     ],
   },
   'time, timers and randomness come from the World': {
     rule: determinism.timeAndRandomnessComeFromWorld,
     rejects: [
-      runtime('rpc/a.ts', 'const at = Date.now()'),
-      runtime('rpc/a.ts', 'const at = new Date(0)'),
-      runtime('policy/a.ts', 'setTimeout(run, 5)'),
-      runtime('rpc/a.ts', 'const signal = AbortSignal.timeout(5)'),
-      runtime('rpc/a.ts', 'const id = `${crypto.randomUUID()}`'),
+      runtime('calls/a.ts', 'const at = Date.now()'),
+      runtime('calls/a.ts', 'const at = new Date(0)'),
+      runtime('calls/policy/a.ts', 'setTimeout(run, 5)'),
+      runtime('calls/a.ts', 'const signal = AbortSignal.timeout(5)'),
+      runtime('calls/a.ts', 'const id = `${crypto.randomUUID()}`'),
       dev('map/a.ts', 'const random = Math.random'),
     ],
     accepts: [
-      runtime('base/world/a.ts', 'const at = Date.now()'),
-      runtime('rpc/a.ts', '/* not Date.now() */ const re = /Date.now()/', "log('Math.random')"),
+      runtime('core/base/world/a.ts', 'const at = Date.now()'),
+      runtime('calls/a.ts', '/* not Date.now() */ const re = /Date.now()/', "log('Math.random')"),
       dev('sim/a.ts', 'globalThis.setTimeout = later'),
     ],
   },
   'unit tests use no real timers or sockets': {
     rule: determinism.testsUseNoRealTimeOrNetwork,
     rejects: [
-      runtime('rpc/a.test.ts', 'await new Promise((resolve) => setTimeout(resolve, 50))'),
+      runtime('calls/a.test.ts', 'await new Promise((resolve) => setTimeout(resolve, 50))'),
       file('test/failures/a.test.ts', "import { setTimeout } from 'node:timers/promises'"),
       file('test/a.test.ts', "import { createServer } from 'node:http'"),
     ],
     accepts: [
       file('test/chaos/a.test.ts', 'setTimeout(kill, 50)'),
       file('test/conformance/a.test.ts', "import { createServer } from 'node:http'"),
-      runtime('rpc/a.test.ts', 'world.timers.after(50, run)'),
+      runtime('calls/a.test.ts', 'world.timers.after(50, run)'),
       file('test/a.test.ts', "import { setImmediate } from 'node:timers/promises'"),
     ],
+  },
+  'each invariant has a unique name': {
+    rule: style.invariantsHaveUniqueNames,
+    rejects: [
+      runtime('core/a.ts', ' *   R1. A retry waits.'),
+      [
+        runtime('core/a.ts', ' *   a-retry-waits: It does.'),
+        dev('sim/a.ts', ' *   a-retry-waits: So does this.'),
+      ],
+    ],
+    accepts: [runtime('core/a.ts', ' *   a-retry-waits: It does.', '// See a-retry-waits.')],
   },
   'beforeEach and afterEach are inside a suite': {
     rule: determinism.hooksAreInsideSuites,
@@ -249,7 +276,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rule: style.retiredTermsAreRare,
     rejects: [
       file('docs/a.md', `The ${retiredTerm}.`),
-      runtime('rpc/a.ts', `const ${retiredTerm}Count = 1`),
+      runtime('calls/a.ts', `const ${retiredTerm}Count = 1`),
       runtime(`rpc/${retiredTerm}.ts`),
       file('docs/a.md', retiredTerm, retiredTerm, '\n'.repeat(1_900)),
     ],
@@ -261,25 +288,30 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
   'a source file starts with a header comment': {
     rule: style.filesHaveHeaders,
     rejects: [
-      { path: `${RUNTIME}/rpc/a.ts`, text: "import { x } from './x.ts'\n" },
-      { path: `${RUNTIME}/rpc/a.ts`, text: '/** Edge */\nexport const x = 1\n' },
+      { path: `${RUNTIME}/calls/a.ts`, text: "import { x } from './x.ts'\n" },
+      { path: `${RUNTIME}/calls/a.ts`, text: '/** Edge */\nexport const x = 1\n' },
       { path: `${DEV}/map/a.ts`, text: '// An example file.\n' },
     ],
-    accepts: [runtime('rpc/a.ts'), { path: `${RUNTIME}/rpc/a.test.ts`, text: 'test()\n' }],
+    accepts: [runtime('calls/a.ts'), { path: `${RUNTIME}/calls/a.test.ts`, text: 'test()\n' }],
   },
   'every export is documented': {
     rule: style.exportsAreDocumented,
     rejects: [
-      runtime('rpc/a.ts', '', 'const y = 1', 'export function x(): void {}'),
-      runtime('rpc/a.ts', '', '/** X */', 'export interface X {}'),
+      runtime('calls/a.ts', '', 'const y = 1', 'export function x(): void {}'),
+      runtime('calls/a.ts', '', '/** X */', 'export interface X {}'),
       dev('map/a.ts', '/** Describes y. */', 'const y = 1', 'export class X {}'),
     ],
     accepts: [
-      runtime('rpc/a.ts', 'export const x = 1'),
-      runtime('rpc/a.ts', '/** The port. @throws HF_X */', 'export const x = 1'),
-      runtime('rpc/a.ts', '/** Does x. */', 'export function x(): void', 'export function x() {}'),
+      runtime('calls/a.ts', 'export const x = 1'),
+      runtime('calls/a.ts', '/** The port. @throws HF_X */', 'export const x = 1'),
       runtime(
-        'rpc/a.ts',
+        'calls/a.ts',
+        '/** Does x. */',
+        'export function x(): void',
+        'export function x() {}',
+      ),
+      runtime(
+        'calls/a.ts',
         '/**',
         ' * Two',
         ' * lines.',
@@ -292,24 +324,28 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
   },
   'a comment about unfinished work cites an issue': {
     rule: style.unfinishedWorkCitesAnIssue,
-    rejects: [runtime('rpc/a.ts', '// FIXME'), file('test/a.ts', 'x() // TODO: finish')],
-    accepts: [runtime('rpc/a.ts', '// TODO #12: shorter', "log('FIXME')")],
+    rejects: [runtime('calls/a.ts', '// FIXME'), file('test/a.ts', 'x() // TODO: finish')],
+    accepts: [runtime('calls/a.ts', '// TODO #12: shorter', "log('FIXME')")],
   },
   'there are no default exports': {
     rule: style.exportsAreNamed,
     rejects: [file('test/a.ts', 'export default x'), dev('map/a.ts', 'export { x as default }')],
-    accepts: [runtime('rpc/a.ts', '// export default is banned', 'export const standard = 1')],
+    accepts: [runtime('calls/a.ts', '// export default is banned', 'export const standard = 1')],
   },
   'a file is named after what it contains': {
     rule: style.fileNamesAreSpecific,
-    rejects: [runtime('rpc/utils.ts'), file('test/helpers/a.ts'), runtime('db/pool-manager.ts')],
-    accepts: [runtime('rpc/commonality.ts'), file('docs/failures/shared-database.md')],
+    rejects: [
+      runtime('calls/utils.ts'),
+      file('test/helpers/a.ts'),
+      runtime('core/db/pool-manager.ts'),
+    ],
+    accepts: [runtime('calls/commonality.ts'), file('docs/failures/shared-database.md')],
   },
   "no file contains a path of its author's machine": {
     rule: style.pathsArePortable,
     rejects: [
       file('docs/a.md', ['see ', 'root', 'notes'].join('/')),
-      runtime('rpc/a.ts', ["const at = '", 'tmp', "x'"].join('/')),
+      runtime('calls/a.ts', ["const at = '", 'tmp', "x'"].join('/')),
     ],
     accepts: [file('docs/a.md', 'a net/work/path', 'rm /tmp/x')],
   },
@@ -330,19 +366,19 @@ for (const [name, { rule, rejects, accepts }] of Object.entries(ruleTests)) {
 }
 
 test('ARCHITECTURE.md lists the layers of both packages, and each of them exists', () => {
-  assert.equal(layers.get(`${RUNTIME}/base`), 0)
+  assert.equal(layers.get(`${RUNTIME}/core/base`), 0)
   assert.equal(layers.get(`${DEV}/platform`), 0)
   assert.equal(layers.get(`${DEV}/sim/kernel`), 0)
   assert.deepEqual(
-    [...layers.keys()].filter((folder) => !existsSync(folder)),
+    [...layers.keys()].filter((folder) => globSync(folder).length === 0),
     [],
   )
 })
 
-test('the runtime has at most 13 top-level folders', () => {
+test('the runtime has at most 7 top-level folders', () => {
   const folders = [...layers.keys()].filter((folder) => dirname(folder) === RUNTIME)
 
-  assert.ok(folders.length <= 13, folders.join('\n'))
+  assert.ok(folders.length <= 7, folders.join('\n'))
 })
 
 test('the main module exports at most 120 names, including types', () => {

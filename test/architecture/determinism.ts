@@ -18,14 +18,19 @@ import { codeOf } from './source.ts'
 
 /** The folders that may use files, sockets and the process directly. */
 const IO_FOLDERS = [
-  ...['base/world', 'host', 'adapters', 'console', 'cli'].map((folder) => `${RUNTIME}/${folder}`),
+  ...['base/world', 'base/modules', 'db/postgres', 'db/pglite', 'http/node'].map(
+    (each) => `${RUNTIME}/core/${each}`,
+  ),
+  ...['telemetry/process', 'metrics/export', 'routes', 'client', 'worker'].map(
+    (each) => `${RUNTIME}/core/${each}`,
+  ),
+  ...['discovery', 'http', 'tls', 'wrap'].map((each) => `${RUNTIME}/calls/${each}`),
+  ...['host', 'server/http', 'sql-clients'].map((each) => `${RUNTIME}/services/${each}`),
+  ...['console', 'extensions/kafka/client', 'serve', 'cli'].map((each) => `${RUNTIME}/${each}`),
   ...['sim/node', 'sim/database/lockstep', 'pglite', 'tokens', 'traps', 'console', 'cli'].map(
     (folder) => `${DEV}/${folder}`,
   ),
 ]
-
-/** The parts of `host` that may not. */
-const PURE_HOST_FOLDERS = [`${RUNTIME}/host/admin`, `${RUNTIME}/host/metrics`]
 
 /** Node.js modules that do no I/O. */
 const PURE_MODULE =
@@ -54,8 +59,9 @@ export const ioStaysInIoFolders: Rule = {
   appliesTo: (source) =>
     isPackageSource(source) &&
     // The build replaces its calls.
-    source.path !== `${RUNTIME}/db/read-sql.ts` &&
-    (!isInFolder(source, IO_FOLDERS) || isInFolder(source, PURE_HOST_FOLDERS)),
+    source.path !== `${RUNTIME}/core/db/read-sql.ts` &&
+    !isInFolder(source, IO_FOLDERS) &&
+    !/\/extensions\/[^/]+\/commands\//.test(source.path),
   check: allOf(
     eachImport((_, specifier) =>
       specifier.startsWith('node:') && !PURE_MODULE.test(specifier) ? 'use the World' : undefined,
@@ -68,7 +74,7 @@ export const ioStaysInIoFolders: Rule = {
 export const timeAndRandomnessComeFromWorld: Rule = {
   appliesTo: (source) =>
     isPackageSource(source) &&
-    !isInFolder(source, [`${RUNTIME}/base/world`, `${DEV}/sim`, `${DEV}/traps`]),
+    !isInFolder(source, [`${RUNTIME}/core/base/world`, `${DEV}/sim`, `${DEV}/traps`]),
   check: forbid(codeOf, TIME_OR_RANDOMNESS, 'use the World'),
 }
 

@@ -1,7 +1,7 @@
 /**
  * Rules about imports: layers, folder interfaces, the boundary between the two packages, and cycles.
  *
- * The layers are read from ARCHITECTURE.md, so the document cannot differ from what is enforced.
+ * The layers are read from ARCHITECTURE.md and the source map, so those documents cannot differ from what is enforced.
  */
 import { basename, dirname, join } from 'node:path/posix'
 import {
@@ -25,7 +25,7 @@ export function parseLayers(architecture: string): Layers {
     architecture.split(/^#+ /m).flatMap((section) => {
       const root = /^.*`(packages\/\w+\/src[\w/]*)`/.exec(section)?.[1]
       if (root === undefined) return []
-      const rows = [...section.matchAll(/^\| `([a-z-]+)` +\|/gm)]
+      const rows = [...section.matchAll(/^\| `([a-z*/-]+)` +\|/gm)]
       return rows.map(([, folder], position) => [`${root}/${folder}`, position] as const)
     }),
   )
@@ -34,13 +34,31 @@ export function parseLayers(architecture: string): Layers {
 /** The `src` folder of the package that contains the path. */
 const rootOf = (path: string): string | undefined => /^packages\/[^/]+\/src(?=\/)/.exec(path)?.[0]
 
-/** The top-level folder that contains the path, or `undefined` for a file directly in `src`. */
-const folderOf = (path: string): string | undefined =>
-  /^packages\/[^/]+\/src\/[^/]+(?=\/)/.exec(path)?.[0]
+/** The layer of a path, which is usually its top-level folder, or `undefined` for a file directly in `src`. */
+function folderOf(path: string): string | undefined {
+  const part = /\/src\/extensions\/[^/]+\/(declarations|commands)\//.exec(path)?.[1]
+  if (part === 'declarations') return `${RUNTIME}/extensions/*/declarations`
+  if (part === 'commands') return `${RUNTIME}/cli`
+  return /^packages\/[^/]+\/src\/[^/]+(?=\/)/.exec(path)?.[0]
+}
 
 /** The file that a relative import refers to, or `undefined` for a package name. */
 const resolve = ({ path }: Pick<Source, 'path'>, specifier: string): string | undefined =>
   specifier.startsWith('.') ? join(dirname(path), specifier) : undefined
+
+/** The only value that the core imports from above. It is loaded if the database has Citus. */
+const CITUS = {
+  importer: `${RUNTIME}/core/client/open-database.ts`,
+  module: `${RUNTIME}/extensions/citus/open-citus.ts`,
+}
+
+/** The only file of the core that imports types from above. It explains each of them. */
+const SERVICE_TYPES = `${RUNTIME}/core/model/service-types.ts`
+
+const SERVICE_TYPES_MAX = 8
+
+const isException = (path: string, target: string): boolean =>
+  path === SERVICE_TYPES || (path === CITUS.importer && target === CITUS.module)
 
 /** A folder imports only from the folders listed before it, and never from a package entry point. */
 export function importsFollowLayers(layers: Layers): Rule {
@@ -50,6 +68,7 @@ export function importsFollowLayers(layers: Layers): Rule {
       const target = resolve(source, specifier)
       const from = folderOf(source.path) ?? ''
       if (target === undefined || folderOf(target) === from) return undefined
+      if (isException(source.path, target)) return undefined
       const [own, other] = [layers.get(from), layers.get(folderOf(target) ?? '')]
       const isAllowed = own !== undefined && other !== undefined && other < own
       return isAllowed ? undefined : `ARCHITECTURE.md does not list it before ${from}`
@@ -66,7 +85,10 @@ export function subfoldersFollowLayers(root: string, layers: Layers): Rule {
     layers.get(`${root}/${path.slice(root.length).split('/')[1]}`)
   return {
     appliesTo: (source) =>
-      isPackageSource(source) && isInFolder(source, [root]) && source.path !== `${root}/index.ts`,
+      isPackageSource(source) &&
+      isInFolder(source, [root]) &&
+      folderOf(source.path) === folderOf(`${root}/`) &&
+      source.path !== `${root}/index.ts`,
     check: allOf(
       (sources) =>
         sources
@@ -74,7 +96,8 @@ export function subfoldersFollowLayers(root: string, layers: Layers): Rule {
           .map(({ path }) => `${path}: move it to a folder that ARCHITECTURE.md lists`),
       eachImport((source, specifier) => {
         const target = resolve(source, specifier)
-        if (target === undefined || folderOf(target) !== root) return undefined
+        if (target === undefined || folderOf(target) !== folderOf(`${root}/`)) return undefined
+        if (!target.startsWith(`${root}/`)) return undefined
         const isAllowed = (layerOf(target) ?? Infinity) <= (layerOf(source.path) ?? Infinity)
         return isAllowed ? undefined : 'ARCHITECTURE.md does not list it before this folder'
       }),
@@ -82,23 +105,22 @@ export function subfoldersFollowLayers(root: string, layers: Layers): Rule {
   }
 }
 
-/** The folders that put the core and the features together. Every other folder of the runtime is the core. */
-const ABOVE_THE_CORE = ['features', 'adapters', 'console', 'cli'].map(
-  (folder) => `${RUNTIME}/${folder}`,
-)
-
-/** The core imports no feature, not even its types or through an adapter, whatever ARCHITECTURE.md lists. */
-export const coreImportsNoFeature: Rule = {
-  appliesTo: (source) =>
-    isPackageSource(source) &&
-    isInFolder(source, [RUNTIME]) &&
-    folderOf(source.path) !== undefined &&
-    !isInFolder(source, ABOVE_THE_CORE),
-  check: eachImport((source, specifier) =>
-    ABOVE_THE_CORE.includes(folderOf(resolve(source, specifier) ?? '') ?? '')
-      ? 'add a member to Feature in services/host/service-extension.ts instead'
-      : undefined,
-  ),
+/** The core's exceptions stay what they are: a few types, and a module that it does not load with itself. */
+export const exceptionsStaySmall: Rule = {
+  appliesTo: (source) => isPackageSource(source) && isInFolder(source, [`${RUNTIME}/core`]),
+  check: (sources) =>
+    sources.flatMap(({ path, text }) => {
+      const statements = statementsOf(text)
+      if (path === CITUS.importer && /from '[^']*\/extensions\//.test(statements))
+        return [`${path}: load Citus with import()`]
+      if (path !== SERVICE_TYPES) return []
+      const typeExport = /export type \{([^}]*)\} from '[^']+'/g
+      const names = [...statements.matchAll(typeExport)].flatMap(([, list = '']) => list.split(','))
+      const hasOnlyTypes = statements.replaceAll(typeExport, '').trim() === ''
+      return hasOnlyTypes && names.length <= SERVICE_TYPES_MAX
+        ? []
+        : [`${path}: it may only re-export types, and at most ${SERVICE_TYPES_MAX}`]
+    }),
 }
 
 /** Every top-level folder is listed in ARCHITECTURE.md. */
@@ -113,13 +135,11 @@ export function foldersAreListed(layers: Layers): Rule {
 }
 
 /**
- * Code outside a folder that has an `index.ts` imports it only through that file, or through the `index.ts` of a
- * subfolder. A package entry point may also import a single adapter, because exporting an optional adapter from
- * `adapters/index.ts` would load its dependency for every user. `clocks.ts` imports the hybrid logical clock directly,
- * because the rest of `time` does not bundle for a browser.
+ * In the development tools, code outside a folder that has an `index.ts` imports it only through that file, or through
+ * the `index.ts` of a subfolder. The runtime has no such files, because they would load whole folders (ADR 0137).
  */
 export const foldersAreImportedThroughIndex: Rule = {
-  appliesTo: isPackageSource,
+  appliesTo: (source) => isPackageSource(source) && isInFolder(source, [DEV]),
   check(sources) {
     const indexed = new Set(
       sources.filter(({ path }) => basename(path) === 'index.ts').map(({ path }) => dirname(path)),
@@ -131,19 +151,14 @@ export const foldersAreImportedThroughIndex: Rule = {
       if (folderOf(target) === undefined || basename(target) === 'index.ts') return undefined
       const owner = ownerOf(dirname(target))
       if (path.startsWith(`${owner}/`)) return undefined
-      if (folderOf(path) === undefined && owner === `${RUNTIME}/adapters`) return undefined
-      if (path === `${RUNTIME}/clocks.ts` && target === `${RUNTIME}/base/time/hlc.ts`)
-        return undefined
       return `import ${owner}/index.ts instead`
     })(sources)
   },
 }
 
-/** An `index.ts` contains only named re-exports. The exception is the list of features. */
+/** An `index.ts` contains only named re-exports. */
 export const indexFilesOnlyReExport: Rule = {
-  appliesTo: ({ path }) =>
-    /^packages\/[^/]+\/src\/(.+\/)?index\.ts$/.test(path) &&
-    path !== `${RUNTIME}/features/index.ts`,
+  appliesTo: ({ path }) => /^packages\/[^/]+\/src\/(.+\/)?index\.ts$/.test(path),
   check: (sources) =>
     sources.flatMap(({ path, text }) => {
       const rest = statementsOf(text).replaceAll(/export (?:type )?\{[^}]*\} from '[^']+'/g, '')
@@ -162,9 +177,9 @@ export const packagesStaySeparate: Rule = {
       return rootOf(target) === root ? undefined : 'a relative import must stay inside its package'
     if (!isOwnPackage(specifier)) return undefined
     if (root !== DEV) return 'the runtime may import only its own files, by relative path'
-    return /^holdfast(\/(internal|http))?$/.test(specifier)
+    return /^holdfast(\/(services|internal|http))?$/.test(specifier)
       ? undefined
-      : "use 'holdfast', 'holdfast/http', 'holdfast/internal' or a relative path"
+      : "use 'holdfast', 'holdfast/services', 'holdfast/http', 'holdfast/internal' or a relative path"
   }),
 }
 
@@ -172,23 +187,41 @@ function isOwnPackage(specifier: string): boolean {
   return /^holdfast(-dev)?(\/|$)/.test(specifier)
 }
 
-/** The runtime imports third-party packages only in its adapters and its CLI. */
-export const thirdPartyImportsStayInAdapters: Rule = {
-  appliesTo: (source) =>
-    !isTest(source) &&
-    isInFolder(source, [RUNTIME]) &&
-    !isInFolder(source, [`${RUNTIME}/adapters`, `${RUNTIME}/cli`]),
-  check: eachImport(({ path }, specifier) =>
-    /^(\.|node:)/.test(specifier) || PURE_LIBRARIES.get(specifier) === path
-      ? undefined
-      : 'only adapters and cli may import other packages',
-  ),
+/** The folders that may import each third-party package, or each scope of packages. */
+const ADAPTERS: Readonly<Record<string, RegExp>> = {
+  '@electric-sql': /^core\/db\/pglite\//,
+  '@fastify': /^services\/server\/http\//,
+  '@nestjs': /^serve\/frameworks\//,
+  '@opentelemetry': /^core\/(telemetry\/process|metrics\/export)\//,
+  '@platformatic': /^extensions\/kafka\/client\//,
+  '@redis': /^extensions\/redis\//,
+  commander: /^(cli|extensions\/[^/]+\/commands)\//,
+  croner: /^core\/base\/time\/cron\.ts$/,
+  'drizzle-orm': /^services\/sql-clients\//,
+  express: /^serve\/frameworks\//,
+  fastify: /^serve\/frameworks\//,
+  'holdfast-console': /^console\//,
+  hono: /^serve\/frameworks\//,
+  'ipaddr.js': /^calls\/http\//,
+  jose: /^services\/jwt\//,
+  kysely: /^services\/sql-clients\//,
+  pg: /^(core\/db\/postgres|core\/client|services\/sql-clients)\//,
+  'pg-connection-string': /^core\/db\/postgres\//,
+  'pg-types': /^core\/db\/postgres\//,
+  pino: /^core\/telemetry\/process\//,
+  undici: /^calls\/http\//,
 }
 
-/** The exceptions that ARCHITECTURE.md names, each with the one file that may import it. */
-const PURE_LIBRARIES: ReadonlyMap<string, string> = new Map([
-  ['croner', `${RUNTIME}/base/time/cron.ts`],
-])
+/** The runtime imports a third-party package only in the folder that adapts it. */
+export const thirdPartyImportsStayInAdapters: Rule = {
+  appliesTo: (source) => !isTest(source) && isInFolder(source, [RUNTIME]),
+  check: eachImport(({ path }, specifier) => {
+    const [name = ''] = specifier.split('/')
+    return /^(\.|node:)/.test(name) || ADAPTERS[name]?.test(path.slice(RUNTIME.length + 1))
+      ? undefined
+      : 'only the folders in ADAPTERS may import this package'
+  }),
+}
 
 /** No file imports itself, directly or indirectly. Type-only and dynamic imports count. */
 export const importsHaveNoCycles: Rule = {
@@ -201,7 +234,7 @@ export const importsHaveNoCycles: Rule = {
       if (stack.includes(path))
         cycles.push([...stack.slice(stack.indexOf(path)), path].join(' -> '))
       const source = byPath.get(path)
-      if (source === undefined || visited.has(path)) return
+      if (source === undefined || visited.has(path) || path === SERVICE_TYPES) return
       visited.add(path)
       for (const specifier of importsOf(source.text))
         visit(resolve(source, specifier) ?? specifier, [...stack, path])

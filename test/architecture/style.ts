@@ -115,3 +115,26 @@ export const pathsArePortable: Rule = {
       forbid(String, /(?<![\w.])\/tmp\//g, 'use tmpdir()')(sources.filter(isPackageSource)),
   ),
 }
+
+const NUMBERED_INVARIANT = /^\s*(?:\*|--|\/\/) +(?:[A-Z]\d{1,2}\. |Invariant [A-Z]\d{1,2}\b)/gm
+
+const INVARIANT_NAME = /(?<=^(?: \*|--) {3})[a-z][a-z\d]*(?:-[a-z\d]+)+(?=: )/gm
+
+/** Each invariant has a name that no other has, so that a search finds it. */
+export const invariantsHaveUniqueNames: Rule = {
+  appliesTo: ({ path }) => /\.(ts|sql)$/.test(path),
+  check: allOf(
+    forbid((text) => text, NUMBERED_INVARIANT, 'give the invariant a name'),
+    (sources) => {
+      const defined = sources.flatMap(({ path, text }) =>
+        Array.from(text.matchAll(INVARIANT_NAME), ([name]) => ({ name, path })),
+      )
+      return [...Map.groupBy(defined, ({ name }) => name)]
+        .filter(([, places]) => places.length > 1)
+        .map(
+          ([name, places]) =>
+            `${name} is defined in ${places.map(({ path }) => path).join(' and ')}`,
+        )
+    },
+  ),
+}

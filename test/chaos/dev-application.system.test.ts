@@ -26,7 +26,7 @@ const DEADLINE_MS = 5_000
 const FILES = {
   'migrations/0001_notes.sql': 'create table notes (text text, at date)',
   'speller.ts': `
-import * as hf from '${import.meta.resolve('holdfast')}'
+import * as hf from '${import.meta.resolve('holdfast/services')}'
 import { stub } from '${import.meta.resolve('../../packages/dev/src/stubs/index.ts')}'
 import { z } from '${import.meta.resolve('zod')}'
 
@@ -42,10 +42,10 @@ export const spellerStub = stub(speller, { handlers: { fix } })
   'main.ts': `
 import { appendFileSync } from 'node:fs'
 import express from '${import.meta.resolve('express')}'
-import * as hf from '${import.meta.resolve('holdfast')}'
+import * as hf from '${import.meta.resolve('holdfast/services')}'
 import { apiKey } from '${import.meta.resolve('holdfast/auth')}'
 import { expressMiddleware } from '${import.meta.resolve('holdfast/express')}'
-import { mount } from '${import.meta.resolve('holdfast/services')}'
+import { withPrepare } from '${import.meta.resolve('holdfast')}'
 import { speller } from './speller.ts'
 import { z } from '${import.meta.resolve('zod')}'
 
@@ -65,7 +65,7 @@ const service = hf.service(notes, hf.sql({ migrations: new URL('./migrations/', 
   }),
   authorize: { add: 'anyone' },
   handlers: {
-    add: hf.withPrepare(
+    add: withPrepare(
       ({ call, input }) => call(toSpeller.fix, { text: input.text }),
       async ({ tx, input, prepared }) => {
         if (input.text === 'hang') await new Promise(() => {})
@@ -80,7 +80,7 @@ const service = hf.service(notes, hf.sql({ migrations: new URL('./migrations/', 
 const external = [hf.external(speller, { stub: new URL('./speller.ts', import.meta.url) })]
 if (import.meta.main) {
   const onSpan = (span) => appendFileSync('spans', JSON.stringify(span))
-  const mounted = await mount(hf.system('app', { services: [service], external }), { onSpan })
+  const mounted = await hf.mount(hf.system('app', { services: [service], external }), { onSpan })
   const server = express().use('/api', expressMiddleware(mounted)).listen(Number(process.argv[2]), () =>
     console.log('Listening on http://127.0.0.1:' + server.address().port))
   process.once('SIGTERM', () => mounted.drain(server).then(() => console.log('cleaned up')))
@@ -132,7 +132,7 @@ for (const framework of FRAMEWORKS) {
 test('a file that starts no system is an error', OPTIONS, async (t) => {
   const { code, output } = await (await project(t, { 'main.cjs': '' })).holdfast('dev', 'main.cjs')
 
-  assert.match(output, /main.cjs has not started a system/)
+  assert.match(output, /main.cjs has not called `startWorker`/)
   assert.equal(code, 2)
 })
 

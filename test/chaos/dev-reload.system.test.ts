@@ -15,7 +15,8 @@ import { project } from '../support/sim-project.ts'
 const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
 
 const SYSTEM = `
-import { command, contract, service, sql, system, workflow } from '${import.meta.resolve('holdfast')}'
+import { workflow } from '${import.meta.resolve('holdfast')}'
+import { command, contract, service, sql, system } from '${import.meta.resolve('holdfast/services')}'
 import { z } from '${import.meta.resolve('zod')}'
 import { label } from './label.ts'
 

@@ -44,7 +44,7 @@ export const endless = job(media, database, {
 
 if (import.meta.main) {
   const instance = service(media, database, { jobs: [pay, endless], handlers: {} })
-  const host = await assembleHost({
+  const host = assembleHost({
     service: instance,
     system: system('studio', { services: [instance] }),
     world: nodeWorld(httpNetwork()),

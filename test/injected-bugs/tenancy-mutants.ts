@@ -19,8 +19,8 @@ export const tenancyMutants: readonly Mutant[] = [
     patches: [
       patch(
         'services/server/shard-routing.ts',
-        "openExecutor(runtime, tx, principal, 'read-only')",
-        "openExecutor({ hooks, service: {} }, tx, principal, 'read-only')",
+        "openExecutor(serviceContext, tx, principal, 'read-only')",
+        "openExecutor({ hooks: hooks.filter((each) => !each.confinesToTenant) }, tx, principal, 'read-only')",
       ),
     ],
     killedBy: {

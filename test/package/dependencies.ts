@@ -18,8 +18,7 @@ const INSTALLED_BYTES_MAX = 11_300_000
 
 /** Runs one job. */
 const JOB = `
-  const { job, unchecked } = await import('holdfast')
-  const { startWorker } = await import('holdfast')
+  const { job, startWorker, unchecked } = await import('holdfast')
   const { promise, resolve } = Promise.withResolvers()
   const run = async ({ log }) => resolve(log.info('the job ran'))
   const greet = job({ name: 'greet', input: unchecked(), run })

@@ -49,6 +49,6 @@ test('an override that matches no dependency is rejected', async () => {
 
   await assert.rejects(
     simulate(configured, { replacements, workload: () => {} }),
-    /no service lists/,
+    /no listed dependency/,
   )
 })

@@ -10,7 +10,7 @@ import { project } from '../../support/sim-project.ts'
 
 selectSimulatorPrograms()
 
-const SYSTEM = `import { command, contract, service, sql, system } from '${import.meta.resolve('holdfast')}'
+const SYSTEM = `import { command, contract, service, sql, system } from '${import.meta.resolve('holdfast/services')}'
 const input = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } }
 export const notes = contract('notes', { add: command({ input }) })
 const add = async ({ tx }) => void (await tx.query('insert into note default values returning *, pg_current_xact_id(), ctid'))

@@ -24,7 +24,7 @@ async function startHost(url: string, declared: Leader<typeof ledger, SqlExecuto
   const ledgerService = service(ledger, ledgerDatabase, { handlers: {}, leaders: [declared] })
   const connections = connectPostgres({ url, poolSize: 1 })
   const log: string[] = []
-  const host = await assembleHost({
+  const host = assembleHost({
     service: ledgerService,
     system: system('books', { services: [ledgerService] }),
     world: nodeWorld(httpNetwork()),

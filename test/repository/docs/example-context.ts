@@ -21,7 +21,8 @@ import type { CircuitBreaker } from '../../../packages/holdfast/src/calls/policy
 import type { EndpointCache } from '../../../packages/holdfast/src/calls/policy/endpoint-cache.ts'
 import type { RetryBudget } from '../../../packages/holdfast/src/calls/policy/retry-budget.ts'
 
-export { after, beforeEach } from 'node:test'
+export { after } from 'node:test'
+export { beforeEach } from 'node:test'
 export { createServer } from 'node:http'
 export { getConnInfo } from '@hono/node-server/conninfo'
 export { default as express } from 'express'

@@ -18,7 +18,7 @@ const FOREIGN = new Set(
   src/jobs.ts accessToken cardNumber securityCode securityAnswer answerSecret
   DescribeConfigs subPath enableOpenTelemetrySetup skipOpenTelemetrySetup inboxPrefix RateLimit PayPal withSchema
   serverExternalPackages parseBody lazyAsync discriminatedUnion findOrCreate findCreateFind skipLibCheck
-  addJob addJobs retryLimit expireInSeconds singletonKey jobKey jobKeyMode localConcurrency deadLetter
+  addJob addJobs startAfter retryLimit expireInSeconds singletonKey jobKey jobKeyMode localConcurrency deadLetter
   lockDuration removeOnComplete removeOnFail failedReason
 `
     .trim()

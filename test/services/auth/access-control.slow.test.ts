@@ -67,7 +67,7 @@ async function start(
   const world = { ...real, clock, timers: { after: real.timers.after.bind(real.timers) } }
   const connections = await poolOf(name)
   const denials: Denied[] = []
-  const host = await assembleHost({
+  const host = assembleHost({
     service: serviceOf(declared, name),
     system: declared,
     world,

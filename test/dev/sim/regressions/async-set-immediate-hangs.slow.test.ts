@@ -64,7 +64,7 @@ export const scenario = {
   faults: [],
   workload: (w) => w.request('app', { path: '/' }),
 }`,
-    'run.js': `import { system } from '${import.meta.resolve('holdfast')}'
+    'run.js': `import { system } from '${import.meta.resolve('holdfast/services')}'
 import { simulate } from '${import.meta.resolve('holdfast-dev/sim')}'
 import { scenario } from './app.sim.js'
 await simulate(system('plain', { services: [] }), { ...scenario, seeds: 1 }).catch((error) => {

@@ -9,8 +9,8 @@ const FRAME = /(?:\(|at (?:async )?)((?:file:\/\/)?(?:\/|[A-Za-z]:[\\/])[^()]*):
 
 /**
  * Returns the file and line of the first stack frame outside Holdfast, or `undefined` if the stack
- * has none. The top frame is this function's own, so everything under its parent folder belongs to
- * Holdfast.
+ * has none. The top frame is this function's own, which is in `src/core/model` or in `dist/chunks`. Everything
+ * under `src` or `dist` belongs to Holdfast.
  */
 export function findCallerLocation(
   stack: unknown = new Error('stack capture').stack,
@@ -20,7 +20,7 @@ export function findCallerLocation(
     const [, file, number] = FRAME.exec(line) ?? []
     return file === undefined ? [] : [{ file, location: `${file}:${number}` }]
   })
-  const packageRoot = ownFrame?.file.replace(/[^/\\]+[/\\][^/\\]+$/, '')
+  const packageRoot = ownFrame?.file.replace(/(?:core[/\\]model|[^/\\]+)[/\\][^/\\]+$/, '')
   return frames.find(({ file }) => packageRoot !== undefined && !file.startsWith(packageRoot))
     ?.location
 }

@@ -1,6 +1,5 @@
 const { createServer } = require('node:http')
-const { job } = require('holdfast')
-const { startWorker } = require('holdfast')
+const { job, startWorker } = require('holdfast')
 
 // It has no idempotency key, so a crash sends the mail twice.
 const mail = job({

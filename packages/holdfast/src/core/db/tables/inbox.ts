@@ -28,7 +28,7 @@ comment on column hf.inbox.status      is 'HTTP status of the stored response';
 comment on column hf.inbox.response    is 'Stored response body. It is text because jsonb would not preserve the exact bytes';
 comment on column hf.inbox.bucket is 'Bucket of the shard key. -1: written while the service was not sharded';
 
--- core/transaction/inbox-id.ts computes the same values.
+-- execution/inbox-id.ts computes the same values.
 create function hf.inbox_id(scope text, key text) returns uuid language sql stable as $$
   select (prefix || substr(digest, length(prefix) + 1, 32 - length(prefix)))::uuid
   from encode(sha256(convert_to(scope, 'UTF8') || decode('00', 'hex') || convert_to(key, 'UTF8')), 'hex') as digest,
