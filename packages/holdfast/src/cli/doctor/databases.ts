@@ -14,6 +14,8 @@ import { findListenProblem } from '../../core/db/postgres/listen-url.ts'
 import type { Database } from '../../core/db/database.ts'
 import { type Distribution, distributionOf } from '../../services/context/distribution.ts'
 import { findNonAtomicWrites } from '../../core/db/atomic-commit.ts'
+import { hasCitus } from '../../core/db/distribution.ts'
+import { distributed } from '../../extensions/citus/distributed.ts'
 import { openDatabase } from '../../core/db/create-database.ts'
 import { verifySearchPath } from '../../core/db/schema-owner.ts'
 import type { Config } from '../../services/config/config.ts'
@@ -164,7 +166,9 @@ async function checkServer(
     return pass(`a pooler in ${mode} mode, which is supported${advice}`)
   })
   const features = featureTablesOf(service, config)
-  const distribution = distributionOf(service.db)
+  // A worker detects Citus, whereas a service declares it.
+  const isDetected = service.name === WORKER && (await hasCitus(database))
+  const distribution = distributionOf(isDetected ? distributed(service.db) : service.db)
   const results = await Promise.all([
     run('database', () => checkPrimary(database)),
     run('postgres-version', () => checkVersion(database)),

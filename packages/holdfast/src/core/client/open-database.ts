@@ -24,7 +24,8 @@ export async function openApplicationDatabase(
 ): Promise<Database> {
   const database = openDatabase(connections, world)
   try {
-    if (database.isServer !== true || !(await hasCitus(database))) return database
+    if (database.isServer !== true) return database
+    if (!(await hasCitus(database))) return Object.assign(database, { wasOpenedWithoutCitus: true })
     // This is the only import of a value from above the core.
     const { openCitus } = await import('../../extensions/citus/open-citus.ts')
     return await openCitus(connections, world)

@@ -33,6 +33,22 @@ export async function commitsInTwoPhases(executor: Executor): Promise<boolean> {
   return (await executor.query(SELECT_IF_TWO_PHASE, [])).rows.length > 0
 }
 
+/**
+ * For a process that has started before Citus was installed, and so neither commits in two phases nor waits for the
+ * cluster's workers.
+ *
+ * @throws HF_DB_UNREACHABLE (effect none), for which work waits without using up its attempts.
+ */
+export async function assertNoCitusTables(executor: Executor): Promise<void> {
+  if ((await executor.query(`${CITUS_TABLES} limit 1`, [])).rows.length === 0) return
+  throw new HoldfastError('HF_DB_UNREACHABLE', {
+    detail:
+      'this process started before Citus was installed, so its writes to distributed tables could take effect twice',
+    fix: 'Restart the process.',
+    effect: 'none',
+  })
+}
+
 /** Returns HF_CONFIG_INVALID if there are such tables. `subject` names the service and its shard. */
 export async function findNonAtomicWrites(
   tx: Transaction,

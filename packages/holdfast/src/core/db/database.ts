@@ -172,6 +172,8 @@ export interface Database {
   readonly awaitCommits?: (() => Promise<void>) | undefined
   /** Present in a cluster. Adapts the transactions that the application's own client opens. */
   readonly clientAdapter?: ClientAdapter | undefined
+  /** True if the database would have been opened as a cluster, had it had the extension then. */
+  readonly wasOpenedWithoutCitus?: boolean
   /** Present in a cluster. Runs between Holdfast's migrations and the service's, with their lock. */
   prepareCluster?(
     withLock: <T>(work: (tx: Transaction) => Promise<T>) => Promise<T>,

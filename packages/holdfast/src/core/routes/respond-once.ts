@@ -197,7 +197,15 @@ class IdempotentRoutes {
 
   #transact<T>(db: object, work: (client: ClientHandle) => Promise<T>): Promise<T> {
     return this.#withDatabase((database) => {
-      const host = { database, world: this.#world, onErrorAfterCommit: warnAfterCommit }
+      const awaitCommits = database?.awaitCommits
+      const host = {
+        database,
+        world: this.#world,
+        onErrorAfterCommit: warnAfterCommit,
+        // The wait covers all workers of a cluster, so one that is down would otherwise fail every route. The
+        // transaction has committed, and its rows appear when their worker is back.
+        awaitCommits: awaitCommits && (() => awaitCommits().catch(() => undefined)),
+      }
       return transactThrough(db, host, LIMITS, (_, client) => work(client))
     })
   }

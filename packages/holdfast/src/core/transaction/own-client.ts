@@ -6,7 +6,7 @@ import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { hasMethods } from '../db/sql-clients/members.ts'
 import { isSqlClient } from '../db/sql-clients/open-transaction.ts'
 import type { Transaction, TransactionOptions } from '../db/database.ts'
-import { transactThrough } from '../db/sql-clients/client-transaction.ts'
+import { type ClientHost, transactThrough } from '../db/sql-clients/client-transaction.ts'
 import { type ClientSource, dependencyOf, listClients } from '../model/own-client.ts'
 import { reportError } from '../telemetry/report-error.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -30,13 +30,17 @@ export function transact<T>(
   options: TransactionOptions,
   work: (tx: Transaction) => Promise<T>,
 ): Promise<T> {
-  const { database, world, sqlClient } = runtime
+  const { database, sqlClient } = runtime
   if (sqlClient === undefined) return database.transaction(options, work)
+  const host = { ...hostOf(runtime), awaitCommits: database.awaitCommits }
+  return findClient(runtime, sqlClient).then((db) => transactThrough(db, host, options, work))
+}
+
+function hostOf(runtime: Runtime): ClientHost {
+  const { database, world } = runtime
   const onErrorAfterCommit = (error: unknown): void =>
     reportError(runtime, 'db after its commit', error)
-  return findClient(runtime, sqlClient).then((db) =>
-    transactThrough(db, { database, world, onErrorAfterCommit }, options, work),
-  )
+  return { database, world, onErrorAfterCommit }
 }
 
 /**
@@ -53,8 +57,11 @@ export async function verifyClients(runtime: Runtime): Promise<void> {
   for (const { name, source } of listClients(work)) {
     if (verified.has(source())) continue
     verified.add(source())
-    const context = { ...runtime, sqlClient: source }
-    await transact(context, options, (tx) => assertMayWrite(tx, table)).catch((cause: unknown) => {
+    // This does not wait for a cluster's workers, so that a start succeeds while one of them restarts.
+    const verifying = findClient(runtime, source).then((db) =>
+      transactThrough(db, hostOf(runtime), options, (tx) => assertMayWrite(tx, table)),
+    )
+    await verifying.catch((cause: unknown) => {
       if (!isHoldfastError(cause)) throw cause
       const detail = `the option \`db\` of '${name}' does not work: ${cause.detail}`
       throw new HoldfastError(cause.code, { detail, fix: cause.fix, effect: 'none', cause })

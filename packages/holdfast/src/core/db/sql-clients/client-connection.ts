@@ -43,6 +43,8 @@ export class ClientConnection implements Connection {
   readStatus: (() => Promise<unknown>) | undefined
   /** Receives an error that the client has thrown although it has committed, such as that of its own hook. */
   onErrorAfterCommit: ((error: unknown) => void) | undefined
+  /** See `ClientHost.awaitCommits`. */
+  awaitCommits: (() => Promise<void>) | undefined
   readonly #adapter: ClientAdapter | undefined
   readonly #decision = Promise.withResolvers<'commit' | 'rollback'>()
   /** Resolves when the client is done, with its error if it has one. */
@@ -121,6 +123,7 @@ export class ClientConnection implements Connection {
     if (status === 'committed') {
       this.#hasCommitted = true
       if (failure !== undefined) this.onErrorAfterCommit?.(failure.error)
+      await this.awaitCommits?.()
       return NO_ROWS
     }
     if (status !== 'aborted') throw connectionLostError(failure?.error)

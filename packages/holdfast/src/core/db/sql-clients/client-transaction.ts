@@ -13,6 +13,8 @@
  *   lost-client-connection-is-unreachable: If the client gets no connection or loses it, the error is
  *     HF_DB_UNREACHABLE, for which work waits.
  *   client-keeps-its-isolation-level: The isolation level is the client's own, unless the options ask for serializable.
+ *   late-citus-stops-the-client: If Citus was installed after the database was opened, no transaction begins once a
+ *     table is distributed.
  */
 import { withTimeout } from '../../base/async/with-timeout.ts'
 import { assert } from '../../base/errors/assert.ts'
@@ -30,6 +32,8 @@ import type {
   Transaction,
   TransactionOptions,
 } from '../database.ts'
+import { assertNoCitusTables } from '../atomic-commit.ts'
+import { HAS_CITUS } from '../distribution.ts'
 import { DEFAULT_SCHEMA } from '../framework-schema.ts'
 import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
 import { databaseError } from '../sqlstate.ts'
@@ -51,6 +55,11 @@ export interface ClientHost {
   readonly world: Pick<World, 'clock' | 'timers' | 'random'>
   /** Receives an error that the client has thrown although it has committed, such as that of its own hook. */
   readonly onErrorAfterCommit: (error: unknown) => void
+  /**
+   * In a cluster, waits until the workers have finished the commit. Its status is only the coordinator's, and only the
+   * client has seen the warning about a worker that missed it. If this throws, the error is HF_DB_COMMIT_UNKNOWN.
+   */
+  readonly awaitCommits?: (() => Promise<void>) | undefined
 }
 
 type Work<T> = (tx: Transaction, client: ClientHandle) => Promise<T>
@@ -68,6 +77,7 @@ const SET_UP = `
   select ${IDENTITY} as identity,
     current_setting('role') as role,
     current_setting('transaction_isolation') as isolation,
+    ${HAS_CITUS} as "hasCitus",
     -- A server that rejects writes assigns no ID.
     case when not $4::boolean and current_setting('transaction_read_only') = 'off'
       then pg_current_xact_id()::text
@@ -82,6 +92,7 @@ interface Setup {
   readonly identity: string
   readonly role: string
   readonly isolation: string
+  readonly hasCitus: boolean
   readonly id: string | null
 }
 
@@ -125,8 +136,6 @@ async function readStatus(
 ): Promise<unknown> {
   for (let reads = 0; ; reads += 1) {
     const status = (await database.query(SELECT_STATUS, [id, identity])).rows[0]?.['status']
-    // In a cluster, this is the coordinator's status. Only the client has seen the warning of a worker that missed the commit.
-    if (status === 'committed') await database.awaitCommits?.()
     const delayMs = STATUS_DELAYS_MS[reads]
     if (status !== 'in progress' || delayMs === undefined) return status
     await sleep(timers, delayMs)
@@ -189,6 +198,7 @@ class ClientPool implements ConnectionPool {
       throw explainBegin(error)
     }
     connection.onErrorAfterCommit = onErrorAfterCommit
+    if (setup.id !== null) connection.awaitCommits = this.#host.awaitCommits
     this.#current = { connection, setup }
     if (database === undefined) return connection
     if (setup.identity !== target?.identity) {
@@ -203,6 +213,11 @@ class ClientPool implements ConnectionPool {
       connection.release()
       throw await readOnlyError(database)
     }
+    if (setup.hasCitus && database.wasOpenedWithoutCitus === true)
+      await assertNoCitusTables(database).catch((error: unknown) => {
+        connection.release()
+        throw error
+      })
     if (database.clientAdapter !== undefined)
       await this.#adapt(database.clientAdapter, connection, setup, waitMsMax)
     if (database.isServer === true && setup.id !== null)
