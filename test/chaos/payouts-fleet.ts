@@ -83,6 +83,10 @@ export async function startPayouts(resources: AsyncDisposableStack, databaseUrl:
       instances = await Promise.all([startInstance(release), startInstance(release)])
       await Promise.all(previous.map(({ stop }) => stop('SIGTERM')))
     },
+    /** Kills the instances. Requests fail until the next `deploy`. */
+    async kill(): Promise<void> {
+      await Promise.all(instances.map(({ stop }) => stop('SIGKILL')))
+    },
     /** Requests a payout, and returns its ID. */
     async pay(user: string, cents: number): Promise<string> {
       const response = await fetch(`${origin}/payouts`, {

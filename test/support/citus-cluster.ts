@@ -37,8 +37,10 @@ export interface CitusCluster extends AsyncDisposable {
   addWorker(): Promise<void>
   /** Resolves when the fault has happened. */
   inject(fault: Fault): Promise<void>
+  /** Resolves when the next message to a worker that matches is sent. */
+  observe(pattern: RegExp): Promise<void>
   /** Until the result is called, every message to a worker that matches breaks its connection. */
-  block(pattern: RegExp): () => void
+  block(pattern: RegExp, onBlocked?: () => void): () => void
 }
 
 /** Says why the programs in `bin` cannot run Citus, if they cannot. */
@@ -123,28 +125,35 @@ export async function startCitus({
     workers,
     query,
     addWorker,
-    inject: (fault) =>
-      new Promise((resolve) => {
-        const remove = proxies.add(fault, () => {
-          remove()
-          resolve()
-        })
-      }),
-    block: (at) => proxies.add({ at, loses: 'request' }, () => {}),
+    inject: (fault) => proxies.addOnce(fault),
+    observe: (at) => proxies.addOnce({ at }),
+    block: (at, onBlocked = () => {}) => proxies.add({ at, loses: 'request' }, onBlocked),
     [Symbol.asyncDispose]: () => owned.disposeAsync(),
   }
 }
 
+/** Without `loses`, the message is delivered. */
+type Trigger = Pick<Fault, 'at'> & Partial<Fault>
+
 /** The TCP proxies through which the workers are reached. */
 class FaultyProxies {
-  readonly #faults = new Map<Fault, () => void>()
+  readonly #faults = new Map<Trigger, () => void>()
   readonly #open = new DisposableStack()
   readonly #sockets = new Set<Socket>()
 
   /** Returns the function that removes the fault. */
-  add(fault: Fault, onFault: () => void): () => void {
+  add(fault: Trigger, onFault: () => void): () => void {
     this.#faults.set(fault, onFault)
     return () => void this.#faults.delete(fault)
+  }
+
+  addOnce(fault: Trigger): Promise<void> {
+    return new Promise((resolve) => {
+      const remove = this.add(fault, () => {
+        remove()
+        resolve()
+      })
+    })
   }
 
   async listen(port: number, target: number): Promise<void> {

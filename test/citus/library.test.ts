@@ -1,0 +1,392 @@
+/** `startWorker`, `connect` and the `holdfast` command detect Citus, also when the application's own client commits. */
+import assert from 'node:assert/strict'
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, beforeEach, describe, test } from 'node:test'
+import { connect, type Holdfast, job, startWorker, type WorkerOptions, workflow } from 'holdfast'
+import { Pool, type PoolClient } from 'pg'
+import { z } from 'zod'
+import { type Fault, startCitus } from '../support/citus-cluster.ts'
+import { runCli } from '../support/command-line.ts'
+import { eventually } from '../support/eventually.ts'
+import { type App, send, serveExpress } from '../support/idempotent-routes.ts'
+import { queryOnce } from '../support/postgres-cluster.ts'
+
+// Only Holdfast finishes a commit that a worker has missed. `doctor` objects if the recovery is off.
+const citus = await startCitus({ settings: "fsync = off\ncitus.recover_2pc_interval = '1d'" })
+const { url } = citus.coordinator
+let resources = new AsyncDisposableStack()
+
+const CREATE_TABLE = 'create table public.payment (tenant text, id text)'
+const DISTRIBUTE = "select create_distributed_table('payment', 'tenant')"
+await citus.query(CREATE_TABLE)
+await citus.query(DISTRIBUTE)
+
+after(async () => {
+  await resources.disposeAsync()
+  await citus[Symbol.asyncDispose]()
+})
+
+// These also match a commit in one phase.
+const DECISION = /PREPARE TRANSACTION|COMMIT\0/
+const COMMIT = /COMMIT(\0| PREPARED)/
+
+type Queryable = Pick<PoolClient, 'query'>
+
+const insert = (tx: Queryable, id: string) =>
+  tx.query("insert into payment values ('acme', $1)", [id])
+
+async function count(tx: Queryable, id: string): Promise<number> {
+  return (await tx.query("select from payment where tenant = 'acme' and id = $1", [id])).rows.length
+}
+
+function openPool(connectionString = url, options = ''): Pool {
+  const pool = new Pool({ connectionString, options }).on('error', () => {})
+  resources.defer(() => pool.end())
+  return pool
+}
+
+function openClient(pool: Pool): Holdfast {
+  return resources.adopt(connect({ pool }), (client) => client.close())
+}
+
+async function start(options: WorkerOptions) {
+  const started = await startWorker({ environment: { HOLDFAST_LOG_OUTPUT: 'none' }, ...options })
+  return resources.adopt(started, (worker) => worker.drain())
+}
+
+/** Serves a route that inserts the payment `id`. */
+async function serveRoute(holdfast: Holdfast, db: Pool, id: string): Promise<App> {
+  const app = await serveExpress((res, caller) =>
+    holdfast.respondOnce(res, { db, caller }, async ({ tx }) => {
+      await insert(tx, id)
+      return { status: 201 }
+    }),
+  )
+  return resources.use(app)
+}
+
+/** Loses a message of the commit that follows the next insert. */
+async function disturbNextInsert(loses: Fault['loses']): Promise<void> {
+  await citus.observe(/INSERT INTO public\.payment/)
+  await citus.inject({ at: COMMIT, loses })
+}
+
+/** Keeps the workers from finishing any commit, until the result is called or the test ends. */
+function withholdCommits(onWithheld?: () => void): () => void {
+  const release = citus.block(/COMMIT PREPARED/, onWithheld)
+  resources.defer(release)
+  return release
+}
+
+/** Withholds a commit until one of Holdfast's waits has given up on it. Each wait sends the message once more. */
+function withholdCommitsForLong(): void {
+  let withheld = 0
+  const release = withholdCommits(() => (withheld += 1) === 3 && release())
+}
+
+async function transact<T>(pool: Pool, work: (tx: PoolClient) => Promise<T>): Promise<T> {
+  const tx = await pool.connect()
+  try {
+    await tx.query('begin')
+    return await work(tx)
+  } finally {
+    await tx.query('commit').finally(() => tx.release())
+  }
+}
+
+/** Inserts the payment that its input names. */
+const declarePay = (db: Pool) =>
+  job({
+    name: 'pay',
+    db,
+    input: z.string(),
+    run: ({ input, complete }) => complete(async ({ tx }) => void (await insert(tx, input))),
+  })
+
+const JOBS_FILE = `
+  import { job } from '${import.meta.resolve('holdfast')}'
+  export const flaky = job({ name: 'flaky', run() {} })`
+
+describe('the library on Citus', () => {
+  beforeEach(async () => {
+    await resources.disposeAsync()
+    resources = new AsyncDisposableStack()
+    await citus.query('select recover_prepared_transactions()')
+    await citus.query('drop schema if exists hf cascade')
+  })
+
+  test("a job's next transaction sees a write whose commit a worker has missed", async () => {
+    const pool = openPool()
+    const ensure = job({
+      name: 'ensure',
+      db: pool,
+      async run({ transaction }) {
+        for (let times = 0; times < 2; times += 1)
+          await transaction(async ({ tx }) => {
+            if ((await count(tx, 'next')) === 0) await insert(tx, 'next')
+          })
+      },
+    })
+    const worker = await start({ pool, jobs: [ensure] })
+    withholdCommitsForLong()
+
+    const { id } = await worker.jobs.enqueue(ensure, undefined)
+
+    await eventually(async () => (await worker.jobs.get(ensure, id))?.status === 'completed')
+    assert.equal(await count(pool, 'next'), 1)
+  })
+
+  test('a job does not start before the rows that committed with it are visible', async () => {
+    const pool = openPool()
+    const seen = Promise.withResolvers<number>()
+    const look = job({ name: 'look', run: async () => seen.resolve(await count(pool, 'start')) })
+    const worker = await start({ pool, jobs: [look] })
+    withholdCommitsForLong()
+
+    await transact(pool, async (tx) => {
+      await insert(tx, 'start')
+      await worker.in(tx).jobs.enqueue(look, undefined)
+    })
+
+    assert.equal(await seen.promise, 1)
+  })
+
+  test('a connection that is lost at PREPARE does not use up an attempt', async () => {
+    const pool = openPool()
+    const pay = declarePay(pool)
+    const worker = await start({ pool, jobs: [pay] })
+    const fault = citus.inject({ at: DECISION, loses: 'request' })
+
+    const { id } = await worker.jobs.enqueue(pay, 'prepare')
+
+    await fault
+    assert.partialDeepStrictEqual(await worker.jobs.wait(pay, id), {
+      status: 'completed',
+      failures: 0,
+    })
+    assert.equal(await count(pool, 'prepare'), 1)
+  })
+
+  test('a lock on a worker does not use up an attempt', async () => {
+    const pool = openPool()
+    const lock = (tx: Queryable) =>
+      tx.query("select from payment where tenant = 'acme' and id = 'lock' for update")
+    let tries = 0
+    const touch = job({
+      name: 'touch',
+      db: pool,
+      run: ({ complete }) =>
+        complete(async ({ tx }) => {
+          tries += 1
+          await lock(tx)
+        }),
+    })
+    const worker = await start({ pool, jobs: [touch] })
+    await insert(pool, 'lock')
+
+    const { id } = await transact(pool, async (tx) => {
+      await lock(tx)
+      const enqueued = await worker.jobs.enqueue(touch, undefined)
+      const hasFailed = async () => (await worker.jobs.get(touch, enqueued.id))?.failures === 1
+      await eventually(async () => tries > 1 || (await hasFailed()))
+      return enqueued
+    })
+
+    assert.partialDeepStrictEqual(await worker.jobs.wait(touch, id), {
+      status: 'completed',
+      failures: 0,
+    })
+  })
+
+  test('no client reports completion before the rows are visible', async () => {
+    const pool = openPool()
+    const pay = declarePay(pool)
+    const settle = workflow({
+      name: 'settle',
+      db: pool,
+      input: z.string(),
+      id: (id) => id,
+      run: (w, id) => w.transaction('pay', async ({ tx }) => void (await insert(tx, id))),
+    })
+    const worker = await start({ pool, jobs: [pay], workflows: [settle] })
+    const client = openClient(pool)
+    await worker.workflows.start(settle, 'run')
+    await worker.workflows.wait(settle, 'run')
+    const release = withholdCommits()
+    const { id } = await client.jobs.enqueue(pay, 'report')
+    const completed = "select from hf.job where name = 'pay' and status = 'completed'"
+    await eventually(async () => (await citus.query(completed)).length > 0)
+    const reads = [worker, client].flatMap((each) => [
+      each.jobs.get(pay, id),
+      each.jobs.wait(pay, id),
+      each.workflows.wait(settle, 'run'),
+      transact(pool, (tx) => each.in(tx).jobs.get(pay, id)),
+    ])
+
+    // In the application's transaction, the error is that of its driver.
+    await Promise.all(
+      reads.map((read) => assert.rejects(read, { code: /^HF_DB_UNREACHABLE|^HF0C1/ })),
+    )
+    await worker.drain()
+    release()
+
+    assert.equal(await count(pool, 'report'), 0)
+    assert.equal((await client.jobs.wait(pay, id))?.status, 'completed')
+    assert.equal(await count(pool, 'report'), 1)
+  })
+
+  for (const key of ['key', undefined])
+    test(`respondOnce ${key ? 'with' : 'without'} a key writes once, although no worker has started`, async () => {
+      const pool = openPool()
+      const id = `route ${key}`
+      const app = await serveRoute(openClient(pool), pool, id)
+      const sent = key === undefined ? {} : { key }
+      const fault = disturbNextInsert('response')
+
+      await eventually(async () => (await send(app, sent)).status === 201)
+
+      await fault
+      assert.equal(await count(pool, id), 1)
+    })
+
+  test('respondOnce waits for its rows, but still responds if their worker cannot commit', async () => {
+    const pool = openPool()
+    const app = await serveRoute(openClient(pool), pool, 'visible')
+    const fault = disturbNextInsert('request')
+
+    assert.equal((await send(app, { key: 'first' })).status, 201)
+    await fault
+    assert.equal(await count(pool, 'visible'), 1)
+
+    const release = withholdCommits()
+    assert.equal((await send(app, { key: 'second' })).status, 201)
+    assert.equal((await send(app, { key: 'second' })).status, 500)
+    release()
+    assert.equal(await count(pool, 'visible'), 1)
+    assert.equal((await send(app, { key: 'second' })).isReplayed, true)
+    assert.equal(await count(pool, 'visible'), 2)
+  })
+
+  test('runOnce writes once, although no worker has started', async () => {
+    const pool = openPool()
+    const client = openClient(pool)
+    const fault = disturbNextInsert('response')
+
+    await eventually(() =>
+      transact(pool, (tx) =>
+        client.in(tx).runOnce('key', async () => (await insert(tx, 'once')).rowCount),
+      ),
+    )
+
+    await fault
+    assert.equal(await count(pool, 'once'), 1)
+  })
+
+  test('the first transaction can write a distributed table before it enqueues', async () => {
+    const pool = openPool()
+    const pay = declarePay(pool)
+
+    const { id } = await transact(pool, async (tx) => {
+      await insert(tx, 'first')
+      return openClient(pool).in(tx).jobs.enqueue(pay, 'second')
+    })
+
+    const worker = await start({ pool, jobs: [pay] })
+    assert.equal((await worker.jobs.wait(pay, id))?.status, 'completed')
+    assert.equal(await count(pool, 'first'), 1)
+  })
+
+  test('a serializable client is refused for `db` and for respondOnce', async () => {
+    const pool = openPool()
+    const strict = openPool(url, '-c default_transaction_isolation=serializable')
+    const app = await serveRoute(openClient(pool), strict, 'strict')
+
+    await assert.rejects(start({ pool, jobs: [declarePay(strict)] }), {
+      code: 'HF_CONFIG_INVALID',
+      message: /serializable/,
+    })
+    assert.match((await send(app, { key: 'key' })).text, /HF_CONFIG_INVALID/)
+    assert.equal(await count(pool, 'strict'), 0)
+  })
+
+  for (const hasFile of [true, false])
+    test(`migrate, doctor and the job commands work ${hasFile ? 'with' : 'without'} a jobs.ts`, async () => {
+      const folder = await mkdtemp(join(tmpdir(), 'holdfast-citus-'))
+      resources.defer(() => rm(folder, { recursive: true }))
+      if (hasFile) await writeFile(join(folder, 'jobs.ts'), JOBS_FILE)
+      const run = async (...args: string[]): Promise<string> => {
+        const { code, out, errors } = await runCli(args, { DATABASE_URL: url }, folder)
+        assert.equal(code, 0, out + errors)
+        return out
+      }
+      let isBroken = true
+      const flaky = job({
+        name: 'flaky',
+        run: ({ fail }) => (isBroken ? fail('broken') : undefined),
+      })
+
+      await run('migrate')
+      assert.equal(
+        (
+          await citus.query(
+            "select from pg_dist_partition where logicalrelid = 'hf.two_phase'::regclass",
+          )
+        ).length,
+        1,
+      )
+      assert.match(await run('doctor'), /fit for two-phase commit/)
+
+      const worker = await start({ pool: openPool(), jobs: [flaky] })
+      const { id } = await worker.jobs.enqueue(flaky, undefined)
+      await worker.jobs.wait(flaky, id)
+      isBroken = false
+      assert.ok((await run('jobs', 'list')).includes(id))
+      await run('jobs', 'retry', 'flaky', id)
+      assert.equal((await worker.jobs.wait(flaky, id))?.status, 'completed')
+    })
+
+  test('waiting jobs continue after Citus is added, and a process from before that refuses to write', async () => {
+    const [coordinator = '', node = ''] = [citus.coordinator, ...citus.workers].map((each) =>
+      each.url.replace(/postgres$/, 'later'),
+    )
+    for (const each of [url, citus.workers[0]?.url ?? ''])
+      await queryOnce(each, 'create database later')
+    const pool = openPool(coordinator)
+    await pool.query(CREATE_TABLE)
+    const pay = declarePay(pool)
+    const old = await start({ pool, jobs: [pay] })
+    const client = openClient(pool)
+    const app = await serveRoute(client, pool, 'route')
+    const waiting = await client.jobs.enqueue(pay, 'waiting', { delay: '1d' })
+
+    for (const each of [coordinator, node]) await queryOnce(each, 'create extension citus')
+    await pool.query(`select citus_set_coordinator_host('127.0.0.1', ${citus.coordinator.port})`)
+    await pool.query(`select citus_add_node('127.0.0.1', ${citus.workers[0]?.port})`)
+    // The extension alone does no harm.
+    assert.equal((await send(app, { key: 'before' })).status, 201)
+    await pool.query(DISTRIBUTE)
+
+    assert.match((await send(app, { key: 'after' })).text, /HF_DB_UNREACHABLE/)
+    assert.equal(await count(pool, 'route'), 1)
+    await client.jobs.runNow(pay, waiting.id)
+    const { error } = await eventually(async () => {
+      const found = await client.jobs.get(pay, waiting.id)
+      return (
+        found !== undefined && (found.error !== undefined || found.status === 'completed') && found
+      )
+    })
+    assert.match(String(error), /before Citus was installed/)
+    await old.drain({ timeout: '1ms' })
+
+    const fault = disturbNextInsert('response')
+    const worker = await start({ pool, jobs: [pay] })
+    await fault
+    assert.partialDeepStrictEqual(await worker.jobs.wait(pay, waiting.id), {
+      status: 'completed',
+      failures: 0,
+    })
+    assert.equal(await count(pool, 'waiting'), 1)
+  })
+})
