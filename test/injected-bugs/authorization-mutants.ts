@@ -16,7 +16,13 @@ export const authorizationMutants: readonly Mutant[] = [
   {
     number: 'M50',
     description: "a rule's `db` is not confined to the tenant",
-    patches: [patch('services/server/auth-stages.ts', 'service: { tenancy }', 'service: {}')],
+    patches: [
+      patch(
+        'services/server/auth-stages.ts',
+        'openExecutor(serviceContext, ',
+        'openExecutor(acrossTenants(serviceContext), ',
+      ),
+    ],
     killedBy: { file: RULES, test: "a rule reads only the rows of its principal's tenant" },
   },
   {

@@ -97,7 +97,7 @@ test('the configuration reference lists exactly the environment variables that a
     ([cell = '']) => /^`([A-Z][A-Z_]+)(?:<[A-Z]+>)?(?:__<SHARD>)?`$/.exec(cell)?.[1] ?? [],
   )
   const text = read(
-    'packages/holdfast/src/core/{metrics,telemetry}/*/settings.ts',
+    'packages/holdfast/src/core/telemetry/process/settings.ts',
     'packages/holdfast/src/core/worker/**/*-config.ts',
     'packages/holdfast/src/extensions/*/declarations/settings.ts',
     'packages/holdfast/src/calls/discovery/endpoint-config.ts',

@@ -64,4 +64,3 @@ export {
 } from './services/model/operation-handler.ts'
 export { service, type Service, type ServiceOptions } from './services/model/service.ts'
 export { external, type ExternalService, system, type System } from './services/model/system.ts'
-export { guardClient } from './services/sql-clients/guard-client.ts'

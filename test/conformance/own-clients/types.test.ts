@@ -87,7 +87,7 @@ const declare = (db: unknown) => () => job({ name: 'a', db, run: () => {} })
 
 test('a `db` that does not exist yet, or is the database of a service, is refused', () => {
   assert.throws(declare(undefined), { ...INVALID, detail: /pass a function that returns it/ })
-  assert.throws(declare(sql()), { ...INVALID, detail: /the second argument/ })
+  assert.throws(declare(sql()), { ...INVALID, detail: /not a declared database/ })
 })
 
 test("a service refuses `db` if it needs Holdfast's connections, or lacks the dependency", () => {

@@ -7,6 +7,7 @@ import { Sequelize } from 'sequelize'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
+import { watchPgPools } from '../../../packages/holdfast/src/services/sql-clients/guard-pg-pools.ts'
 
 const url = await freshPostgresUrl()
 await queryOnce(url, 'create table orders (id text)')
@@ -119,7 +120,9 @@ test('`db` can be a dependency, and `holdfast.in` accepts its transaction', asyn
   assert.equal(await count('joined'), 1)
 })
 
-test('without `db`, a pool that is used inside the transaction causes a warning', async (t) => {
+test('without `db`, a pool that is used inside the transaction causes a warning in tests', async (t) => {
+  // The test kit does this.
+  watchPgPools()
   const { mock } = t.mock.method(process, 'emitWarning', () => {})
 
   await run(careless)

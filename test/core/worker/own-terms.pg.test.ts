@@ -66,6 +66,8 @@ test('the errors of common mistakes', async (t) => {
     () => start({ jobs: [] }),
     () => start({ jobs: [welcome, job({ name: 'welcome', run() {} })] }),
     () => start({ jobs: [onboard] }),
+    () => start({ jobs: [undefined] }),
+    () => start({ subscriptions: [users.joined] }),
     () => start({ subscriptions: [greet, greet] }),
     () => start({ port: 80 }),
     () => start({ environment: {} }),
@@ -82,7 +84,7 @@ test('the errors of common mistakes', async (t) => {
     await assert.rejects(
       async () => mistake(),
       (error) => {
-        assert.ok(isHoldfastError(error))
+        assert.ok(isHoldfastError(error) && error.code !== 'HF_DB_STATEMENT_FAILED')
         assert.doesNotMatch(`${error.message} ${error.fix}`, FOREIGN_TERMS)
         return true
       },

@@ -9,7 +9,7 @@ export const JSON_OPTION = ['--json', 'print JSON'] as const
 /** The optional project folder argument. */
 export const FOLDER_ARGUMENT = [
   '[folder]',
-  'folder that contains system.ts or jobs.ts',
+  'folder that contains jobs.ts or system.ts',
   '.',
 ] as const
 

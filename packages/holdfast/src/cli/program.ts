@@ -69,8 +69,8 @@ function addOperationalCommands(cli: Command): void {
   cli.commandsGroup('operate')
   cli
     .command('migrate')
-    .summary('apply the migrations of every service')
-    .description('apply the migrations of every service, and print what was applied')
+    .summary('apply the pending migrations')
+    .description('apply the pending migrations of every database, and print what was applied')
     .argument(...FOLDER_ARGUMENT)
     .option('--dry-run', 'only print what would be applied')
     .option('--service <name>', 'only the database of this service')

@@ -54,7 +54,7 @@ export function needsCodeError(action: string): HoldfastError {
     detail: `${action} needs the application's code`,
     fix:
       'Nothing was changed. ' +
-      'Pass the file that exports your jobs and workflows or your system, such as dist/jobs.js.',
+      'Pass the file that exports your declarations, such as dist/jobs.js.',
   })
 }
 

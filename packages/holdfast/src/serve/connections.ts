@@ -15,6 +15,7 @@ import { databaseExists, ensureDatabase } from '../core/db/postgres/ensure-datab
 import { connectPostgres, type PostgresOptions } from '../core/db/postgres/pool.ts'
 import { fitPoolSize } from '../core/db/postgres/pool-size.ts'
 import { addressOf, describeDatabase, parseUrl, withDatabase } from '../core/db/postgres/url.ts'
+import { WORKER } from '../core/model/worker-name.ts'
 
 /**
  * Opens the database of a service. In order of preference, this is the URL configured for the
@@ -183,6 +184,11 @@ export function missingDatabaseError(
   where: string,
   shard?: string,
 ): HoldfastError {
+  if (name === WORKER)
+    return new HoldfastError('HF_CONFIG_INVALID', {
+      detail: `Holdfast has never run with ${where}`,
+      fix: 'Check DATABASE_URL. If it is right, start the worker once, or run `holdfast migrate`.',
+    })
   const advice = shard
     ? `If the shard '${shard}' is new, deploy the service with it, or run \`holdfast migrate\`. Otherwise use`
     : 'Use'

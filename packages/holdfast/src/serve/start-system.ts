@@ -55,15 +55,7 @@ export async function startSystem(
   assertValidEtcd(options.etcd)
   const credentials = mergeCredentials(system, config, options)
   if (options.guardPgPools === true) guardPgPools()
-  const admin =
-    config.admin &&
-    createAdminApi(config.admin, {
-      system: system.name,
-      services: config.services,
-      operations: SERVICE_OPERATIONS,
-      objectives: judgeObjectives(system.services.flatMap(({ objectives }) => objectives)),
-      onTelemetry: (event) => onTelemetry(event),
-    })
+  const admin = createAdmin(system, config, (event) => onTelemetry(event))
   const listeners = admin?.recorder.tap(options)
   const instruments = new Instruments({ ...options, ...listeners, own: options, environment })
   const onTelemetry: TelemetryListener = instruments.onTelemetry
@@ -73,7 +65,6 @@ export async function startSystem(
   networks.defer(async () => instruments.close())
   networks.defer(async () => network.close())
   const wrapNetwork = networkWrapperOf(options)
-  const world = nodeWorld(wrapNetwork(network))
   try {
     const local = system.services.filter(({ name }) => config.services.includes(name))
     const metrics = await openMetrics(
@@ -89,7 +80,7 @@ export async function startSystem(
     const running = await runSystem({
       createHost: assembleHost,
       system,
-      world,
+      world: nodeWorld(wrapNetwork(network)),
       networks: await openServiceNetworks(config, network, networks, onTelemetry, wrapNetwork),
       config: { ...config, credentials, etcd: options.etcd ?? config.etcd },
       isDevelopment: nodeEnv === 'development',
@@ -121,6 +112,17 @@ export async function startSystem(
     await networks.dispose()
     throw error
   }
+}
+
+function createAdmin(system: System, { admin, services }: Config, onTelemetry: TelemetryListener) {
+  if (admin === undefined) return undefined
+  return createAdminApi(admin, {
+    system: system.name,
+    services,
+    operations: SERVICE_OPERATIONS,
+    objectives: judgeObjectives(system.services.flatMap(({ objectives }) => objectives)),
+    onTelemetry,
+  })
 }
 
 function mergeCredentials(

@@ -4,9 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect } from 'holdfast'
-import { Hono } from 'hono'
-import { Pool } from 'pg'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { findNonAtomicWrites } from '../../../../packages/holdfast/src/core/db/atomic-commit.ts'
 import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
@@ -149,29 +146,4 @@ test('a restricted role is refused only if it has a way to write', async (t) => 
     `${CITUS} revoke select on pg_dist_partition from public`,
     /cannot check for Citus/,
   )
-})
-
-test('`connect` accepts a Citus table only in your own transaction, and only with two-phase commit', async () => {
-  await using stack = new AsyncDisposableStack()
-  const connectionString = await freshPostgresUrl('core')
-  const db = stack.adopt(new Pool({ connectionString }), (each) => each.end())
-  await db.query(`create table payment (id text); ${DISTRIBUTED}`)
-  const holdfast = stack.adopt(connect({ pool: db }), (each) => each.close())
-  const tx = stack.adopt(await db.connect(), (each) => each.release())
-  const refusal = { code: 'HF_CONFIG_INVALID', message: /Citus table.*: payment/ }
-  const app = new Hono().post('/', async (c) => {
-    const response = holdfast.respondOnce(c, { db, caller: 'ada' }, () => assert.fail('it ran'))
-    await assert.rejects(response, refusal)
-    return c.body(null, 204)
-  })
-  const runOnce = () => holdfast.in(tx).runOnce('key', async () => 1)
-  await tx.query('begin')
-
-  await assert.rejects(runOnce(), refusal)
-  await db.query(
-    `create table hf.two_phase (); insert into pg_dist_partition values ('hf.two_phase')`,
-  )
-
-  assert.deepEqual(await runOnce(), { value: 1, isReplayed: false })
-  assert.equal((await app.request('/', { method: 'POST' })).status, 204)
 })

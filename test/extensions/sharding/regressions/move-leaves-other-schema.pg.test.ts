@@ -16,7 +16,7 @@ const PAYMENTS = 'create schema billing; create table billing.payment (owner tex
 
 test('every table of Holdfast is classified', () => {
   const sources = globSync(
-    `${import.meta.dirname}/../../../../packages/holdfast/src/{db,features}/**/*.ts`,
+    `${import.meta.dirname}/../../../../packages/holdfast/src/{core,extensions}/**/*.ts`,
   )
     .filter((path) => !path.endsWith('.test.ts'))
     .map((path) => readFileSync(path, 'utf8'))

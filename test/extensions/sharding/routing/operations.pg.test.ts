@@ -104,7 +104,7 @@ describe('operating a sharded service', () => {
   })
 
   test('a transaction outside a handler cannot emit events, because it has no fence', async () => {
-    const tx = { query: () => assert.fail() }
+    const tx = { '~schema': 'hf', query: () => assert.fail() }
     await assert.rejects(
       connectSystem(shop).in(tx).emit(contract.announced, { customer: 'ada', note: '' }),
       /is sharded/,

@@ -57,7 +57,7 @@ export async function checkPrivileges(database: Database): Promise<Verdict> {
   if (grants.length > 0)
     return fail(`${role} lacks privileges ${places.join(' and ')}`, `Run: ${grants.join('; ')};`)
   const unneeded = excess.length === 0 ? '' : `, and does not need ${excess.join(', ')}`
-  return pass(`${role} can use Holdfast's tables and the service's${unneeded}`)
+  return pass(`${role} can use Holdfast's tables and the application's${unneeded}`)
 }
 
 /** Checks that the applied migrations are the declared ones. */

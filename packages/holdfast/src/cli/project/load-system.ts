@@ -34,8 +34,8 @@ export async function loadSystem(path: string): Promise<System> {
   const found = findSystem(exports)
   if (found === undefined)
     throw new HoldfastError('HF_SYSTEM_NOT_FOUND', {
-      detail: `${file} exports no system, job, workflow, schedule or subscription`,
-      fix: `Export one: export const shop = system('shop', { services: [orders] })`,
+      detail: `${file} exports no job, workflow, schedule, subscription or system`,
+      fix: 'Export your declarations from it, or add the path of the right file to the command.',
     })
   const given: ServeOptions = Object(exports['serveOptions'])
   const pool = found.name === WORKER ? Object.values(exports).find(isPool) : undefined

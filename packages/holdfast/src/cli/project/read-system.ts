@@ -26,7 +26,7 @@ export async function loadOrReadSystem(path: string): Promise<System> {
   const database = openDatabase(connections, world)
   try {
     const stored = await readStoredWork(database, { assumesWorker: true })
-    process.stderr.write(`${path} has no system.ts or jobs.ts, so only DATABASE_URL is used.\n`)
+    process.stderr.write(`${path} has no jobs.ts or system.ts, so only DATABASE_URL is used.\n`)
     const services = stored.map(({ name, db, jobs }) =>
       Object.assign({}, worker, { name, db, jobs }),
     )

@@ -106,6 +106,7 @@ const APPLICATION_DATABASE = sql({ migratedBy: 'external', schemaName: 'public' 
 /** Checks the declarations of a worker. @throws HF_DECLARATION_INVALID, such as for two with the same name. */
 export function defineWork(declarations: WorkerDeclarations): Work {
   const where = 'the worker'
+  assertListsFit(where, declarations)
   const { jobs = [], workflows = [], schedules = [] } = declarations
   assertJobsBelong(where, WORKER, jobs)
   assertWorkflowsBelong(where, WORKER, workflows)
@@ -133,6 +134,23 @@ export function defineWork(declarations: WorkerDeclarations): Work {
   if (sharded !== undefined)
     throw invalidDeclaration(where, `remove \`shardBy\` from '${sharded.workflow ?? sharded.name}'`)
   return work
+}
+
+/** For each list, a member that only its kind of declaration has, and the function that declares it. */
+const LISTS = [
+  ['jobs', 'onDuplicate', 'job'],
+  ['workflows', 'job', 'workflow'],
+  ['schedules', 'cron', 'schedule'],
+  ['subscriptions', 'event', 'subscribe'],
+] as const
+
+/** Without a compiler, a list can have another kind of declaration, or an import that is undefined. */
+function assertListsFit(where: string, declarations: WorkerDeclarations): void {
+  for (const [list, member, declare] of LISTS) {
+    const index = (declarations[list] ?? []).findIndex((each) => !(member in Object(each)))
+    if (index >= 0)
+      throw invalidDeclaration(where, `${list}[${index}] is not the result of ${declare}()`)
+  }
 }
 
 function assertSubscriptionsFit(subscriptions: readonly Subscription[]): void {

@@ -205,6 +205,13 @@ async function openWorkerDatabase(
 function toRunningWorker(launched: LaunchedWorker, resources: CleanupStack): RunningWorker {
   const { worker } = launched
   const { work } = worker.runtime
+  const drainAndClose = async (graceMs: number | undefined): Promise<void> => {
+    try {
+      await launched.drain(graceMs)
+    } finally {
+      await resources.dispose()
+    }
+  }
   let draining: Promise<void> | undefined
   return {
     ...createHostedClient({ name: work.name, works: [work] }, () => worker),
@@ -216,7 +223,7 @@ function toRunningWorker(launched: LaunchedWorker, resources: CleanupStack): Run
       assertKnownOptions('drain', limits, ['timeout'])
       const { timeout } = limits
       const graceMs = timeout === undefined ? undefined : waitOptionMs('drain', 'timeout', timeout)
-      return (draining ??= launched.drain(graceMs).finally(() => resources.dispose()))
+      return (draining ??= drainAndClose(graceMs))
     },
   }
 }

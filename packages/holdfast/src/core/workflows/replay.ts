@@ -474,8 +474,8 @@ export class Replay {
     const build = new RequestBuilder(work, workflow)
     const run =
       (kind: FunctionRequest['kind']) =>
-      (name: string, work: FunctionRequest['work'], options: Options = {}) =>
-        this.#request(name, (stored) => build.function(kind, stored, work, options))
+      (name: string, body: FunctionRequest['work'], options: Options = {}) =>
+        this.#request(name, (stored) => build.function(kind, stored, body, options))
     return {
       id: unqualifyId(runId),
       slot: typeof slotMs === 'number' ? toDate(slotMs) : undefined,

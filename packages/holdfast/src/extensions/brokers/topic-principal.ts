@@ -14,6 +14,7 @@ import type { Subscription } from '../../core/model/subscription.ts'
 import type { Envelope } from '../../core/events/envelope/envelope.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from './topic-envelope.ts'
 import type { TopicReader } from '../../core/events/consumer/consumer.ts'
+import { acrossTenants } from '../../services/auth/tenancy.ts'
 
 /** Returns the reader with which a service's consumer handles the messages of topics. */
 export function topicReaderOf(serviceContext: ServiceContext): TopicReader {
@@ -37,9 +38,7 @@ export async function deriveTopicPrincipal(
   const { contract, tenancy } = serviceContext.service
   const name = `${subscription.event.contract}.${subscription.event.name}`
   // The shard key can depend on the principal.
-  const scope = serviceContext.shards?.unsharded ?? serviceContext
-  // The lookup has to see all tenants.
-  const hooks = (scope.hooks ?? []).filter(({ confinesToTenant }) => confinesToTenant !== true)
+  const scope = acrossTenants(serviceContext.shards?.unsharded ?? serviceContext)
   const share = { operation: name, kind: 'events' } as const
   const query = async (
     text: string,
@@ -48,8 +47,7 @@ export async function deriveTopicPrincipal(
   ): Promise<unknown> =>
     scope.database.transaction(
       { timeoutMs: deadline.remainingMs(), readOnly: true, share },
-      async (tx) =>
-        openExecutor({ hooks }, tx, undefined, 'read-only').query(text, params, rowMode),
+      async (tx) => openExecutor(scope, tx, undefined, 'read-only').query(text, params, rowMode),
     )
   // The function was declared for this topic's payload.
   const derived = await within(

@@ -27,6 +27,7 @@ import type { Service } from '../model/service.ts'
 import { currentContext } from '../../core/telemetry/context.ts'
 import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenant-leaks.ts'
 import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../core/transaction/tenant-statements.ts'
+import type { ServiceContext } from '../context/service-context.ts'
 
 /** Returns the executor for application code. All of its statements must go through it. */
 export function confineToTenant(
@@ -160,4 +161,12 @@ function describeRoleProblem(role: RoleRow | undefined): string | undefined {
     return `could get another tenant's rows from a cached plan, because ${role.frozen} is IMMUTABLE (run ALTER FUNCTION ${role.frozen} STABLE)`
   if (role.disabled === null) return undefined
   return `is not restricted on ${role.disabled}, which has a policy but does not enable row-level security`
+}
+
+/** Returns a context whose statements see all tenants, for the lookups that find out whose request it is. */
+export function acrossTenants(context: ServiceContext): ServiceContext {
+  return {
+    ...context,
+    hooks: (context.hooks ?? []).filter(({ confinesToTenant }) => confinesToTenant !== true),
+  }
 }

@@ -43,18 +43,18 @@ export function applicationOf(system: System): Application {
 }
 
 function listSubscribers({ services, external }: System): Work['subscribers'] {
-  const describe = (
-    { name, contract }: Pick<Service, 'name' | 'contract'>,
-    subscriptions: Service['subscriptions'],
-  ) =>
-    [
-      name,
-      { subscriptions, acceptsPrincipal: contract['~contract'].principal !== undefined },
-    ] as const
   return new Map([
-    ...external.map((each) => describe(each, [])),
-    ...services.map((each) => describe(each, each.subscriptions)),
+    ...external.map((each) => toSubscriber(each, [])),
+    ...services.map((each) => toSubscriber(each, each.subscriptions)),
   ])
+}
+
+function toSubscriber(
+  { name, contract }: Pick<Service, 'name' | 'contract'>,
+  subscriptions: Service['subscriptions'],
+) {
+  const acceptsPrincipal = contract['~contract'].principal !== undefined
+  return [name, { subscriptions, acceptsPrincipal }] as const
 }
 
 function assertMayEmit(system: System, service: Service, event: NamedOperation<Event>): void {

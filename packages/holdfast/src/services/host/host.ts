@@ -125,14 +125,10 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
   const receive: EventReceiver = (request, given) =>
     databases.first.consumer.receive(request, { ...given, topics })
   const rpcServer = createRpcServer(serviceContext, receive, calls)
-  const health = databases.createHealth(() => phase)
-  const serviceHealth: Health = {
-    ...health,
-    failReadiness() {
-      beginShutdown()
-      health.failReadiness()
-    },
-  }
+  const health = beginningShutdown(
+    databases.createHealth(() => phase),
+    beginShutdown,
+  )
   const drain = async (): Promise<void> => {
     beginShutdown()
     enterPhase('draining', `requests in flight: ${rpcServer.inFlight()}`)
@@ -148,7 +144,7 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
   }
   let drainPromise: Promise<void> | undefined
   return {
-    health: serviceHealth,
+    health,
     stats: () => ({ inFlight: rpcServer.inFlight(), permits: rpcServer.permits() }),
     databases,
     drainTransfers: () => void rpcServer.transfers.drain(),
@@ -160,7 +156,7 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
       const own = inspector.inspect(rpcServer.inFlight(), calls.breakers())
       return { ...snapshot, ...own, ...(replicas && { replicas }) }
     },
-    ...createHandlers(options, serviceHealth, rpcServer),
+    ...createHandlers(options, health, rpcServer),
     async start() {
       enterPhase('starting', `migrations declared: ${migrations.length}`)
       checkReplacements(system.services, options.replacements)
@@ -176,6 +172,17 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
       enterPhase('ready', describeMigrations(migrated))
     },
     drain: () => (drainPromise ??= drain()),
+  }
+}
+
+/** The time for the shutdown counts from the moment at which readiness fails. */
+function beginningShutdown(health: Health, beginShutdown: () => unknown): Health {
+  return {
+    ...health,
+    failReadiness() {
+      beginShutdown()
+      health.failReadiness()
+    },
   }
 }
 

@@ -39,6 +39,7 @@ import { addToList } from './http/response-head.ts'
 import { deriveWebhookPrincipal } from './http/webhook-principal.ts'
 import { type Interceptor, operationOf, type RequestContext, type ServerContext } from './types.ts'
 import { devHooks } from '../../core/base/world/dev-hooks.ts'
+import { acrossTenants } from '../auth/tenancy.ts'
 
 /** Finds the credentials of a request, and rejects it if that needs no verification. */
 export function credentials(server: ServerContext): Interceptor | undefined {
@@ -122,7 +123,7 @@ export function authenticate(server: ServerContext): Interceptor | undefined {
     const { timed } = incoming
     assert(timed !== undefined, 'authentication runs after the `timeout` stage')
     const lookup = {
-      db: createReader(withoutShardKey(server), incoming, undefined),
+      db: createReader(acrossTenants(withoutShardKey(server)), incoming),
       signal: timed.signal,
     }
     devHooks.onValues?.(incoming.span, {
@@ -162,11 +163,7 @@ export function authorize(server: ServerContext): Interceptor | undefined {
     rule: Exclude<AuthorizationRule, string>,
   ): Promise<Reply | undefined> => {
     const { principal, input } = incoming
-    const reader = createReader(
-      routeRequest(server.serviceContext, incoming),
-      incoming,
-      service.tenancy,
-    )
+    const reader = createReader(routeRequest(server.serviceContext, incoming), incoming)
     try {
       const db = service.db.wrapExecutor({ ...reader, defer: rejectDeferred })
       // The rule was declared for this contract's principal and this operation's input.
@@ -178,7 +175,7 @@ export function authorize(server: ServerContext): Interceptor | undefined {
     }
   }
   const actForTenant = async (incoming: RequestContext): Promise<undefined> => {
-    const db = createReader(withoutShardKey(server), incoming, undefined)
+    const db = createReader(acrossTenants(withoutShardKey(server)), incoming)
     const context = { input: copyForAttempt(incoming.input), db }
     incoming.principal = await deriveWebhookPrincipal(service, operationOf(incoming).name, context)
   }
@@ -226,9 +223,7 @@ function withoutShardKey({ serviceContext }: ServerContext): ServiceContext {
 function createReader(
   serviceContext: ServiceContext,
   { deadline, principal }: RequestContext,
-  tenancy: Service['tenancy'],
 ): SqlExecutor {
-  const scope = { ...serviceContext, service: { tenancy } }
   const account = accountNameOf(principal)
   const share = account === undefined ? undefined : { operation: 'authorize', account }
   const query = captureContext()(
@@ -236,7 +231,11 @@ function createReader(
       serviceContext.database.transaction(
         { timeoutMs: deadline.remainingMs(), readOnly: true, share },
         async (tx) =>
-          openExecutor(scope, tx, principal, 'read-only').query<Row>(text, params, rowMode),
+          openExecutor(serviceContext, tx, principal, 'read-only').query<Row>(
+            text,
+            params,
+            rowMode,
+          ),
       ),
   )
   return { query }

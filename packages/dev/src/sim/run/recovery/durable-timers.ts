@@ -89,14 +89,15 @@ export class DurableTimers {
     return [...this.#servers.values()].filter((each) => each.service === service)
   }
 
-  #read(server: DatabaseServer, { query, recurring }: DueWork): readonly DurableTimer[] {
+  #read(server: DatabaseServer, source: DueWork): readonly DurableTimer[] {
+    const { recurring } = source
     const [owner] = server.name.split('/')
     const shards = [...this.#servers.keys()].filter((name) => name.split('/')[0] === owner).length
     const database = { service: server.service, shards }
     const rows = server.peekCommitted(`
       select name, (extract(epoch from due_at) * 1000)::float8 as due_ms, timers::int, detail::text,
         (extract(epoch from ${recurring === undefined ? 'due_at' : 'slot_at'}) * 1000)::float8 as slot_ms, optional.*
-      from (${query(this.#system.services, database)}) as source, jsonb_to_record(to_jsonb(source))
+      from (${source.query(this.#system.services, database)}) as source, jsonb_to_record(to_jsonb(source))
         as optional(running_job text, is_awaited boolean, is_fallback boolean, is_endless boolean, parent text, account text)
       order by name, due_at`)
     const running = this.#jobs.listDueTimes()

@@ -696,8 +696,8 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_SYSTEM_NOT_FOUND: {
     effect: 'none',
     status: 500,
-    title: 'no system was found',
-    fix: 'Add the path of the file that exports your jobs or your `system(...)` to the command, such as src/system.ts, src/jobs.ts or dist/jobs.js.',
+    title: 'your declarations were not found',
+    fix: 'Add the path of the file that exports them to the command, such as src/jobs.ts, dist/jobs.js or src/system.ts. Most commands on jobs and workflows need only DATABASE_URL.',
   },
   HF_SIM_STALLED: {
     effect: 'none',

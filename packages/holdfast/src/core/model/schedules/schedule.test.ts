@@ -70,6 +70,6 @@ test('a service with its own tables must list the job that its schedule starts',
 
   assert.throws(
     () => service(contract('jobs', {}), sql({}), { handlers: {}, schedules }),
-    /starts 'other', which the service does not list/,
+    /starts 'other', which is not listed with it/,
   )
 })

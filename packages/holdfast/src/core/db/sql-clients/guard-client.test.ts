@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../core/base/errors/error.ts'
-import { openDatabase } from '../../core/db/create-database.ts'
-import { nodeClock, nodeRandom, nodeTimers } from '../../core/base/world/node.ts'
-import { pglite } from '../../../../../test/support/databases.ts'
+import { isHoldfastError } from '../../base/errors/error.ts'
+import { openDatabase } from '../create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
+import { pglite } from '../../../../../../test/support/databases.ts'
 import { guardClient } from './guard-client.ts'
 
 /** A pool with private fields, like those of `pg` and PGlite. */

@@ -8,7 +8,7 @@
  * Invariant: no method of `client` runs inside a Holdfast transaction. Elsewhere, its behavior is
  * unchanged.
  */
-import { assertOutsideTransaction } from '../../core/db/transaction-context.ts'
+import { assertOutsideTransaction } from '../transaction-context.ts'
 
 /**
  * Wraps a pool or client so that it throws when it is used inside a handler's transaction. Pass the
