@@ -18,8 +18,7 @@ import type { Network } from '../../packages/holdfast/src/core/base/world/world.
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
 import { OperatorOverrides } from '../../packages/holdfast/src/core/runtime/active-overrides.ts'
-import { createServiceServer } from '../../test/support/service-server.ts'
-import { withWork } from '../../test/support/service-server.ts'
+import { createServiceServer, withWork } from '../../test/support/service-server.ts'
 
 /** The contract of the echo service. */
 export const echo = contract('echo', {

@@ -13,8 +13,7 @@ import { echo } from './echo.ts'
 import { request } from './request.ts'
 import { openTelemetry } from './telemetry.ts'
 import { OperatorOverrides } from '../../packages/holdfast/src/core/runtime/active-overrides.ts'
-import { createServiceServer } from '../../test/support/service-server.ts'
-import { withWork } from '../../test/support/service-server.ts'
+import { createServiceServer, withWork } from '../../test/support/service-server.ts'
 
 const toEcho = edge(echo, {
   only: 'all',

@@ -19,8 +19,7 @@ import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
 import type { Timers, World } from '../../packages/holdfast/src/core/base/world/world.ts'
 import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { concurrencyFor, compute, isCpuBound, WORK_MS } from './load.ts'
-import { createServiceServer } from '../../test/support/service-server.ts'
-import { withWork } from '../../test/support/service-server.ts'
+import { createServiceServer, withWork } from '../../test/support/service-server.ts'
 
 /** Accepts any value, because the peers do not validate either. */
 const anything: Schema<{ ok: boolean }> = {

@@ -4,7 +4,15 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, beforeEach, describe, test } from 'node:test'
-import { connect, type Holdfast, job, startWorker, type WorkerOptions, workflow } from 'holdfast'
+import {
+  connect,
+  type Holdfast,
+  job,
+  startWorker,
+  type TransactionFunction,
+  type WorkerOptions,
+  workflow,
+} from 'holdfast'
 import { Pool, type PoolClient } from 'pg'
 import { z } from 'zod'
 import { type Fault, startCitus } from '../support/citus-cluster.ts'
@@ -12,6 +20,9 @@ import { runCli } from '../support/command-line.ts'
 import { eventually } from '../support/eventually.ts'
 import { type App, send, serveExpress } from '../support/idempotent-routes.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
+import { connectSystem, contract, serve, service, sql, system } from 'holdfast/services'
+import { distributed } from 'holdfast/citus'
+import { writeMigrations } from '../support/citus-services.ts'
 
 // Only Holdfast finishes a commit that a worker has missed. `doctor` objects if the recovery is off.
 const citus = await startCitus({ settings: "fsync = off\ncitus.recover_2pc_interval = '1d'" })
@@ -225,10 +236,7 @@ describe('the library on Citus', () => {
       transact(pool, (tx) => each.in(tx).jobs.get(pay, id)),
     ])
 
-    // In the application's transaction, the error is that of its driver.
-    await Promise.all(
-      reads.map((read) => assert.rejects(read, { code: /^HF_DB_UNREACHABLE|^HF0C1/ })),
-    )
+    await Promise.all(reads.map((read) => assert.rejects(read, { code: 'HF_DB_UNREACHABLE' })))
     await worker.drain()
     release()
 
@@ -309,6 +317,82 @@ describe('the library on Citus', () => {
     })
     assert.match((await send(app, { key: 'key' })).text, /HF_CONFIG_INVALID/)
     assert.equal(await count(pool, 'strict'), 0)
+  })
+
+  test('a function as `db` is refused unless its settings reach the workers', async () => {
+    const pool = openPool()
+    const declare = (first: string) => {
+      const db: TransactionFunction<PoolClient> = (work) =>
+        transact(pool, (tx) => tx.query(first).then(() => work(tx, pool)))
+      return { pool, jobs: [job({ name: 'pay', db, run() {} })] }
+    }
+
+    await assert.rejects(
+      start(declare("set local app.tenant = 'acme'")),
+      /does not reach the workers/,
+    )
+    await start(declare("set local citus.propagate_set_commands = 'local'"))
+  })
+
+  for (const [kind, database] of Object.entries({
+    plain: sql({}),
+    distributed: distributed(sql({})),
+  }))
+    test(`a client reads the jobs of a ${kind} service that has its own schema`, async () => {
+      const ship = job({ name: `ship-${kind}`, run() {} })
+      const shop = system('shop', {
+        services: [
+          service(contract(`${kind}Orders`, {}), database, { handlers: {}, jobs: [ship] }),
+        ],
+      })
+      const environment = { DATABASE_URL: url, PORT: '0', HOLDFAST_LOG_OUTPUT: 'none' }
+      // A plain service does not start if it can write a distributed table.
+      await citus.query('drop table payment')
+      resources.defer(
+        async () => void (await citus.query(CREATE_TABLE).then(() => citus.query(DISTRIBUTE))),
+      )
+      resources.defer(
+        async () =>
+          void (await citus.query(`drop schema hf_${kind}_orders, ${kind}_orders cascade`)),
+      )
+      resources.adopt(await serve(shop, { environment }), (running) => running.drain())
+      const pool = openPool()
+      const client = resources.adopt(connectSystem(shop, { pool }), (each) => each.close())
+
+      const { id } = await client.jobs.enqueue(ship)
+
+      assert.equal((await client.jobs.wait(ship, id))?.status, 'completed')
+      assert.equal(
+        (await transact(pool, (tx) => client.in(tx).jobs.get(ship, id)))?.status,
+        'completed',
+      )
+    })
+
+  test('a service must be declared before it distributes a table, although a client has used its tables', async () => {
+    const files = [
+      'create table refund (tenant text)',
+      "select create_distributed_table('refund', 'tenant')",
+    ]
+    const migrate = (database: ReturnType<typeof sql>) =>
+      serve(
+        system('shop', { services: [service(contract('bank', {}), database, { handlers: {} })] }),
+        {
+          environment: { DATABASE_URL: url, PORT: '0', HOLDFAST_LOG_OUTPUT: 'none' },
+        },
+      ).then((running) => running.drain())
+    const declare = (...sqls: string[]) =>
+      sql({ schemaName: 'public', migrations: writeMigrations(...sqls) })
+    await openClient(openPool()).jobs.enqueue(job({ name: 'mail' }))
+    await citus.query('drop table payment')
+    resources.defer(
+      async () => void (await citus.query(CREATE_TABLE).then(() => citus.query(DISTRIBUTE))),
+    )
+    await migrate(declare(...files.slice(0, 1)))
+
+    await assert.rejects(migrate(distributed(declare(...files))), /both declares/)
+    await migrate(distributed(declare(...files.slice(0, 1))))
+    await migrate(distributed(declare(...files)))
+    await citus.query('drop table refund')
   })
 
   for (const hasFile of [true, false])

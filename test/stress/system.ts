@@ -30,9 +30,7 @@ import {
   connectPostgres,
   ensureDatabase,
 } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { createServiceServer } from '../support/service-server.ts'
-import { createServiceRelay } from '../support/service-server.ts'
-import { withWork } from '../support/service-server.ts'
+import { createServiceRelay, createServiceServer, withWork } from '../support/service-server.ts'
 
 /** The payload of every event. */
 export interface Payload {

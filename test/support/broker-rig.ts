@@ -31,8 +31,7 @@ import {
   createTestContext,
   type Step,
 } from './event-world.ts'
-import { createServiceServer } from './service-server.ts'
-import { createServiceRelay } from './service-server.ts'
+import { createServiceRelay, createServiceServer } from './service-server.ts'
 
 /** The broker under test. */
 export interface TestBroker {

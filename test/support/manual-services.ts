@@ -19,8 +19,7 @@ import { openDatabase } from '../../packages/holdfast/src/core/db/create-databas
 import type { IncomingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { pglite } from './databases.ts'
 import type { ManualWorld } from './manual-world.ts'
-import { createServiceServer } from './service-server.ts'
-import { withWork } from './service-server.ts'
+import { createServiceServer, withWork } from './service-server.ts'
 
 /** The database declaration for these services. Its migrations are never read. */
 export const noDatabase: DatabaseDeclaration<SqlExecutor> = sql({

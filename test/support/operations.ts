@@ -10,8 +10,7 @@ import {
   registerOperations,
   runOperation,
 } from '../../packages/holdfast/src/core/operate/registry.ts'
-import { type ServiceHost } from '../../packages/holdfast/src/services/host/host.ts'
-import { targetOf } from '../../packages/holdfast/src/services/host/host.ts'
+import { type ServiceHost, targetOf } from '../../packages/holdfast/src/services/host/host.ts'
 
 /** Runs one operation with a token that may write, or with a read-only one. */
 export async function runOnHost<Name extends keyof OperationResults>(

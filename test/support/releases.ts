@@ -24,9 +24,8 @@ import {
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { eventually } from './eventually.ts'
 import { freshPostgresUrl } from './databases.ts'
-import { incomingRequest } from './event-world.ts'
+import { incomingRequest, outboxIn } from './event-world.ts'
 import type { OwnOutbox } from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
-import { outboxIn } from './event-world.ts'
 
 const Step = z.object({ key: z.string(), n: z.int() })
 

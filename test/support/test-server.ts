@@ -21,8 +21,7 @@ import type {
 import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
-import { createServiceServer } from './service-server.ts'
-import { withWork } from './service-server.ts'
+import { createServiceServer, withWork } from './service-server.ts'
 
 /** The parts of a request that a test chooses. The rest are those of a well-behaved caller. */
 export interface RequestOptions {

@@ -16,8 +16,7 @@ import {
   until,
   outboxSize,
 } from '../../support/event-world.ts'
-import { createServiceServer } from '../../support/service-server.ts'
-import { createServiceRelay } from '../../support/service-server.ts'
+import { createServiceRelay, createServiceServer } from '../../support/service-server.ts'
 
 /** Longer than the maximum interval between two maintenance runs. */
 const MAINTENANCE_INTERVAL_MS = 1_200_000

@@ -36,9 +36,7 @@ import {
   type Step,
 } from '../../support/event-world.ts'
 import { eventually } from '../../support/eventually.ts'
-import { createServiceServer } from '../../support/service-server.ts'
-import { receive } from '../../support/service-server.ts'
-import { withWork } from '../../support/service-server.ts'
+import { createServiceServer, receive, withWork } from '../../support/service-server.ts'
 
 const TRACE = '0af7651916cd43dd8448eb211c80319c'
 

@@ -33,8 +33,7 @@ import {
 } from '../../support/event-world.ts'
 import { noDatabase } from '../../support/manual-services.ts'
 import { type RecordedPool, recordRoundTrips } from '../../support/round-trips.ts'
-import { createServiceRelay } from '../../support/service-server.ts'
-import { receive } from '../../support/service-server.ts'
+import { createServiceRelay, receive } from '../../support/service-server.ts'
 
 const COUNT_OUTBOX = 'select count(*)::int as n from hf.outbox'
 

@@ -31,8 +31,7 @@ import {
 } from '../../support/event-world.ts'
 import { countPending, createMessage, EDGE, retryNow } from '../../support/broker-rig.ts'
 import { type MessageOutcome, MemoryBroker } from '../../support/memory-queues.ts'
-import { createServiceServer } from '../../support/service-server.ts'
-import { createServiceRelay } from '../../support/service-server.ts'
+import { createServiceRelay, createServiceServer } from '../../support/service-server.ts'
 
 const KEYS = ['a', 'b', 'c', 'd', 'e']
 

@@ -3,11 +3,19 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connect, event, events, job, startWorker, subscribe, workflow } from 'holdfast'
+import {
+  connect,
+  event,
+  events,
+  isHoldfastError,
+  job,
+  startWorker,
+  subscribe,
+  workflow,
+} from 'holdfast'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
-import { isHoldfastError } from 'holdfast'
 
 const FOREIGN_TERMS = /service|contract|\bedges?\b/i
 

@@ -41,7 +41,7 @@ test('the test kit runs', async () => {
 
 test('`import` and `require` reach the same Holdfast, also where `require` cannot load ES modules', async () => {
   const names =
-    'holdfast{,/node,/console,/auth,/http,/jwt,/express} holdfast-dev/{testing,tokens,sim,map}'
+    'holdfast{,/services,/calls,/console,/auth,/http,/jwt,/express} holdfast-dev/{testing,tokens,sim,map}'
 
   await project.run(`node --no-experimental-require-module both-formats.mjs ${names}`)
 })

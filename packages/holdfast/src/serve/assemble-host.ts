@@ -6,8 +6,7 @@ import type { HostOptions } from '../services/host/host-options.ts'
 import { etcdLeases } from '../extensions/leaders/etcd/lease-store.ts'
 import { parseMultipart } from '../services/server/http/multipart.ts'
 import { EXTENSIONS } from './extensions.ts'
-import { openDurableDatabase } from '../extensions/quorum/quorum-database.ts'
-import { verifyDurability } from '../extensions/quorum/quorum-database.ts'
+import { openDurableDatabase, verifyDurability } from '../extensions/quorum/quorum-database.ts'
 import { topicReaderOf } from '../extensions/brokers/topic-principal.ts'
 
 /** Creates a host with every extension. It does no I/O of its own, so the simulator uses it too. */

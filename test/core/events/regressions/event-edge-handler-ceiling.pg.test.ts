@@ -40,8 +40,7 @@ import {
 import { eventually } from '../../../support/eventually.ts'
 import { noDatabase } from '../../../support/manual-services.ts'
 import { MemoryBroker } from '../../../support/memory-queues.ts'
-import { createServiceServer } from '../../../support/service-server.ts'
-import { createServiceRelay } from '../../../support/service-server.ts'
+import { createServiceRelay, createServiceServer } from '../../../support/service-server.ts'
 
 const POOL_SIZE = 20
 

@@ -5,8 +5,13 @@ import assert from 'node:assert/strict'
 import { resolve } from 'node:path'
 import { describe, test } from 'node:test'
 import { system } from 'holdfast/services'
-import { explain, type WorkloadContext, simulate, type SimulateOptions } from 'holdfast-dev/sim'
-import type { SimulationResult } from 'holdfast-dev/sim'
+import {
+  explain,
+  simulate,
+  type SimulateOptions,
+  type SimulationResult,
+  type WorkloadContext,
+} from 'holdfast-dev/sim'
 import { isFull } from '../../../support/level.ts'
 import { findProtectedRun } from '../../../support/seeds.ts'
 import { project } from '../../../support/sim-project.ts'

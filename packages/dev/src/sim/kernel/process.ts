@@ -25,8 +25,7 @@ import {
 import { type ExecutionContext, bindTimers, never, runAs } from './current-process.ts'
 import { RandomStream } from './prng.ts'
 import { ZERO_CPU_COST, type CpuCost } from './cpu-model.ts'
-import { LONG_WAIT_US } from './scheduler.ts'
-import type { ScheduledEvent, Scheduler } from './scheduler.ts'
+import { LONG_WAIT_US, type ScheduledEvent, type Scheduler } from './scheduler.ts'
 
 /**
  * The main function of a process. The process exits if the promise rejects, and otherwise keeps

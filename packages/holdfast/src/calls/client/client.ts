@@ -3,7 +3,7 @@
  * over an edge.
  */
 import type { CallerInput, CallerOutput } from '../model/contract.ts'
-import type { CallOptions } from '../model/call.ts'
+import type { Call, CallOptions } from '../model/call.ts'
 import type { EdgeOperation } from '../model/edge.ts'
 import type { EdgePolicy, HedgePolicy } from '../model/policy.ts'
 import type { ExternalCredentials } from '../model/external-credentials.ts'
@@ -39,7 +39,6 @@ import { type ReceiptSet, unknownWrites } from '../positions/receipts.ts'
 import { backgroundReceipts } from './positions.ts'
 import { IdempotencyKeyDeriver } from './derived-keys.ts'
 import type { HeldCalls } from './held-calls.ts'
-import type { Call } from '../model/call.ts'
 
 /** Creates a client for a program that is not a Holdfast service. */
 export function createClient(options: ClientOptions, tracer?: Tracer): Call {

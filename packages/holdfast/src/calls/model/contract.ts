@@ -40,9 +40,13 @@ import {
 } from '../../core/model/schema.ts'
 import type { Sendable } from '../../core/model/sendable.ts'
 import { type Streaming, unwrapOutput } from './streamed-output.ts'
-import { type EventGroup, NAME_PATTERN, type NamedOperation } from '../../core/model/event.ts'
+import {
+  type Event,
+  type EventGroup,
+  NAME_PATTERN,
+  type NamedOperation,
+} from '../../core/model/event.ts'
 import { RETENTION_MS_DEFAULT } from '../../core/model/limits.ts'
-import type { Event } from '../../core/model/event.ts'
 
 /**
  * The business errors that an operation declares: the schema of each error's data, by error code.

@@ -28,7 +28,7 @@ import { DatabaseCalls } from './database-calls.ts'
 import type { Subject, Transact } from './client-backend.ts'
 import { createHoldfast, type Holdfast } from './client.ts'
 import type { CredentialsProvider } from '../db/postgres/credentials.ts'
-import { ProducerTables } from './producer-tables.ts'
+import { awaitCommitsOf, ProducerTables } from './producer-tables.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
 import { loadDriver, openApplicationDatabase } from './open-database.ts'
 
@@ -136,11 +136,15 @@ export function connectApplication(
       use(subject, (calls) => calls.transact((executor) => work(unplaced(executor)))),
     autocommit: (subject, work) =>
       inTest()?.(subject, work) ?? use(subject, (calls) => work(unplaced(calls.autocommit))),
-    async awaitCommits(_subject, transaction) {
+    async awaitCommits(subject, transaction) {
       if (inTest() !== undefined) return
-      if (transaction === undefined)
-        await own.use(async ({ database }) => database.awaitCommits?.())
-      else await tables.awaitCommits(transaction)
+      if (transaction !== undefined && !(await tables.hasCitus(transaction))) return
+      // In the application's transaction, a wait has an old snapshot, and its failure aborts that transaction.
+      if (transaction !== undefined && !own.isAvailable) return awaitCommitsOf(subject, transaction)
+      await own.use(async ({ database, calls }) => {
+        if (database.awaitCommits !== undefined)
+          await awaitCommitsOf(subject, unplaced(calls.autocommit))
+      })
     },
     withDatabase: (work) =>
       inTest() === undefined

@@ -26,12 +26,7 @@ import {
   findNonAtomicWrites,
   mayHaveNonAtomicWrites,
 } from '../db/atomic-commit.ts'
-import {
-  findSchema,
-  inFrameworkSchema,
-  qualify,
-  USABLE_SCHEMAS_SQL,
-} from '../db/framework-schema.ts'
+import { findSchema, qualify, USABLE_SCHEMAS_SQL } from '../db/framework-schema.ts'
 import { migrate } from '../db/migrations/migrate.ts'
 import { readApplied } from '../db/migrations/migration-table.ts'
 import { WORKER } from '../model/worker-name.ts'
@@ -54,8 +49,6 @@ const IDENTIFY = `select current_database() || '/' || to_regclass('hf.migration'
  * application is likely to have locked this catalog.
  */
 const REFRESH_CATALOG = 'select 1 as found from pg_catalog.pg_ts_template limit 0'
-
-const AWAIT_COMMITS = 'select 1 as done from hf.await_commits()'
 
 const IS_READABLE = `select 1 as found where has_table_privilege('hf.migration', 'select')`
 
@@ -149,12 +142,8 @@ export class ProducerTables {
     return executor
   }
 
-  /** On Citus, waits in the application's transaction until the workers have finished all earlier commits. */
-  async awaitCommits(executor: Executor): Promise<void> {
-    if (await this.#hasCitus(executor)) await inFrameworkSchema(executor).query(AWAIT_COMMITS, [])
-  }
-
-  async #hasCitus(executor: Executor): Promise<boolean> {
+  /** Asks the database only once. */
+  async hasCitus(executor: Executor): Promise<boolean> {
     return (this.#isOnCitus ??= await hasCitus(executor))
   }
 
@@ -172,7 +161,7 @@ export class ProducerTables {
     const isCurrent =
       schema !== undefined &&
       (await isMigrated(inSchema(probe, schema), job)) &&
-      (!(await this.#hasCitus(probe)) || (await commitsInTwoPhases(probe)))
+      (!(await this.hasCitus(probe)) || (await commitsInTwoPhases(probe)))
     if (isCurrent) return undefined
     return wait(this.#migrating.get(kindOf(job)) ?? this.#migrate(job, schema))
   }
@@ -239,4 +228,14 @@ async function withinWait<T>(migrating: Promise<T>): Promise<T> {
     ),
   )
   return Promise.race([migrating, expired]).finally(cancel)
+}
+
+/** On Citus, waits until the workers have finished all earlier commits, unless the subject's service is not distributed. */
+export async function awaitCommitsOf({ service, job }: Subject, executor: Executor): Promise<void> {
+  const tables = inSchema(executor, await findSchema(executor, { service, job: job?.name ?? '' }))
+  const { rows } = await tables.query(
+    `select 1 as found where to_regproc('hf.await_commits') is not null`,
+    [],
+  )
+  if (rows.length > 0) await tables.query('select 1 as done from hf.await_commits()', [])
 }

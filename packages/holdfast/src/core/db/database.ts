@@ -191,6 +191,8 @@ export interface ClientAdapter {
       readonly isolation: string
       readonly readOnly: boolean
       readonly lockTimeoutMs: number
+      /** True if a function of the application has opened it, which may have changed settings. */
+      readonly isFromFunction: boolean
     },
   ): Promise<void>
   /** Gives a server's error the SQLSTATE that one server would report. It changes the error. */

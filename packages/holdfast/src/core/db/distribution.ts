@@ -36,3 +36,6 @@ export interface MigrationAdapter {
   /** Prepares `tx` for a migration, and returns the part of it that can run here, with the same positions. */
   adaptMigration(tx: Transaction, sql: string): Promise<string>
 }
+
+/** The SQLSTATE of `hf.finish_commits` if it gives up. */
+export const UNFINISHED_SQLSTATE = 'HF0C1'

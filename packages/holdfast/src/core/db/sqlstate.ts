@@ -20,6 +20,7 @@ import { NO_QUORUM_SQLSTATE } from './quorum-sql.ts'
 import { UNCHECKED_SERVER_SQLSTATE } from './tables/recovery.ts'
 import { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
 import { WRONG_SHARD_SQLSTATE } from './tables/buckets.ts'
+import { UNFINISHED_SQLSTATE } from './distribution.ts'
 
 /** The fields that are read from a driver's error. */
 interface DriverError {
@@ -45,6 +46,10 @@ const KNOWN_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
   [UNCHECKED_SERVER_SQLSTATE]: ['HF_DB_CONFLICT', 'the server is new and has not been checked yet'],
   '25006': ['HF_DB_READ_ONLY', 'the transaction is read-only, or the server is a standby'],
   [STALE_TOKEN_SQLSTATE]: ['HF_LEASE_LOST', 'the database rejected a stale fencing token'],
+  [UNFINISHED_SQLSTATE]: [
+    'HF_DB_UNREACHABLE',
+    'a Citus worker has not confirmed an earlier commit',
+  ],
   [NO_QUORUM_SQLSTATE]: ['HF_DB_NO_QUORUM', "the server's synchronous_standby_names is empty"],
   [WRONG_SHARD_SQLSTATE]: ['HF_DB_WRONG_SHARD', 'this shard does not own the bucket'],
   '53100': ['HF_DB_FULL', 'the database disk is full'],

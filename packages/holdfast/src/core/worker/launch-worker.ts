@@ -6,7 +6,7 @@
  *   configuration-before-migration: A release with an invalid configuration migrates nothing.
  *   database-closes-last: The dependencies and the database are closed only after jobs and deliveries have ended.
  */
-import { createWorker, type WorkerPlatform } from './create-worker.ts'
+import { createWorker, type Worker, type WorkerPlatform } from './create-worker.ts'
 import {
   checkConfigurations,
   checkReplacements,
@@ -20,7 +20,6 @@ import { borrowPool } from './borrowed-pool.ts'
 import { Deadline } from '../base/time/deadline.ts'
 import type { Extension } from './extension.ts'
 import { HoldfastError } from '../base/errors/error.ts'
-import type { Worker } from './create-worker.ts'
 
 /** What `launchWorker` needs. */
 export type LaunchPlatform = Omit<WorkerPlatform, 'use' | 'shutdown'> &
@@ -91,9 +90,12 @@ const REFUSE_SHARD: Extension = {
     async beforeMigrations() {
       const text = `select where to_regclass('hf.shard_identity') is not null`
       if ((await database.query(text)).rowCount === 0) return
-      if ((await database.query('select where hf.is_shard()')).rowCount === 0) return
+      const partial = `select from hf.shard_identity
+        where buckets > (select count(*) from hf.shard_bucket where state = 'owned')`
+      if ((await database.query(partial)).rowCount === 0) return
       throw new HoldfastError('HF_CONFIG_INVALID', {
-        detail: 'this database is a shard, so `startWorker` cannot use it',
+        detail:
+          'this database is a shard and has only a part of the data, so `startWorker` cannot use it',
         fix: 'Run the work with `serve`, on a database that is declared with `sharded`.',
       })
     },

@@ -22,7 +22,7 @@ import type { ConnectionPool } from '../../core/db/connection.ts'
 import { databaseError } from '../../core/db/sqlstate.ts'
 import { PooledConnection } from '../../core/db/pooled-connection.ts'
 import { normalizeError } from './errors.ts'
-import { UNFINISHED_SQLSTATE } from './install.ts'
+import { UNFINISHED_SQLSTATE } from '../../core/db/distribution.ts'
 
 /** `hf.finish_commits` gives up after about a second, unless a worker does not answer at all. */
 const ROUND_MS_MAX = 2_000

@@ -23,10 +23,7 @@ import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import { qualify } from '../../core/db/framework-schema.ts'
 import type { Transaction } from '../../core/db/database.ts'
 import type { WithLock } from '../../core/db/migrations/migration-steps.ts'
-import { HAS_CITUS, hasCitus } from '../../core/db/distribution.ts'
-
-/** The SQLSTATE of `hf.finish_commits` if it gives up. */
-export const UNFINISHED_SQLSTATE = 'HF0C1'
+import { HAS_CITUS, hasCitus, UNFINISHED_SQLSTATE } from '../../core/db/distribution.ts'
 
 /** It is `on` in a transaction that need not call `hf.use_two_phase`, or not again. */
 export const TWO_PHASE_SETTING = 'holdfast.two_phase'
@@ -112,7 +109,13 @@ export async function install(
   withLock: WithLock,
   migrations: readonly { readonly sql: string }[],
 ): Promise<void> {
-  for (const table of await withLock((tx) => createObjects(tx, migrations))) {
+  await withLock((tx) => declareService(tx, migrations))
+  await installForLibrary(withLock)
+}
+
+/** Like `install`, for a worker or a client. They may share their tables with a service that is not declared yet. */
+export async function installForLibrary(withLock: WithLock): Promise<void> {
+  for (const table of await withLock(createObjects)) {
     for (let attempts = 1; ; attempts += 1) {
       try {
         await withLock((tx) => createTrigger(tx, table))
@@ -125,16 +128,33 @@ export async function install(
   }
 }
 
-/** Returns the tables that still need their trigger. */
-async function createObjects(
+/** The comment of `hf.use_two_phase` until a service that is declared with `distributed` has started. */
+const UNDECLARED = 'undeclared'
+
+async function declareService(
   tx: Transaction,
   migrations: readonly { readonly sql: string }[],
-): Promise<readonly string[]> {
+): Promise<void> {
+  const { rows } = await tx.query(
+    `select where to_regclass('hf.two_phase') is null or obj_description(to_regproc('hf.use_two_phase'), 'pg_proc') = $1`,
+    [UNDECLARED],
+  )
+  if (rows.length === 0) return
+  await verifyDeclaredFirst(tx, migrations)
+  await createObjects(tx)
+  await tx.script(`comment on function ${tx.schema}.use_two_phase() is null`)
+}
+
+/** Returns the tables that still need their trigger. */
+async function createObjects(tx: Transaction): Promise<readonly string[]> {
   const missing = await tx.query(`select where to_regclass('hf.two_phase') is null`)
-  if (missing.rows.length > 0) {
-    await verifyDeclaredFirst(tx, migrations)
-    await tx.script(qualify(CREATE_OBJECTS, tx.schema))
-  }
+  if (missing.rows.length > 0)
+    await tx.script(
+      qualify(
+        `${CREATE_OBJECTS}; comment on function hf.use_two_phase() is '${UNDECLARED}'`,
+        tx.schema,
+      ),
+    )
   const [node] = (await hasCitus(tx)) ? (await tx.query<NodeRow>(SELECT_NODE)).rows : []
   if (node !== undefined) verifyNode(node)
   if (node?.isManaged === false)

@@ -9,9 +9,8 @@ import { isForeign } from '../model/foreign-service.ts'
 import { edgeOperations } from '../../calls/model/edge.ts'
 import { objectivesCountedBy } from '../metrics/objective-events.ts'
 import { listOtherTargets } from './override-targets.ts'
-import type { NamedOperation } from '../../core/model/event.ts'
+import type { Event, NamedOperation } from '../../core/model/event.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import type { Event } from '../../core/model/event.ts'
 
 /** Returns what the worker of a service runs. */
 export function workOf(system: System, service: Service): Work {

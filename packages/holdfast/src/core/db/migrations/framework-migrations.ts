@@ -36,11 +36,6 @@ export interface FeatureTables {
   readonly isUsed: boolean
 }
 
-/** The features in order, or a function that returns them, given the names of those whose tables exist. */
-export type FeatureTablesSource =
-  | readonly FeatureTables[]
-  | ((installed: ReadonlySet<string>) => Promise<readonly FeatureTables[]>)
-
 /** One of Holdfast's migrations that a database lacks. */
 export interface PendingMigration {
   readonly scope: string
@@ -117,12 +112,11 @@ export function compareFramework(
 /** Compares the database with this release, in a transaction that holds the migration lock. */
 export async function readStatus(
   tx: Transaction,
-  features: FeatureTablesSource,
+  features: readonly FeatureTables[],
 ): Promise<FrameworkStatus> {
   const records = await readApplied(tx)
   if (!records.has(CORE_SCOPE)) await assertNoFrameworkTables(tx)
-  const known = typeof features === 'function' ? await features(featureNamesIn(records)) : features
-  return compareFramework(records, known)
+  return compareFramework(records, features)
 }
 
 /**

@@ -17,11 +17,7 @@
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Database, Transaction } from '../database.ts'
 import { qualify } from '../framework-schema.ts'
-import {
-  type FeatureTablesSource,
-  type PendingMigration,
-  readStatus,
-} from './framework-migrations.ts'
+import { type FeatureTables, type PendingMigration, readStatus } from './framework-migrations.ts'
 import { sqlStateOf } from './migration-errors.ts'
 import { atomicScriptOf } from './migration-plan.ts'
 import { limitLockWait, runScript } from './migration-script.ts'
@@ -73,7 +69,7 @@ export class FrameworkUpgrade {
 
   /** Returns the file names of the migrations that it applied, and of those of a newer version. */
   async run(
-    features: FeatureTablesSource,
+    features: readonly FeatureTables[],
   ): Promise<Record<'applied' | 'newer', readonly string[]>> {
     for (;;) {
       const { followUp, newer } = await this.#withLock(async (tx) => {

@@ -44,11 +44,7 @@ import {
 } from './migration-steps.ts'
 import { assertHidesNoTable, inOwnSchema } from './own-schema.ts'
 import { MIGRATION_TABLE } from '../schema.ts'
-import {
-  compareFramework,
-  type FeatureTables,
-  type FeatureTablesSource,
-} from './framework-migrations.ts'
+import { compareFramework, type FeatureTables } from './framework-migrations.ts'
 import { FrameworkUpgrade } from './framework-upgrade.ts'
 import { readApplied, readAppliedIfAny, recordApplied } from './migration-table.ts'
 
@@ -92,7 +88,7 @@ export interface MigrateOptions {
   /** The audit entry that commits with the files that are recorded without being run. */
   readonly audit?: Statement | undefined
   /** The features whose tables may be needed, in order. @defaultValue none */
-  readonly features?: FeatureTablesSource
+  readonly features?: readonly FeatureTables[]
   /**
    * Names the service and its shard. `refused-tables-commit-with-repair` applies only if it is set, and only on a
    * server.

@@ -34,7 +34,7 @@ import type {
 } from '../database.ts'
 import { assertNoCitusTables } from '../atomic-commit.ts'
 import { HAS_CITUS } from '../distribution.ts'
-import { DEFAULT_SCHEMA } from '../framework-schema.ts'
+import { DEFAULT_SCHEMA, qualify } from '../framework-schema.ts'
 import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
 import { databaseError } from '../sqlstate.ts'
 import {
@@ -46,7 +46,7 @@ import { IDLE_MARGIN_MS, LOCK_MS_DEFAULT } from '../transaction.ts'
 import { ABORTED_SQLSTATE, ClientConnection } from './client-connection.ts'
 import { findServerError } from './client-errors.ts'
 import { EndedByCallbackError, explainCommit, forbidCommit } from './commit-guard.ts'
-import { qualify } from '../framework-schema.ts'
+import { isSqlClient } from './open-transaction.ts'
 
 /** What the transactions of a client need from Holdfast. */
 export interface ClientHost {
@@ -266,6 +266,7 @@ class ClientPool implements ConnectionPool {
     waitMsMax: number,
   ): Promise<void> {
     const { lockTimeoutMs = LOCK_MS_DEFAULT, readOnly = false } = this.#options
+    const isFromFunction = !isSqlClient(this.#db)
     const executor: Executor = {
       query: (text, params) => connection.query(qualify(text, connection.schema), params),
     }
@@ -273,7 +274,7 @@ class ClientPool implements ConnectionPool {
       await withTimeout(
         this.#host.world.timers,
         waitMsMax,
-        adapter.setUp(executor, { isolation, readOnly, lockTimeoutMs }),
+        adapter.setUp(executor, { isolation, readOnly, lockTimeoutMs, isFromFunction }),
       )
     } catch (error) {
       connection.release()
