@@ -1,8 +1,8 @@
 /**
  * Places an order in a Prisma transaction. The row, its event and its idempotency key commit together.
  */
-import { connect, event, subscribe } from 'holdfast'
-import { contract, service, sql, system } from 'holdfast/services'
+import { event, subscribe } from 'holdfast'
+import { connectSystem, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 
 export const orders = contract('orders', {
@@ -25,7 +25,7 @@ export const shop = system('shop', {
   ],
 })
 
-const holdfast = connect({ system: shop })
+const holdfast = connectSystem(shop)
 
 /** Places an order. A repeated call with the same order ID returns the stored result. */
 export function place(prisma, { orderId, cents }) {
