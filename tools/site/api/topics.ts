@@ -32,14 +32,19 @@ export const TOPICS: readonly Topic[] = [
     'build/services',
     /model\/(service|system|executor|objective|client)\.ts/,
   ),
-  topic('handlers', 'Handler contexts', 'build/services', /model\/(handler|logger)/),
+  topic(
+    'handlers',
+    'Handler contexts',
+    'build/services',
+    /model\/(handler|operation-handler|call|refusal|logger)/,
+  ),
   topic(
     'edges',
     'Edges and calls',
     'build/call-edge',
     /model\/(edge|policy|preset|outcome|criticality)/,
   ),
-  topic('subscriptions', 'Subscriptions', 'build/event-edge', /model\/.*subscription/),
+  topic('subscriptions', 'Subscriptions', 'build/event-edge', /model\/(event|.*subscription)/),
   topic('http', 'HTTP routes', 'build/http-api', /model\/(http-|route|error-status|webhook)/),
   topic(
     'authentication',
