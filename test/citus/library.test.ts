@@ -116,6 +116,28 @@ const declarePay = (db: Pool) =>
     run: ({ input, complete }) => complete(async ({ tx }) => void (await insert(tx, input))),
   })
 
+const lock = (tx: Queryable) =>
+  tx.query("select from payment where tenant = 'acme' and id = 'lock' for update")
+
+/** A service that is not declared as distributed does not start while it can write such a table. */
+async function dropDistributedTable(): Promise<void> {
+  await citus.query('drop table payment')
+  resources.defer(async () => {
+    await citus.query(CREATE_TABLE)
+    await citus.query(DISTRIBUTE)
+  })
+}
+
+const inPublic = (...files: string[]) =>
+  sql({ schemaName: 'public', migrations: writeMigrations(...files) })
+
+async function startAndStop(database: ReturnType<typeof sql>): Promise<void> {
+  const bank = service(contract('bank', {}), database, { handlers: {} })
+  const environment = { DATABASE_URL: url, PORT: '0', HOLDFAST_LOG_OUTPUT: 'none' }
+  const running = await serve(system('shop', { services: [bank] }), { environment })
+  await running.drain()
+}
+
 const JOBS_FILE = `
   import { job } from '${import.meta.resolve('holdfast')}'
   export const flaky = job({ name: 'flaky', run() {} })`
@@ -182,8 +204,6 @@ describe('the library on Citus', () => {
 
   test('a lock on a worker does not use up an attempt', async () => {
     const pool = openPool()
-    const lock = (tx: Queryable) =>
-      tx.query("select from payment where tenant = 'acme' and id = 'lock' for update")
     let tries = 0
     const touch = job({
       name: 'touch',
@@ -346,11 +366,7 @@ describe('the library on Citus', () => {
         ],
       })
       const environment = { DATABASE_URL: url, PORT: '0', HOLDFAST_LOG_OUTPUT: 'none' }
-      // A plain service does not start if it can write a distributed table.
-      await citus.query('drop table payment')
-      resources.defer(
-        async () => void (await citus.query(CREATE_TABLE).then(() => citus.query(DISTRIBUTE))),
-      )
+      await dropDistributedTable()
       resources.defer(
         async () =>
           void (await citus.query(`drop schema hf_${kind}_orders, ${kind}_orders cascade`)),
@@ -373,25 +389,13 @@ describe('the library on Citus', () => {
       'create table refund (tenant text)',
       "select create_distributed_table('refund', 'tenant')",
     ]
-    const migrate = (database: ReturnType<typeof sql>) =>
-      serve(
-        system('shop', { services: [service(contract('bank', {}), database, { handlers: {} })] }),
-        {
-          environment: { DATABASE_URL: url, PORT: '0', HOLDFAST_LOG_OUTPUT: 'none' },
-        },
-      ).then((running) => running.drain())
-    const declare = (...sqls: string[]) =>
-      sql({ schemaName: 'public', migrations: writeMigrations(...sqls) })
     await openClient(openPool()).jobs.enqueue(job({ name: 'mail' }))
-    await citus.query('drop table payment')
-    resources.defer(
-      async () => void (await citus.query(CREATE_TABLE).then(() => citus.query(DISTRIBUTE))),
-    )
-    await migrate(declare(...files.slice(0, 1)))
+    await dropDistributedTable()
+    await startAndStop(inPublic(...files.slice(0, 1)))
 
-    await assert.rejects(migrate(distributed(declare(...files))), /both declares/)
-    await migrate(distributed(declare(...files.slice(0, 1))))
-    await migrate(distributed(declare(...files)))
+    await assert.rejects(startAndStop(distributed(inPublic(...files))), /both declares/)
+    await startAndStop(distributed(inPublic(...files.slice(0, 1))))
+    await startAndStop(distributed(inPublic(...files)))
     await citus.query('drop table refund')
   })
 

@@ -33,6 +33,11 @@ const UNFINISHED = `
 const DECISION = /PREPARE TRANSACTION|COMMIT\0/
 const COMMIT = /COMMIT(\0| PREPARED)/
 
+async function restart(nodes: readonly CitusNode[]): Promise<void> {
+  await Promise.all(nodes.map((node) => node.crash()))
+  await Promise.all(nodes.map((node) => node.start()))
+}
+
 test('each payout is paid once, although processes crash and commits are lost', async (t) => {
   // Only Holdfast finishes a commit that a worker has missed.
   await using citus = await startCitus({ settings: 'fsync = off\ncitus.recover_2pc_interval = -1' })
@@ -80,10 +85,6 @@ test('each payout is paid once, although processes crash and commits are lost', 
     )
   }
 
-  const restart = async (nodes: readonly CitusNode[]): Promise<void> => {
-    await Promise.all(nodes.map((node) => node.crash()))
-    await Promise.all(nodes.map((node) => node.start()))
-  }
   const REQUEST = /INSERT INTO public\.payouts/
   const RESERVATION = /UPDATE public\.accounts/
 

@@ -27,7 +27,7 @@ await openDatabase(connections, world).transaction({ timeoutMs: 50_000 }, async 
   for (const id of ['a', 'b', 'c', 'poison', 'x', 'y', 'z'])
     await holdfast.in(tx).workflows.start(declared, { id })
 })
-assembleHost({
+await assembleHost({
   service: instance,
   system: system('travel', { services: [instance] }),
   world,
