@@ -55,7 +55,10 @@ export function addReceipts({ name, tenant, id }: JobKey, receipts: readonly str
   return { text: ADD_RECEIPTS, params: [name, tenant, id, receipts] }
 }
 
-/** Returns the function that stores the receipts of an attempt's calls. `persist` repeats a write while the database is down. */
+/**
+ * Returns the function that stores the receipts of an attempt's calls. `persist` repeats a write while the database is
+ * down.
+ */
 export function savingReceipts(
   { runtime, claimed }: { readonly runtime: Runtime; readonly claimed: JobKey },
   persist: (write: () => Promise<unknown>) => Promise<unknown>,
