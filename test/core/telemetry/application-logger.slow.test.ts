@@ -11,7 +11,7 @@ import winston from 'winston'
 import { Instruments } from '../../../packages/holdfast/src/core/telemetry/process/instruments.ts'
 
 function logWith(listeners: InstrumentListeners): void {
-  const service = 'worker'
+  const service = 'orders'
   const { onTelemetry } = new Instruments({ environment: {}, ...listeners })
   onTelemetry({ type: 'lifecycle', service, phase: 'ready', detail: '' })
   const detail = 'postgres://app:hunter2@db is down'
@@ -26,7 +26,7 @@ function logWith(listeners: InstrumentListeners): void {
   })
 }
 
-const FIELDS = { service: 'billing', holdfast_service: 'worker', id: 'j1', trace_id: 't1' }
+const FIELDS = { service: 'billing', holdfast_service: 'orders', id: 'j1', trace_id: 't1' }
 const TEXT = /service ready[^]*job failed[^]*id.*'j1'/
 
 async function capture(
