@@ -124,7 +124,7 @@ for (const engine of engines) {
       await using rig = await JobRig.open(engine, { workflows: [flow] })
       await start(rig, flow)
       const { stuckReason = '' } = await until(rig, flow, 'stuck')
-      assert.match(stuckReason, /is not in the service's `workflows`/)
+      assert.match(stuckReason, /is not listed in `workflows`/)
       assert.deepEqual(await rig.lines(), [])
     })
 
