@@ -90,7 +90,7 @@ function Group(props: {
         <div>
           <h2>
             {hasCause
-              ? (rootCause ?? cause.replace(/(: …)?[:;] see the service log.*/, ''))
+              ? (rootCause ?? cause.replace(/(: …)?[:;] see the (server|service) log.*/, ''))
               : event}
           </h2>
           <p class="muted">

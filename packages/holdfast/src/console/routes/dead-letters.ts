@@ -102,7 +102,8 @@ async function listDeadLetters(
       const isExplained =
         observed !== undefined &&
         index < EXPLAINED_GROUPS_MAX &&
-        group.cause.includes('see the service log')
+        // Version 0.3 has stored the second wording.
+        /see the (server|service) log/.test(group.cause)
       const oldest = { service: group.service, edge: group.edge, id: group.oldestId }
       return { ...group, rootCause: isExplained ? await readRootCause(context, oldest) : null }
     })
