@@ -274,7 +274,7 @@ function chooseSchema(
     detail: `${subject} has ${only ? 'tables in several schemas' : 'never started on this database'}`,
     fix: only
       ? `Give the application's connections the search_path of one of them: ${matches.map(({ schema }) => schema).join(', ')}. In a URL, that is \`options=-csearch_path=public\` for hf, and \`options=-csearch_path=app\` for hf_app.`
-      : "Give `connect` a database, start the worker first, or run `holdfast migrate`. Check that they use the same database, and that this role may use Holdfast's schema.",
+      : "Give `connect` a database, await `startWorker` first, or run `holdfast migrate`. Check that they use the same database, and that this role may use Holdfast's schema.",
   })
 }
 
