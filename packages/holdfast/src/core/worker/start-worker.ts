@@ -79,9 +79,9 @@ export interface RunningWorker extends Holdfast {
   /** Returns the current state of the worker and its queues. It never rejects, and takes at most about 2 seconds. */
   inspect(): Promise<WorkerSnapshot>
   /**
-   * Runs the jobs, runs, schedules and events that are due, and those that they start, and resolves when none is left. It waits
-   * for a retry that is due within the time limit. It does not wait for work that is delayed, paused, rate-limited or
-   * parked, or that another process runs. The worker keeps running afterward.
+   * Runs the jobs, runs, schedules and events that are due, and those that they start, and resolves when none is left.
+   * It waits for a retry that is due within the time limit. It does not wait for work that is delayed, paused,
+   * rate-limited or parked, or that another process runs. The worker keeps running afterward.
    *
    * @throws HF_DEADLINE_EXPIRED after 60 seconds, unless there is a `timeout`. HF_USAGE after `drain`. HF_DB_*
    * @example
@@ -120,8 +120,9 @@ export const WORKER_OPTIONS: readonly string[] = [
 ]
 
 /**
- * Runs jobs, workflows, schedules and subscriptions on the application's database until `drain` is called. It creates the
- * schema `hf` there, and opens no port. The database can be the coordinator of a Citus cluster. Any number of processes can run the same worker.
+ * Runs jobs, workflows, schedules and subscriptions on the application's database until `drain` is called. It creates
+ * the schema `hf` there, and opens no port. The database can be the coordinator of a Citus cluster. Any number of
+ * processes can run the same worker.
  *
  * @throws HF_CONFIG_INVALID, HF_DECLARATION_INVALID, HF_DB_*, HF_MIGRATION_* (effect none)
  * @example

@@ -77,7 +77,10 @@ const LEASE_MS = { min: 5_000, max: 3_600_000 }
 
 const JOB_CONCURRENCY_MAX = 10_000
 
-/** Describes this process to the queue. @throws HF_DECLARATION_INVALID, HF_CONFIG_INVALID if an option has the wrong type, or is out of range. */
+/**
+ * Describes this process to the queue. @throws HF_DECLARATION_INVALID, HF_CONFIG_INVALID if an option has the wrong
+ * type, or is out of range.
+ */
 export function readWorkerSettings(
   {
     lease,

@@ -57,7 +57,9 @@ const CLIENT_ADAPTER: ClientAdapter = {
   },
 }
 
-/** A tenant that the function has set would exist only on the coordinator, so its policy would see none on the workers. */
+/**
+ * A tenant that the function has set would exist only on the coordinator, so its policy would see none on the workers.
+ */
 async function assertForwardsSettings(transaction: Executor): Promise<void> {
   const text = `select 1 as found where current_setting('citus.propagate_set_commands') = 'local'`
   if ((await transaction.query(text, [])).rows.length > 0) return

@@ -1,6 +1,6 @@
 /**
- * Types that make the compiler name the field when a handler returns a wrong value, as `core/model/output-check.ts` does
- * for jobs.
+ * Types that make the compiler name the field when a handler returns a wrong value, as `core/model/output-check.ts`
+ * does for jobs.
  */
 import type { FieldProblems, ReturnedBy } from '../../core/model/output-check.ts'
 import type { WorkflowWatch } from '../../calls/model/streamed-output.ts'
