@@ -55,6 +55,7 @@ export type { ChangeReport, Risk, WorkCount, WorkPage } from './core/model/jobs/
 export type { Logger } from './core/model/logger.ts'
 export { guardClient } from './core/db/sql-clients/guard-client.ts'
 export type { TransactionFunction, TransactionOf } from './core/model/own-client.ts'
+export { quota } from './core/model/quota.ts'
 export {
   schedule,
   type Schedule,
@@ -72,6 +73,7 @@ export {
   type SubscriptionOptions,
 } from './core/model/subscription.ts'
 export { unchecked, type Unchecked } from './core/model/unchecked.ts'
+export type { Quota } from './core/model/work-queue.ts'
 export { StepFailed } from './core/model/workflows/step-failed.ts'
 export type {
   CancelWorkflowResult,

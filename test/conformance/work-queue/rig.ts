@@ -74,7 +74,8 @@ export async function assertCovered(db: Executor, table: string): Promise<void> 
     where status = 'ready' and not exists (
       select
       from hf.${table}_turn
-      where (line, account, key, version) = (hf.${table}_line(item.name, item.key), item.account, item.key, item.version)
+      where line = hf.${table}_line(item.name, item.key, item.priority)
+        and (account, key, version) = (item.account, item.key, item.version)
         and rank = ${RANK_SQL}
         and (key = '' or tenant = item.tenant)
         and from_at <= item.wake_at

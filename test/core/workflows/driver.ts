@@ -1,7 +1,7 @@
 /**
  * Lets the suites of the work queue run on workflows. An item is a run with one step, and a transaction if it commits.
  */
-import { workflow } from 'holdfast'
+import { quota, workflow } from 'holdfast'
 import { contract, service, sql } from 'holdfast/services'
 import { z } from 'zod'
 import type { Executor } from '../../../packages/holdfast/src/core/db/connection.ts'
@@ -30,12 +30,16 @@ function referTo(name: string, hasKey: boolean) {
   return workflow(media, database, {
     ...common,
     name,
-    ...(hasKey && { key: ({ key }: Entry) => key, rate: { maxPerKey: 1, per: '1h' } }),
+    ...(hasKey && { key: ({ key }: Entry) => key }),
     async run() {},
   })
 }
 
-function declareWorkflow(name: string, { run, onFailed, unreadable, timeout, ...options }: Work) {
+function declareWorkflow(
+  name: string,
+  { run, onFailed, unreadable, timeout, rate, ...options }: Work,
+) {
+  const shared = rate && ('perMs' in rate ? rate : quota({ name, ...rate }))
   return workflow(media, database, {
     ...common,
     ...options,
@@ -63,7 +67,7 @@ function declareWorkflow(name: string, { run, onFailed, unreadable, timeout, ...
             ? commits.push(ending.commit) - 1
             : undefined
         },
-        timeout === undefined ? {} : { timeout },
+        { ...(timeout && { timeout }), ...(shared && { rate: shared }) },
       )
       if (index !== undefined)
         await w.transaction('commit', async ({ tx }) => void (await commits[index]?.(tx)))

@@ -1,18 +1,18 @@
 /** A declaration with `maxPerKey` needed a `key` or a principal, although the default key is the tenant. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, workflow } from 'holdfast'
+import { job, quota, workflow } from 'holdfast'
 import { quick, startRepairs } from '../../workflows/repair-rig.ts'
 
 test('without a key, each tenant has its own rate and its own circuit breaker', async () => {
   const started: string[] = []
   const rate = { maxPerKey: 2, per: '1h' } as const
+  const shared = quota({ name: 'provider', ...rate })
   const mail = job({ name: 'mail', rate, run: ({ tenant }) => void started.push(`mail ${tenant}`) })
   const trial = workflow({
     name: 'trial',
     ...quick,
-    rate,
-    run: async ({ tenant }) => void started.push(`trial ${tenant}`),
+    run: (w) => w.step('call', () => void started.push(`trial ${w.tenant}`), { rate: shared }),
   })
   const hook = job({
     name: 'hook',

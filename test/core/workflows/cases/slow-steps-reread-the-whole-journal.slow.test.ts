@@ -13,7 +13,7 @@ const STEPS = 8
 const RESULT = 'x'.repeat(20_000)
 
 /** Starts runs whose steps take two seconds. `seen` has the ID of the run for each execution and each step. */
-async function begin(limits: Pick<QueueOptions, 'concurrency' | 'rate'>, ...ids: string[]) {
+async function begin(limits: Pick<QueueOptions, 'concurrency'>, ...ids: string[]) {
   const rig = await openVirtualWorker()
   const seen = { executions: '', steps: '' }
   const agent = workflow({
@@ -52,13 +52,6 @@ test('runs that give up a slot for which others wait do not read their journals 
   assert.ok(rig.seen.executions.length >= STEPS)
   assert.equal(rig.seen.steps, `${'a'.repeat(STEPS)}b`)
   assert.ok(rig.traffic.charsRead < STEPS * RESULT.length, `it has read ${rig.traffic.charsRead}`)
-})
-
-test('a rate counts each slow step', async () => {
-  await using rig = await begin({ rate: { max: 2, per: '1h' } }, 'a')
-  await rig.time.advance(2_000, 3)
-
-  assert.equal(rig.seen.steps, 'aa')
 })
 
 test('a shutdown releases a run after its current step', async () => {

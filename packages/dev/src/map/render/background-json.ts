@@ -36,7 +36,7 @@ function queueJson({ retry, concurrency, rate, breaker, ...node }: JobNode | Wor
     breaker: breaker ?? null,
     retry: retryJson(retry),
     concurrency: { perInstance: concurrency.perInstance ?? null, ...limitJson(concurrency) },
-    rate: rate === undefined ? null : { ...rate, ...limitJson(rate) },
+    rate: rate === undefined ? null : { perMs: rate.perMs, ...limitJson(rate) },
   }
 }
 

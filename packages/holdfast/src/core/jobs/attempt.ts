@@ -102,8 +102,6 @@ export interface AttemptOptions {
   readonly claimed: ClaimedJob
   /** A monotonic time before the claim. */
   readonly claimedMs: number
-  /** Returns true while a run should give up its slot between steps. */
-  readonly shouldYield: () => boolean
   readonly statistics: StatisticsRecorder | undefined
 }
 

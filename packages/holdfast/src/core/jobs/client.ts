@@ -3,7 +3,7 @@
  */
 import { assert } from '../base/errors/assert.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
-import { scopeOf } from '../queue/limits.ts'
+import { quotaScopeOf, rateScopeOf } from '../queue/limits.ts'
 import { setRateStatement } from '../queue/rates.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import type {
@@ -162,7 +162,7 @@ async function setRate(access: JobAccess, key: string, rate: KeyRate | null): Pr
       `${where} needs the job's \`key\`, and \`rate.maxPerKey\` as the default`,
     )
   const tenant = principal?.tenant ?? ''
-  const scope = scopeOf(job.name, {
+  const scope = rateScopeOf(job.name, quotaScopeOf(job.rate), {
     account: tenant,
     tenant,
     key: jobValues.checkKey(key, 'key'),

@@ -8,6 +8,7 @@ import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, setStatusSql } from '../queue/trans
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { type Limits, limitsOf, SCOPE_SQL } from '../queue/limits.ts'
 import type { Job } from '../model/jobs/job.ts'
+import { isWaitingPrioritySql } from '../queue/quotas.ts'
 
 /** For each table of work, the query that selects a row if an item is parked. */
 export const PARKED_WORK: readonly { readonly table: string; readonly query: string }[] = [
@@ -35,10 +36,10 @@ function selectWindowEnd(scope: string, max: number): string {
 /** Returns the SQL for the time until which a rate limit or a circuit breaker holds `job` back, or for null. */
 function selectRateEnd(limits: readonly Limits[]): string {
   const ends = limits.map(
-    ({ name, starts, startsPerKey, failuresPerKey }) => `case when job.name = '${name}' then
+    ({ name, quota, starts, startsPerKey, failuresPerKey }) => `case when job.name = '${name}' then
       greatest(
-        ${selectWindowEnd(`'${name}'`, starts)},
-        ${selectWindowEnd(SCOPE_SQL, startsPerKey)},
+        ${selectWindowEnd(`'${quota ?? name}'`, starts)},
+        ${selectWindowEnd(`hf.rate_scope_of(name, ${quota ? `'${quota}'` : 'null'}, account, tenant, key)`, startsPerKey)},
         (
           select retry_at
           from hf.job_breaker
@@ -48,7 +49,14 @@ function selectRateEnd(limits: readonly Limits[]): string {
         )
       ) end`,
   )
-  return `coalesce(${[...ends, 'null::timestamptz'].join(', ')})`
+  // The row of a run does not name the quota for which it waits, so the first start of any quota stands for it.
+  const stepEnd = `case when ${isWaitingPrioritySql('job.priority')} then (
+    select min(expires_at)
+    from hf.job_start
+    where starts_with(scope, 'quota ')
+      and expires_at > now()
+  ) end`
+  return `coalesce(${[stepEnd, ...ends].join(', ')})`
 }
 
 /**

@@ -8,6 +8,7 @@ import { queueSql } from '../db/queue/migrations.ts'
 import { readSql } from '../db/read-sql.ts'
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { NOT_HELD_SQLSTATE } from '../queue/classify-error.ts'
+import { leaveQuotaSql } from '../queue/quotas.ts'
 
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
@@ -22,11 +23,12 @@ end)`
 /**
  * Returns the assignments that tell the run in the row `job` of an event or a cancellation. A waiting run becomes
  * ready, and so does a parked run for which the condition `mayUnpark` holds. `hf.end_child_job` does the same when
- * a child ends.
+ * a child ends. A run that waits for a quota leaves that line, so that it can react before its turn.
  */
 export function wakeSql(mayUnpark: string = `job.crashes < ${CRASHES_PARKED}`): string {
   const isWaiting = `job.status = 'scheduled' or job.status = 'parked' and ${mayUnpark}`
   return `wakes = job.wakes + 1,
+    priority = ${leaveQuotaSql('job.priority')},
     status = case when ${isWaiting} then 'ready' else job.status end,
     wake_at = case when ${isWaiting} then clock_timestamp() else job.wake_at end`
 }

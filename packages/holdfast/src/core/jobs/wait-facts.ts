@@ -6,19 +6,21 @@ import type { Database } from '../db/database.ts'
 import { epochMs } from '../db/sql-times.ts'
 import { ORPHAN_CUTOFF_SQL, selectLeased } from '../queue/orphans.ts'
 import { readScopeUsage } from '../queue/rates.ts'
-import { SCOPE_SQL } from '../queue/limits.ts'
+import { rateScopeOf, SCOPE_SQL } from '../queue/limits.ts'
 import { selectHeldAccounts } from '../queue/crashes.ts'
 import { listOverridesInForce } from '../operate/overrides/operations.ts'
 import type { OperationCall } from '../operate/operation.ts'
 import { scheduleJobName } from '../model/schedules/schedule-job.ts'
 import { scheduleOperation, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { explainWait, type WaitFacts, type WaitReason, type WorkerFacts } from './wait-reasons.ts'
+import { isWaitingPrioritySql } from '../queue/quotas.ts'
 
 /** No limit can be higher than `running`. */
 const ROWS_MAX = { running: 10_000, ahead: 1_000, declarations: 20 }
 
 interface StoredFacts extends Omit<WaitFacts, 'workers' | 'overrides'> {
   readonly scope: string
+  readonly key: string
   readonly workers: readonly Omit<WorkerFacts, 'queue' | 'key'>[]
 }
 
@@ -44,7 +46,8 @@ const RUNNING_SQL = `(
 
 /** Selects the `StoredFacts` of an unfinished item. $1 is its name, $2 its tenant, and $3 the value of `idColumn`. */
 const factsSql = (idColumn: string): string => `
-  select ${epochMs('now()')} as "nowMs", status, version, account, scope,
+  select ${epochMs('now()')} as "nowMs", status, version, account, scope, key,
+    ${isWaitingPrioritySql('priority')} as "needsPermit",
     run_id is not null as "isRun",
     key <> '' as "hasKey",
     owner is not null as "hasOwner",
@@ -121,9 +124,15 @@ export async function readWaitReasons(
   if (stored === undefined) return []
   const workers: WorkerFacts[] = []
   for (const worker of stored.workers) {
-    const { starts, startsPerKey, perMs } = worker.limits ?? {}
-    const queue = await readScopeUsage(database, 'job', name, { max: starts, perMs })
-    const key = await readScopeUsage(database, 'job', stored.scope, { max: startsPerKey, perMs })
+    const { quota, starts, startsPerKey, perMs } = worker.limits ?? {}
+    const queue = await readScopeUsage(database, 'job', quota ?? name, { max: starts, perMs })
+    const key = await readScopeUsage(
+      database,
+      'job',
+      rateScopeOf(name, quota, { ...stored, tenant }),
+      { max: startsPerKey, perMs },
+      stored.scope,
+    )
     workers.push({ ...worker, queue, key })
   }
   const targets = new Set(workers.flatMap(({ limits }) => limits?.targets ?? []))

@@ -61,6 +61,8 @@ export interface WaitFacts {
   readonly account: string
   readonly hasKey: boolean
   readonly hasOwner: boolean
+  /** True for a run that waits in the line of a quota. */
+  readonly needsPermit: boolean
   /** When it is due, or when its lease ends. */
   readonly wakeAtMs: number | null
   /** How its last attempt has ended, if that is known. */
@@ -100,6 +102,8 @@ export function explainWait(facts: WaitFacts): WaitReason[] {
     ]),
     ...(mayStart ? findOverrideLimits(facts) : []),
   ]
+  if (mayStart && facts.needsPermit)
+    reasons.push({ kind: 'limit', text: 'Its next step waits for its turn under a quota.' })
   if (!mayStart) return reasons
   if (reasons.length === 0) reasons.push(describeTurn(facts, capable))
   if (facts.ahead === 0) return reasons
@@ -224,7 +228,7 @@ function findLimits(facts: WaitFacts, { limits, queue, key }: WorkerFacts): Wait
   const rate = (max: number, perMs = limits.perMs ?? 0): string => `${max} per ${perMs / 1_000} s`
 
   if ((queue.starts ?? 0) >= starts)
-    add(`The \`rate.max\` of ${rate(starts)} is used up.`, queue.freeAtMs)
+    add(`The ${limits.quota ?? '`rate.max`'} of ${rate(starts)} is used up.`, queue.freeAtMs)
   if ((key.starts ?? 0) >= startsPerKey)
     add(`The rate of ${rate(startsPerKey, key.perMs)}${scope} is used up.`, key.freeAtMs)
   if (countRunning(facts, 'key') >= runningPerKey)

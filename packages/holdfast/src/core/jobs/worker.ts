@@ -9,7 +9,7 @@ import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { defaultSlots } from '../queue/limits.ts'
 import { describeExpiredLease } from '../queue/lease-duration.ts'
 import { PARKED_BY_CRASHES } from '../queue/crashes.ts'
-import type { QueueDefinition, WorkAttempt, WorkTable } from '../queue/kind.ts'
+import type { QueueDefinition, Slot, WorkAttempt, WorkTable } from '../queue/kind.ts'
 import { QueueWorker } from '../queue/worker.ts'
 import { type Job, jobOperation, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import type { Calls } from '../runtime/calls.ts'
@@ -44,7 +44,7 @@ export const JOB_TABLE: WorkTable = {
 }
 
 /** Creates the attempt for a claimed run of a workflow. */
-export type CreateRunAttempt = (options: AttemptOptions) => WorkAttempt
+export type CreateRunAttempt = (options: AttemptOptions, slot: Slot) => WorkAttempt
 
 /** Creates the worker that claims and runs the given jobs. */
 export function createJobWorker(
@@ -70,7 +70,7 @@ export function createJobWorker(
     channel: JOBS_CHANNEL,
     slots: slots ?? defaultSlots(perInstance),
     queues: declared.map((job) => toQueue(context, job)),
-    createAttempt(claimed, { claimedMs, shouldYield, complete }) {
+    createAttempt(claimed, slot) {
       const { name, bucket } = claimed
       const job = jobs.get(name)
       assert(job !== undefined, 'only declared jobs are claimed')
@@ -80,10 +80,10 @@ export function createJobWorker(
       // The bucket is negative for a job that was enqueued before the service was sharded. No bucket moves
       // until every job has one, so the transactions of such a job need no fence against a move.
       const runtime = bucket >= 0 ? placement.runtimeFor(keyless, { bucket }) : keyless
-      const options = { runtime, calls, job, claimed, claimedMs, shouldYield, statistics }
-      if (job.workflow === undefined) return new Attempt(options, complete)
+      const options = { runtime, calls, job, claimed, claimedMs: slot.claimedMs, statistics }
+      if (job.workflow === undefined) return new Attempt(options, slot.complete)
       statistics?.countStart(claimed, claimed.attempt === 1 && claimed.commits === 0)
-      return createRunAttempt(options)
+      return createRunAttempt(options, slot)
     },
     onEnded({ name, parent }, { status }) {
       if (status === 'ready') engine.announce(name)

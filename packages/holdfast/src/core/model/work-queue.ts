@@ -19,6 +19,23 @@ export interface QueueLimit {
   readonly maxPerKey?: number | undefined
 }
 
+/** How many attempts start in any period of the length `per`. */
+export interface RateOptions extends QueueLimit {
+  readonly per: Duration
+}
+
+/** A rate, after it has been checked. */
+export interface Rate extends QueueLimit {
+  readonly perMs: number
+  /** The name under which it is shared. Without one, it belongs to the items with one name. */
+  readonly quota?: string | undefined
+}
+
+/** A rate that several jobs and steps share. `quota` creates it. */
+export interface Quota extends Rate {
+  readonly quota: string
+}
+
 /** The `retry` option. It has a name so that compiler errors show it. */
 type Retry =
   | readonly Duration[]
@@ -58,8 +75,8 @@ export interface QueueOptions {
    * others leave of `max` and of `perInstance`.
    */
   readonly concurrency?: number | QueueConcurrency
-  /** How many attempts start in any period of the length `per`. @defaultValue no limit */
-  readonly rate?: QueueLimit & { readonly per: Duration }
+  /** How many attempts start in any period of the length `per`, or a shared `quota`. @defaultValue no limit */
+  readonly rate?: RateOptions | Quota
   /**
    * A circuit breaker for each key, which all instances share. After `failures` failed attempts in a row
    * (1 to 10,000), the key gets one attempt per `cooldown` until one succeeds.
@@ -72,7 +89,7 @@ export interface QueueOptions {
 /** The limits of `QueueOptions`, after they have been checked. */
 export interface QueueLimits {
   readonly concurrency: QueueLimit & { readonly perInstance?: number | undefined }
-  readonly rate?: (QueueLimit & { readonly perMs: number }) | undefined
+  readonly rate?: Rate | undefined
   readonly breaker?: { readonly failures: number; readonly cooldownMs: number } | undefined
 }
 
@@ -118,15 +135,26 @@ export function resolveQueueOptions(
       ...checkLimit(`${where}: concurrency`, concurrency, 'perInstance'),
       perInstance,
     },
-    rate: rate && {
-      ...checkLimit(`${where}: rate`, rate, 'per'),
-      perMs: optionMs(where, 'rate.per', rate.per),
-    },
+    rate: rate && (isQuota(rate) ? rate : resolveRate(where, rate)),
     breaker: breaker && {
       failures: breaker.failures,
       cooldownMs: optionMs(where, 'breaker.cooldown', breaker.cooldown),
     },
   }
+}
+
+/** True for a result of `quota`. */
+export function isQuota(value: unknown): value is Quota {
+  return typeof Object(value).quota === 'string'
+}
+
+/** Checks the limits and the period of a rate. @throws HF_DECLARATION_INVALID */
+export function resolveRate(where: string, rate: RateOptions): Rate {
+  const limit = checkLimit(`${where}: rate`, rate, 'per')
+  const perMs = optionMs(where, 'rate.per', rate.per)
+  if ((limit.max ?? limit.maxPerKey) === undefined)
+    throw invalidDeclaration(where, 'rate needs `max` or `maxPerKey`')
+  return { ...limit, perMs }
 }
 
 /** Checks a `retry` option, and applies the defaults. @throws HF_DECLARATION_INVALID */

@@ -75,6 +75,7 @@ export class Claimer<Item extends ClaimedItem> {
   readonly #lines: Line[]
   /** The slots that neither an item nor a claim in flight has. */
   #freeSlots: number
+  #usedSlots = 0
   #claims = 0
   #claimsInFlight = 0
   /** The monotonic time at which the last claim was sent. */
@@ -113,7 +114,7 @@ export class Claimer<Item extends ClaimedItem> {
   /** Call it after the last attempt has ended. It sends the ends of keys that are left. */
   async stop(): Promise<void> {
     await this.#loop.stop()
-    const left = this.#lines.filter(({ hasWrites, isInFlight }) => hasWrites && !isInFlight)
+    const left = this.#lines.filter(({ hasWrites, group }) => hasWrites && !group.isInFlight)
     await Promise.all(left.map((line) => this.#claim([{ line, slots: 0 }])))
   }
 
@@ -127,7 +128,8 @@ export class Claimer<Item extends ClaimedItem> {
     const known = this.#lines.find((line) => line.name === name)
     const queue = this.#kind.queues.find((each) => each.name === queueName)
     if (known !== undefined || queue === undefined) return known
-    const line = new Line(this.#context, queue, name)
+    const main = this.#lines.find((line) => line.name === queueName)
+    const line = new Line(this.#context, queue, name, main?.group)
     this.#lines.push(line)
     return line
   }
@@ -140,7 +142,10 @@ export class Claimer<Item extends ClaimedItem> {
   /** True if another item may be waiting for a slot that an item of this line has. */
   isSlotWanted(line: Line): boolean {
     const nowMs = this.#nowMs
-    const isAwaited = line.hasBacklog || (line.dueMs <= nowMs && !line.isGuess)
+    const isAwaited = this.#lines.some(
+      (each) =>
+        each.group === line.group && (each.hasBacklog || (each.dueMs <= nowMs && !each.isGuess)),
+    )
     if (isAwaited && !this.hasRoom(line)) return true
     const isStarved = (each: Line): boolean =>
       each.hasBacklog &&
@@ -170,6 +175,7 @@ export class Claimer<Item extends ClaimedItem> {
   free(line: Line, item: Item, outcome: Outcome | undefined): boolean {
     if (!line.free(item, outcome)) return false
     this.#freeSlots += 1
+    this.#usedSlots -= 1
     if (this.#suspect?.holder === item) this.#suspect = undefined
     this.#loop.wake()
     return true
@@ -182,6 +188,7 @@ export class Claimer<Item extends ClaimedItem> {
   #hold(line: Line, item: Item): void {
     line.hold(item)
     this.#freeSlots -= 1
+    this.#usedSlots += 1
   }
 
   /** Returns the time until the next line is due. */
@@ -203,7 +210,7 @@ export class Claimer<Item extends ClaimedItem> {
 
   /** Returns how much longer a claim should wait for more slots to become free. */
   #gatherMs(parts: readonly Part[]): number {
-    const used = this.#lines.reduce((sum, { usedSlots }) => sum + usedSlots, 0)
+    const used = this.#usedSlots
     const isWorkerBusy = isNearlyFull(used, this.#freeSlots)
     const mayWait = parts.every(({ line }) =>
       line.hasBacklog
@@ -219,9 +226,11 @@ export class Claimer<Item extends ClaimedItem> {
     const mayClaim = this.#freeSlots > 0 && this.#owner.polled() !== undefined
     const slotsOf = (line: Line): number =>
       mayClaim && line.dueMs <= nowMs ? Math.max(0, line.freeSlots) : 0
-    const waiting = this.#lines
-      .filter((line) => !line.isInFlight && (line.hasWrites || slotsOf(line) > 0))
+    const due = this.#lines
+      .filter((line) => !line.group.isInFlight && (line.hasWrites || slotsOf(line) > 0))
       .toSorted((one, other) => one.usedSlots - other.usedSlots || one.servedBy - other.servedBy)
+    // Lines that share their slots take turns.
+    const waiting = due.filter((line) => due.find(({ group }) => group === line.group) === line)
     const alone = waiting.find(({ claimsAlone }) => claimsAlone)
     const portion = Math.ceil(PORTION * (this.#kind.slots ?? Infinity))
     let left = Math.min(this.#freeSlots, CLAIM_SLOTS_MAX)
@@ -294,14 +303,14 @@ export class Claimer<Item extends ClaimedItem> {
   }
 
   #reserve(parts: readonly Part[], request: ClaimRequest): void {
-    for (const { line } of parts) line.isInFlight = true
+    for (const { line } of parts) line.group.isInFlight = true
     this.#claimsInFlight += 1
     this.#freeSlots -= request.slots
     if (request.mayStartSuspect) this.#suspect = { holder: request, untilMs: Infinity }
   }
 
   #release(parts: readonly Part[], request: ClaimRequest): void {
-    for (const { line } of parts) line.isInFlight = false
+    for (const { line } of parts) line.group.isInFlight = false
     this.#claimsInFlight -= 1
     this.#freeSlots += request.slots
     if (this.#suspect?.holder === request) this.#suspect = undefined

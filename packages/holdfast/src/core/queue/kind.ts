@@ -2,7 +2,7 @@
  * What a kind of work, such as jobs, tells the queue.
  */
 import type { Code } from '../base/errors/code.ts'
-import type { QueueLimits } from '../model/work-queue.ts'
+import type { QueueLimits, Quota } from '../model/work-queue.ts'
 
 /** The SQL that differs between kinds. In each expression, `item` is a row of the table. */
 export interface WorkTable {
@@ -29,7 +29,11 @@ export interface QueueDefinition extends QueueLimits {
   readonly version: number
   /** The targets by which an operator's override can pause or limit this queue. */
   readonly overrideTargets: readonly string[]
-  /** The lines of its items, each of which has its own slots. @defaultValue one, which has the queue's name */
+  /**
+   * The lines of its items, each of which has its own slots.
+   *
+   * @defaultValue one, which has the queue's name, and shares its slots with the lines of quotas (`quotas.ts`)
+   */
   readonly lines?: readonly string[]
   /** Returns the worker's current number of slots for a line. @defaultValue `concurrency.perInstance` */
   readonly countSlots?: (line: string) => number
@@ -66,6 +70,27 @@ export interface Slot {
    * must complete its item itself.
    */
   readonly complete: (json: string) => Promise<boolean>
+  /** The permit that the claim has counted, if the item has waited for a quota. Settle it before `started` resolves. */
+  readonly permits: Permits | undefined
+  /** Asks for up to `wanted` permits. @throws HF_DB_*; HF_CONFIG_INVALID if the shards cannot divide the quota */
+  readonly takePermits: (quota: Quota, wanted: number) => Promise<Permits | QuotaUsedUp>
+}
+
+/** Allows some attempts of steps to start. */
+export interface Permits {
+  readonly quota: Quota
+  readonly count: number
+  /** The monotonic time before which they have to start. */
+  readonly untilMs: number
+  /** Call it once, when the functions have been called. `count - used` permits are returned. */
+  readonly settle: (used: number) => void
+}
+
+/** Says that a quota is used up. */
+export interface QuotaUsedUp {
+  readonly quota: Quota
+  /** The time until it may have room again. */
+  readonly waitMs: number
 }
 
 /** An item whose lease has expired, with its new status. */

@@ -1,9 +1,10 @@
 /**
  * The limits of a queue, as they apply on one database. `core/db/queue/claim.sql` enforces those that instances share.
  */
+import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
 import type { Statement } from '../db/connection.ts'
-import type { QueueLimits } from '../model/work-queue.ts'
+import type { QueueLimits, Rate } from '../model/work-queue.ts'
 import type { Keyed } from './kind.ts'
 
 const SLOTS_DEFAULT = { perName: 20, perWorker: 100 }
@@ -16,6 +17,8 @@ export interface Limits {
   /** The most items that may run on all instances together. */
   readonly running: number
   readonly runningPerKey: number
+  /** The scope of the rate, if it is a quota. It has a space, so it is the name of no queue. */
+  readonly quota: string | undefined
   /** The most items that may start in one window of the rate. */
   readonly starts: number
   readonly startsPerKey: number
@@ -40,6 +43,7 @@ export function limitsOf(
     slots: concurrency.perInstance ?? SLOTS_DEFAULT.perName,
     running: divide('concurrency', concurrency.max),
     runningPerKey: concurrency.maxPerKey ?? Infinity,
+    quota: quotaScopeOf(rate),
     starts: divide('rate', rate?.max),
     startsPerKey: rate?.maxPerKey ?? Infinity,
     failuresPerKey: breaker?.failures ?? Infinity,
@@ -74,6 +78,17 @@ export function lockStatement(table: string, name: string): Statement {
 /** Names what a limit per key counts: a tenant's key, or else an account. The scope of all keys is the name. */
 export function scopeOf(name: string, { account, tenant, key }: Keyed): string {
   return JSON.stringify([name, key === '' ? account : tenant, key])
+}
+
+/** Returns the scope in which all starts under a quota are counted, or `undefined` if the rate is not a quota. */
+export function quotaScopeOf(rate: Rate | undefined): string | undefined {
+  return rate?.quota && `quota ${rate.quota}`
+}
+
+/** Names what a rate per key counts. It mirrors `hf.rate_scope_of`. */
+export function rateScopeOf(name: string, quota: string | undefined, item: Keyed): string {
+  if (quota === undefined) return scopeOf(name, item)
+  return `${quota} ${hash('sha256', scopeOf(quota, item), 'base64')}`
 }
 
 /** `scopeOf` for a row. */

@@ -10,6 +10,7 @@ import { isolationMs } from './crashes.ts'
 import type { ClaimedItem, Outcome, QueueDefinition } from './kind.ts'
 import { hasAccountRoom, isShared, type Limits, limitsOf, scopeOf, waitsForEnds } from './limits.ts'
 import { COMMIT_MARGIN_MS, type Poll } from './poll.ts'
+import type { Quota } from '../model/work-queue.ts'
 
 /** How soon a line that could start nothing is tried again. The worker is not told when an item ends elsewhere. */
 export const RECHECK_MS = 1_000
@@ -35,14 +36,20 @@ export interface PendingCompletion {
   readonly resolve: (isApplied: boolean) => void
 }
 
-/** One line. It has at most one claim in flight. */
+/** The slots of one line, or of several that share them. At most one claim for them is in flight. */
+export interface SlotGroup {
+  readonly running: Set<ClaimedItem>
+  isInFlight: boolean
+}
+
+/** One line. */
 export class Line {
   readonly name: string
   readonly queue: QueueDefinition
-  /** True if instances have to agree on its claims. */
-  readonly isShared: boolean
+  readonly group: SlotGroup
   readonly completions: PendingCompletion[] = []
-  isInFlight = false
+  /** The quota for which its items wait, if its last request has counted against that. */
+  requestedQuota: Quota | undefined
   /** True if its last claim has failed or found its name locked. It then claims alone, and so delays no other line. */
   claimsAlone = false
   /** True if it had a turn that was due when that was last known. */
@@ -63,18 +70,41 @@ export class Line {
   /** Where the scan after that begins at the latest, because a sweep has found a turn there. */
   #sweptMs = Infinity
   readonly #context: Runtime
-  readonly #limits: Limits
-  readonly #running = new Set<ClaimedItem>()
+  #limits: Limits
+  #quota: Quota | undefined
   readonly #ends = new Map<string, KeyEnds>()
   #sentEnds: readonly KeyEnds[] = []
 
   /** @throws HF_CONFIG_INVALID if the shards cannot divide a limit. */
-  constructor(context: Runtime, queue: QueueDefinition, name: string) {
+  constructor(context: Runtime, queue: QueueDefinition, name: string, group?: SlotGroup) {
     this.name = name
     this.queue = queue
+    this.group = group ?? { running: new Set(), isInFlight: false }
     this.#context = context
     this.#limits = limitsOf(queue, placementOf(context).databases)
-    this.isShared = isShared(this.#limits)
+  }
+
+  /** True if instances have to agree on its claims. */
+  get isShared(): boolean {
+    return isShared(this.#limits)
+  }
+
+  /**
+   * Says for which quota its items wait, and returns the limits that follow. Only a step names a quota, so until one
+   * has done so in this process, the items are claimed without permits.
+   *
+   * @throws HF_CONFIG_INVALID if the shards cannot divide it.
+   */
+  applyQuota(quota: Quota): Limits {
+    this.#limits = limitsOf({ ...this.queue, rate: quota }, placementOf(this.#context).databases)
+    this.#quota = quota
+    return this.#limits
+  }
+
+  /** Call it when starts no longer count against its rate. */
+  resume(): void {
+    this.#pausedUntilMs = -Infinity
+    this.lookIn(0)
   }
 
   /** The monotonic time from which a claim is worthwhile. */
@@ -83,7 +113,7 @@ export class Line {
   }
 
   get usedSlots(): number {
-    return this.#running.size
+    return this.group.running.size
   }
 
   /** The number of items that the next claim may take. */
@@ -146,14 +176,14 @@ export class Line {
 
   /** Gives an item a slot. */
   hold(item: ClaimedItem): void {
-    this.#running.add(item)
+    this.group.running.add(item)
   }
 
   /** Frees the slot of an item. Returns false if it had none. */
   free(item: ClaimedItem, outcome: Outcome | undefined): boolean {
-    if (!this.#running.delete(item)) return false
+    if (!this.group.running.delete(item)) return false
     if (this.hasBacklog || this.isShared) this.lookIn(0)
-    else if (this.isInFlight) this.guess()
+    else if (this.group.isInFlight) this.guess()
     if (waitsForEnds(this.#limits))
       this.#addEnds({
         scope: scopeOf(item.name, item),
@@ -166,7 +196,8 @@ export class Line {
   /** Returns the request for up to `slots` items, if there is anything to ask. `receive` or `onFailed` must follow. */
   request(slots: number, { heldAccounts, timersFromMs }: Polled): object | undefined {
     if (slots === 0 && this.#ends.size === 0) return undefined
-    const { name, version, rate, breaker } = this.queue
+    const { name, version, rate = this.#quota, breaker } = this.queue
+    this.requestedQuota = this.#quota
     const limits = this.#limits
     const held = heldAccounts.filter((each) => each.name === name)
     this.#dueMs = Infinity
@@ -193,6 +224,7 @@ export class Line {
       ...(this.isShared && {
         max: limits.running,
         max_per_key: limits.runningPerKey,
+        quota: limits.quota,
         rate_max: limits.starts,
         rate_max_per_key: limits.startsPerKey,
         rate_per_ms: rate?.perMs,
@@ -245,7 +277,8 @@ export class Line {
 
   #countByAccount(): ReadonlyMap<string, number> {
     const counts = new Map<string, number>()
-    for (const { account } of this.#running) counts.set(account, (counts.get(account) ?? 0) + 1)
+    for (const { account } of this.group.running)
+      counts.set(account, (counts.get(account) ?? 0) + 1)
     return counts
   }
 

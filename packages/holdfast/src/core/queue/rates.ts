@@ -30,6 +30,7 @@ export async function readScopeUsage(
   table: string,
   scope: string,
   rate: { readonly max: number | undefined; readonly perMs: number | undefined },
+  breakerScope: string = scope,
 ): Promise<ScopeUsage> {
   const text = `
     select json_strip_nulls(json_build_object(
@@ -38,8 +39,8 @@ export async function readScopeUsage(
     )) as usage
     from (select) as one
     left join hf.${table}_rate_usage($1, $2::int, $3::float8) on $2::int is not null
-    left join hf.${table}_breaker on scope = $1`
-  const params = [scope, rate.max ?? null, rate.perMs ?? null]
+    left join hf.${table}_breaker on scope = $4`
+  const params = [scope, rate.max ?? null, rate.perMs ?? null, breakerScope]
   const [row] = (await database.query<{ usage: ScopeUsage }>(text, params)).rows
   assert(row !== undefined, 'the outer joins keep their one row')
   return row.usage

@@ -17,13 +17,16 @@ import type { BackgroundWorker } from '../runtime/background/background-worker.t
 import type { Runtime } from '../runtime/runtime.ts'
 import { Claimer } from './claimer.ts'
 import { LeaseKeeper } from './heartbeat.ts'
-import type { ClaimedItem, Outcome, WorkAttempt, WorkKind } from './kind.ts'
+import type { ClaimedItem, Outcome, Permits, QuotaUsedUp, WorkAttempt, WorkKind } from './kind.ts'
 import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
 import type { Line, Polled } from './line.ts'
 import { LostClaims } from './lost-claims.ts'
 import { BATCH_ROWS, type Poll, poll, purge, selectNextWork, sweepIntervalMs } from './poll.ts'
 import { confirmStarts } from './rates.ts'
 import { RENEWAL_MS_MAX } from './transitions.ts'
+import type { Quota } from '../model/work-queue.ts'
+import { listPermitScopes, quotaLineOf, returnPermits, takePermits } from './quotas.ts'
+import { assert } from '../base/errors/assert.ts'
 
 /** The first interval between the looks that follow an empty notification. */
 const LOOK_MS = 20
@@ -36,6 +39,12 @@ const POLL_MS_MIN = 20
 
 /** The time for handing over the attempts that have not finished by the end of a shutdown's grace period. */
 const HANDOVER_MS = 4_000
+
+interface UnusedPermit {
+  readonly line: Line
+  readonly item: ClaimedItem
+  readonly quota: Quota
+}
 
 /** Claims and runs the items of a kind. */
 export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
@@ -73,6 +82,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   #lookedMs = -Infinity
   #isPolling = false
   #endedAttempts = 0
+  #permitRequests = 0
 
   constructor(context: Runtime, kind: WorkKind<Item>) {
     this.#context = context
@@ -275,6 +285,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   /** Runs the items of one claim. Resolves when all their attempts have ended. */
   async #runAll(items: ReadonlyMap<Line, readonly Item[]>, claimedMs: number): Promise<void> {
     const { database } = this.#context
+    const quotas = new Map(Array.from(items.keys(), (line) => [line, line.requestedQuota]))
     // On Citus, an item can be visible before the other rows of the transaction that enqueued it.
     let mayRun = true
     if (database.awaitCommits !== undefined)
@@ -285,24 +296,62 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       })
     const runs: Promise<void>[] = []
     const rated: WorkAttempt[] = []
+    const unused: UnusedPermit[] = []
     for (const [line, own] of items)
       for (const item of own) {
+        const quota = quotas.get(line)
         const attempt = this.#kind.createAttempt(item, {
           claimedMs,
           shouldYield: () =>
             line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
           complete: (json) => this.#complete(line, item, json),
+          permits: quota && {
+            quota,
+            count: 1,
+            untilMs: claimedMs + leaseMsOf(this.#context),
+            settle: (used) => used === 0 && unused.push({ line, item, quota }),
+          },
+          takePermits: (wanted, count) => this.#takePermits(item, wanted, count),
         })
         if (this.#isDraining || !mayRun) attempt.interrupt('handover')
-        if (line.queue.rate !== undefined) rated.push(attempt)
+        if ((quota ?? line.queue.rate) !== undefined) rated.push(attempt)
         runs.push(this.#run(line, item, attempt, claimedMs))
       }
     if (rated[0] !== undefined) {
       const { owner } = rated[0].lease
       const started = Promise.all(rated.map((attempt) => attempt.started))
-      this.#loop.spawn(started.then(() => confirmStarts(database, this.#kind.table, owner)))
+      this.#loop.spawn(started.then(() => this.#settleStarts(owner, unused)))
     }
     await Promise.all(runs)
+  }
+
+  async #takePermits(item: Item, quota: Quota, wanted: number): Promise<Permits | QuotaUsedUp> {
+    const line = this.#claimer.findLine(item.name, quotaLineOf(item.name, quota))
+    assert(line !== undefined, 'only the items of declared queues are claimed')
+    const limits = line.applyQuota(quota)
+    const owner = `${this.#id}/permits-${(this.#permitRequests += 1)}`
+    const leaseMs = leaseMsOf(this.#context)
+    const untilMs = this.#nowMs + leaseMs
+    const request = { owner, leaseMs, limits, perMs: quota.perMs, wanted }
+    const { database } = this.#context
+    const { granted, waitMs } = await takePermits(database, this.#kind.table, item, request)
+    if (granted === 0) return { quota, waitMs }
+    const settle = (used: number): void => {
+      const unused = Array.from({ length: granted - used }, () => ({ line, item, quota }))
+      this.#loop.spawn(this.#settleStarts(owner, unused))
+    }
+    return { quota, count: granted, untilMs, settle }
+  }
+
+  /** Begins the windows of the starts that an owner has counted, and takes back those that were not used. */
+  async #settleStarts(owner: string, unused: readonly UnusedPermit[]): Promise<void> {
+    const { database } = this.#context
+    await confirmStarts(database, this.#kind.table, owner)
+    if (unused.length === 0) return
+    const scopes = unused.flatMap(({ item, quota }) => listPermitScopes(item, quota))
+    await returnPermits(database, this.#kind.table, owner, scopes)
+    for (const { line } of unused) line.resume()
+    this.#claimer.wake()
   }
 
   async #run(line: Line, item: Item, attempt: WorkAttempt, claimedMs: number): Promise<void> {

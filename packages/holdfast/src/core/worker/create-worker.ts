@@ -261,7 +261,7 @@ export class Worker<R extends Runtime = Runtime> {
     return createJobRunner(this.runtime, jobs, {
       engine: this.#jobs,
       calls: this.#calls,
-      createRunAttempt: (options) => createRunAttempt(options, this.#workflows),
+      createRunAttempt: (options, slot) => createRunAttempt(options, slot, this.#workflows),
     })
   }
 

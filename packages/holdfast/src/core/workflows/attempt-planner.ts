@@ -8,7 +8,7 @@ import { unqualifyId } from '../runtime/tenant-id.ts'
 import type { EdgeOperation } from '../model/service-types.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Action, halt, withAttempts } from './outcomes.ts'
-import { type Circumstances, isTransactional } from './plan.ts'
+import { type Circumstances, countUnder, isTransactional, quotaOf } from './plan.ts'
 import type { Replay } from './replay.ts'
 import type { CallRequest, FunctionRequest, Request } from './requests.ts'
 import {
@@ -25,6 +25,7 @@ import {
   taskOf,
 } from './states.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
+import type { Quota } from '../model/work-queue.ts'
 
 /** The part of the planner that an attempt depends on. */
 interface PlannerState {
@@ -44,6 +45,7 @@ const KEY_EXPIRED =
 /** Collects the attempts of one plan. */
 export class AttemptPlanner {
   readonly actions: Action[] = []
+  readonly wanted: Quota[] = []
   startByMs: number = Infinity
   readonly #journal: Journal
   readonly #circumstances: Circumstances
@@ -229,12 +231,17 @@ export class AttemptPlanner {
 
   /** Returns true if this plan can start an attempt of a step or of its compensation. */
   #mayAttempt(request: Request, entry: Entry | undefined): boolean {
-    const { mayStart } = this.#circumstances
+    const { mayStart, permits } = this.#circumstances
     const task = entry === undefined ? NEW_TASK : taskOf(entry)
     const isDue =
       task.state === 'ready' ||
       (task.state === 'retrying' && this.#planner.isDue(task.setback.retryAtMs)) ||
       (entry !== undefined && this.hasNewsOfChildren(entry))
+    const quota = isDue && mayStart ? quotaOf({ request }) : undefined
+    if (quota && countUnder(this.actions, quota) >= (permits?.get(quota.quota)?.count ?? 0)) {
+      this.wanted.push(quota)
+      return false
+    }
     this.#planner.hasDueWork ||= isDue
     return (
       isDue && mayStart && !(isTransactional({ request }) && this.actions.some(isTransactional))

@@ -7,6 +7,7 @@ import type { Action } from './outcomes.ts'
 import type { PendingEvent } from './pending-events.ts'
 import type { Replay, ReplaySource } from './replay.ts'
 import type { StoredFailure } from './states.ts'
+import type { Quota } from '../model/work-queue.ts'
 
 /** The events and the cancellation that have been sent to a run. */
 export interface Inbox {
@@ -41,6 +42,8 @@ export interface Circumstances {
   readonly isInTransaction: boolean
   /** True for a child whose parent may compensate it after it has completed. */
   readonly mayBeUndone: boolean
+  /** How many attempts may start under each quota, by its name. @defaultValue none */
+  readonly permits?: ReadonlyMap<string, { readonly count: number }>
   /** The keys of waiting steps whose children are known to have no news, as of `inbox`. */
   readonly quietSteps?: ReadonlySet<string>
   /** If the pivot of a descendant has kept the run from failing, the time at which to propose that again. */
@@ -53,6 +56,8 @@ export type Next =
   | { readonly kind: 'continue' | 'suspend'; readonly wakeAtMs: number }
   /** The run has work that is due, but returns to the queue first. */
   | { readonly kind: 'yield' }
+  /** The run waits in the line of a quota. `sinceMs` is its place there, if that is not the end. */
+  | { readonly kind: 'queue'; readonly quota: Quota; readonly sinceMs: number | undefined }
   /** The run cannot continue. Unless it needs an operator, workers try it again, because a deploy can repair it. */
   | {
       readonly kind: 'park'
@@ -70,6 +75,8 @@ export interface Plan {
   readonly replay: Replay
   /** The attempts to start: steps and calls, which run concurrently, and at most one transaction. */
   readonly actions: readonly Action[]
+  /** The quota of each attempt that would start if it had a permit. */
+  readonly wanted: readonly Quota[]
   /** When the first idempotency key that an action repeats may expire, or `Infinity`. */
   readonly startByMs: number
   /**
@@ -89,4 +96,14 @@ export interface Plan {
 /** True if an action runs in a transaction, which also saves the journal. */
 export function isTransactional({ request }: Pick<Action, 'request'>): boolean {
   return request.kind !== 'step' && request.kind !== 'call'
+}
+
+/** Returns the quota against which an attempt counts, if it has one. */
+export function quotaOf({ request }: Pick<Action, 'request'>): Quota | undefined {
+  return request.kind === 'step' ? request.quota : undefined
+}
+
+/** Counts the attempts under a quota. */
+export function countUnder(actions: readonly Action[], { quota }: Quota): number {
+  return actions.filter((each) => quotaOf(each)?.quota === quota).length
 }

@@ -172,6 +172,7 @@ class Planner {
       next: isBusy ? { kind: 'continue', wakeAtMs } : (end ?? idle),
       replay: this.replay,
       actions: this.#attempts.actions,
+      wanted: this.#attempts.wanted,
       startByMs: this.#attempts.startByMs,
       dependsOnEvents: this.#dependsOnEvents || hasTimedOut,
       isOverdue: this.#isOverdue,

@@ -10,7 +10,7 @@ import { assertKnownOptions, optionMs } from '../model/options.ts'
 import { canStart, type Work } from '../runtime/work.ts'
 import type { EdgeOperation } from '../model/service-types.ts'
 import type { Job } from '../model/jobs/job.ts'
-import { type QueueOptions, resolveQueueRetry } from '../model/work-queue.ts'
+import { isQuota, type QueueOptions, type Quota, resolveQueueRetry } from '../model/work-queue.ts'
 import type { RetryPolicy } from '../model/retry-policy.ts'
 import type { Schema } from '../model/schema.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
@@ -41,6 +41,7 @@ export interface FunctionRequest extends Common {
   readonly result?: Schema | undefined
   /** For how long after its first start a `step` may be repeated. Missing if there is no limit. */
   readonly keyRetentionMs?: number | undefined
+  readonly quota?: Quota | undefined
 }
 
 /** A `call`. If `compensate` has no `input`, the compensation is the one that the callee declares. */
@@ -87,6 +88,7 @@ export interface Options {
     | false
   readonly timeout?: Duration
   readonly keyRetention?: Duration
+  readonly rate?: unknown
   readonly result?: Schema
   readonly match?: StepFunction
   readonly items?: ChildRequest['items']
@@ -133,7 +135,7 @@ export class RequestBuilder {
       'compensate',
       'timeout',
       'result',
-      ...(kind === 'step' ? ['keyRetention'] : []),
+      ...(kind === 'step' ? ['keyRetention', 'rate'] : []),
     ])
     if (typeof work !== 'function')
       throw invalidValue('its second argument must be a function, as in `() => sendMail()`')
@@ -147,7 +149,8 @@ export class RequestBuilder {
     const { keyRetention = common.isPivot ? PIVOT_KEY_RETENTION : undefined } = options
     const keyRetentionMs =
       keyRetention === undefined ? undefined : optionMs('options', 'keyRetention', keyRetention)
-    return { ...common, kind, work, compensate, compensation, timeoutMs, result, keyRetentionMs }
+    const own = { timeoutMs, result, keyRetentionMs, quota: this.#checkQuota(options.rate) }
+    return { ...common, ...own, kind, work, compensate, compensation }
   }
 
   call(name: string, operation: EdgeOperation, input: unknown, options: Options): Request {
@@ -218,6 +221,17 @@ export class RequestBuilder {
     const policy = retry && resolveQueueRetry('options', retry)
     const caller = new AsyncResource('holdfast.step')
     return { name, retry: policy ?? this.#workflow.job.retry, isPivot: pivot || undefined, caller }
+  }
+
+  #checkQuota(rate: unknown): Quota | undefined {
+    if (rate === undefined) return undefined
+    if (!isQuota(rate)) throw invalidValue('`rate` must be a result of `quota({ name, max, per })`')
+    // Each shard counts only its own starts, and nothing keeps the runs with one key on one shard.
+    if (rate.maxPerKey !== undefined && this.#workflow.job.shardBy !== undefined)
+      throw invalidValue(
+        'a step of a sharded workflow cannot use a quota with `maxPerKey`. Make the call in a child job',
+      )
+    return rate
   }
 
   /** Checks that a step may call an operation, and returns the operation's name. */

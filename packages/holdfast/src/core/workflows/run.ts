@@ -22,7 +22,7 @@ import { classifyError, isFenced } from '../queue/classify-error.ts'
 import { describeLostLease, leaseMsOf, unconfirmedMsMax } from '../queue/lease-duration.ts'
 import { Endings } from '../queue/endings.ts'
 import { InterruptedError } from '../queue/function-runner.ts'
-import type { Lease, Outcome, WorkAttempt } from '../queue/kind.ts'
+import type { Lease, Outcome, Slot, WorkAttempt } from '../queue/kind.ts'
 import { originOf, toAttemptRecord } from '../queue/history.ts'
 import { park } from '../queue/retries.ts'
 import { release, type Release, UNTIL_PROCESS_ENDS } from '../queue/transitions.ts'
@@ -63,6 +63,7 @@ import { toJournal } from './stored-journal.ts'
 import { stepKeysOf } from './tree.ts'
 import { describeProblem, encodeResult } from './values.ts'
 import { savingReceipts } from '../jobs/receipts.ts'
+import { RunPermits } from './run-permits.ts'
 
 /** A plan that is ready to be saved. */
 interface Prepared extends Plan {
@@ -103,6 +104,8 @@ export class WorkflowAttempt implements WorkAttempt {
   readonly #environment: StepEnvironment
   readonly #reporter: RunReporter
   readonly #retrier: WriteRetrier
+  readonly #permits: RunPermits
+  readonly #shouldYield: Slot['shouldYield']
   readonly #start = Promise.withResolvers<void>()
   readonly #wakeup = new Wakeup()
   readonly #progress = new RunProgress((progress) => {
@@ -128,11 +131,12 @@ export class WorkflowAttempt implements WorkAttempt {
   /** What `recordInterruptions` has changed, until that has been saved. */
   #unreported: readonly Notice[] = []
   #hasActed = false
+  #hasLaunched = false
   #isUnconfirmed = false
   #hasAbandonedStep = false
   #lastResult: 'advanced' | 'failed' | undefined
 
-  constructor(options: AttemptOptions, workflow: Workflow, engine: WorkflowEngine) {
+  constructor(options: AttemptOptions, slot: Slot, workflow: Workflow, engine: WorkflowEngine) {
     const { runtime, calls, claimed } = options
     const saveReceipts = savingReceipts(options, (write) => this.#retrier.persist(write))
     const { name, tenant, id, owner, bucket, input, version, context, enqueuedAtMs } = claimed
@@ -166,6 +170,10 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
     this.#retrier = new WriteRetrier(runtime, runId)
+    this.#shouldYield = slot.shouldYield
+    this.#permits = new RunPermits(slot.permits, (quota, wanted) =>
+      this.#retrier.persist(() => slot.takePermits(quota, wanted)),
+    )
     const output = new OutputWriter({
       runtime,
       workflow,
@@ -217,6 +225,7 @@ export class WorkflowAttempt implements WorkAttempt {
         return await this.#giveUp(error)
       } finally {
         this.#retrier.close()
+        this.#permits.settle([])
         this.#start.resolve()
       }
     })
@@ -246,7 +255,9 @@ export class WorkflowAttempt implements WorkAttempt {
       // A key can expire during a slow save or a pause. The next claim then halts its step (no-resend-after-key-expiry
       // in `planner.ts`).
       if (this.#now().latestMs >= saved.startByMs) throw new LeaseLost()
+      if (this.#permits.haveExpired(saved.actions, this.#nowMs)) throw new LeaseLost()
       for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
+      this.#permits.settle(saved.actions)
       this.#interruptUnneeded()
       this.#hasActed = true
       this.#start.resolve()
@@ -255,12 +266,14 @@ export class WorkflowAttempt implements WorkAttempt {
       const mustRefresh = committed !== undefined && this.#isInboxStale
       committed = undefined
       if (saved.proposal !== undefined) committed = await this.#decide(saved.proposal)
-      else if (transaction === undefined) await this.#waitForChange(saved.next.wakeAtMs)
-      else if (!mustRefresh) committed = await this.#transact(transaction)
+      else if (transaction === undefined) {
+        const hasAsked = await this.#permits.request(saved.wanted, () => this.#now().earliestMs)
+        if (!hasAsked) await this.#waitForChange(saved.next.wakeAtMs)
+      } else if (!mustRefresh) committed = await this.#transact(transaction)
       saved = committed ?? (await this.#save())
     }
     const { id, checkpoint, next_status: status } = saved.save.row
-    if (saved.next.kind === 'yield')
+    if (status === 'ready')
       this.#engine.journals.keep({ id, checkpoint, commits: this.#commits }, this.#journal)
     if (status === 'completed') {
       const events = this.#leftOver ?? this.#inbox.events
@@ -387,7 +400,7 @@ export class WorkflowAttempt implements WorkAttempt {
       this.#hasActed &&
       this.#inFlight.size === 0 &&
       this.#nowMs - this.#receivedMs >= TURN_MS &&
-      this.#options.shouldYield()
+      this.#shouldYield()
     const isStopping = this.#stop !== undefined || runtime.shutdown?.deadline !== undefined
     const now = this.#now()
     const planned = await plan(journal, replay, {
@@ -398,15 +411,18 @@ export class WorkflowAttempt implements WorkAttempt {
       mayStart: !isTurnOver && !isStopping,
       isInTransaction: recordTransaction !== undefined,
       mayBeUndone: claimed.parent?.mayUndo === true,
+      permits: this.#permits.held,
       quietSteps: this.#quietSteps,
       proposeAtMs: this.#proposeAtMs,
     })
     const retryingMs = (this.#lastResult === undefined ? claimed.retryingMs : null) ?? 0
     const parkMs = planned.next.kind === 'park' ? this.#parkMs(planned.replay, retryingMs) : 0
+    // A run that has got nowhere keeps its place in the queue.
+    const placeMs = this.#hasLaunched ? undefined : claimed.nowMs - claimed.waitedMs
     const next =
       planned.next.kind === 'park'
         ? { ...planned.next, reason: describeParking(planned.next.reason, retryingMs) }
-        : planned.next
+        : this.#permits.decideNext(planned, placeMs)
     const save = toSave(journal, {
       ...planned,
       next,
@@ -523,6 +539,7 @@ export class WorkflowAttempt implements WorkAttempt {
 
   #launch(action: Action): void {
     const step = new StepAttempt(action, this.#environment)
+    this.#hasLaunched = true
     const startedMs = this.#nowMs
     const run = async (): Promise<void> => {
       const { outcome, traceId } = await this.#reporter.inStep(action, (scope) => step.run(scope))
@@ -694,8 +711,12 @@ function withoutClient(context: Runtime): Runtime {
 }
 
 /** Creates the attempt for a claimed run. */
-export function createRunAttempt(options: AttemptOptions, engine: WorkflowEngine): WorkAttempt {
+export function createRunAttempt(
+  options: AttemptOptions,
+  slot: Slot,
+  engine: WorkflowEngine,
+): WorkAttempt {
   const workflow = options.runtime.work.workflows.find(({ name }) => name === options.job.workflow)
   assert(workflow !== undefined, 'a worker has the jobs of its own workflows')
-  return new WorkflowAttempt(options, workflow, engine)
+  return new WorkflowAttempt(options, slot, workflow, engine)
 }

@@ -26,6 +26,7 @@ import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
 import { toSavedBy } from './starts.ts'
 import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
+import { leaveQuotaSql, waitingPriorityOf } from '../queue/quotas.ts'
 
 /** The recent entries are archived when the checkpoint would be longer than this. */
 const CHECKPOINT_CHARS_MAX = 6_000
@@ -251,6 +252,10 @@ function queueColumns(journal: Journal, { next, parked, job, lease }: SaveOption
       error_code: next.code,
     } as const
   }
+  if (next.kind === 'queue') {
+    const place = { priority: waitingPriorityOf(next.quota), wake_ms: next.sinceMs }
+    return { ...columns, ...place, next_status: 'ready' } as const
+  }
   const statuses = {
     continue: 'running',
     yield: 'ready',
@@ -282,8 +287,14 @@ function columnsByStatus(
     end`,
   })
   return {
-    running: { crashes },
-    ready: { ...released, status: `'ready'`, wake_at: 'clock_timestamp()' },
+    // After a crash, the run may need no permit.
+    running: { crashes, priority: leaveQuotaSql('job.priority') },
+    ready: {
+      ...released,
+      status: `'ready'`,
+      priority: `case when ${isWoken} then ${leaveQuotaSql(given('priority'))} else ${given('priority')} end`,
+      wake_at: `coalesce(${atMs(given('wake_ms'))}, clock_timestamp())`,
+    },
     parked: { ...waiting('parked'), error_code: given('error_code') },
     scheduled: {
       ...waiting('scheduled'),

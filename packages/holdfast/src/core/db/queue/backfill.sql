@@ -3,8 +3,8 @@
 --
 -- This file is a migration, so it must not change once it is released.
 with lane as materialized (
-  select min(wake_at) as first_at, hf.rank_of(crashes, priority) as rank, version, hf.KIND_line(name, key) as line,
-    account, case when key <> '' then tenant else '' end as tenant, key
+  select min(wake_at) as first_at, hf.rank_of(crashes, priority) as rank, version,
+    hf.KIND_line(name, key, priority) as line, account, case when key <> '' then tenant else '' end as tenant, key
   from hf.KIND
   where status = 'ready'
   group by 2, 3, 4, 5, 6, 7

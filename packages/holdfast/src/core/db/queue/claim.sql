@@ -2,9 +2,9 @@
 -- its last function upward: a claim serves lines, a line serves accounts, and an account serves its keys.
 --
 -- KIND stands for the table of one kind of work, such as "job". Each kind supplies these functions:
---   hf.KIND_line(name, key)        Returns the line of an item.
---   hf.KIND_is_blocked(item)       True while an item has to wait for another one.
---   hf.KIND_complete(completions)  Completes items. Only a kind that sends completions with its claims needs it.
+--   hf.KIND_line(name, key, priority)  Returns the line of an item.
+--   hf.KIND_is_blocked(item)           True while an item has to wait for another one.
+--   hf.KIND_complete(completions)      Completes items. Only a kind that sends completions with its claims needs it.
 --
 -- Invariants:
 --   ready-items-are-reachable: The lane of each ready item has a turn whose from_at is at most the item's wake_at. If
@@ -15,8 +15,9 @@
 --     entries of finished work, which vacuum cannot remove while a long transaction has an old snapshot.
 --   claims-skip-locks: A claim waits for no row. It prefers turns that no other claim has locked, and then also takes
 --     items through the locked ones. So a slow commit does not make the workers of one lane wait for each other.
---   limits-are-counted-under-a-lock: The claims of a name with shared limits hold an advisory lock. A claim waits for
---     that lock only if it serves a single line, so claims cannot deadlock or hold up other lines.
+--   limits-are-counted-under-a-lock: The claims of a name with shared limits hold an advisory lock, and then that of
+--     its quota. A claim waits for them only if it serves a single line, so claims cannot deadlock or hold up other
+--     lines.
 --   lanes-are-served-once: A claim visits each account and each key once, so it never chooses an item twice.
 --   claims-commit-with-completions: A claim is one ordinary transaction. Nothing that it writes is visible before it
 --     is durable.
@@ -31,6 +32,14 @@ return case when crashes > 0 then -100 - crashes else -priority end;
 -- Names what a limit per key counts: a tenant's key, or else an account.
 create or replace function hf.scope_of(name text, account text, tenant text, key text) returns text stable
 return array_to_json(array[name, case key when '' then account else tenant end, key])::text;
+
+-- Names what a rate per key counts. A quota outlives the work that has used it, so it stores only a hash of the key.
+create or replace function hf.rate_scope_of(name text, quota text, account text, tenant text, key text) returns text
+stable
+return coalesce(
+  quota || ' ' || encode(sha256(convert_to(hf.scope_of(quota, account, tenant, key), 'UTF8')), 'base64'),
+  hf.scope_of(name, account, tenant, key)
+);
 
 -- Returns an equal part of some slots, rounded up, if "others" come afterward.
 create or replace function hf.share_of(slots int, others int) returns int immutable
@@ -55,9 +64,9 @@ declare
 begin
   if tg_level = 'ROW' then
     turn := row(null, moment, new.wake_at, hf.rank_of(new.crashes, new.priority), new.version, false,
-      hf.KIND_line(new.name, new.key), new.account, new.tenant, new.key, null, null);
+      hf.KIND_line(new.name, new.key, new.priority), new.account, new.tenant, new.key, null, null);
   else
-    select wake_at, hf.rank_of(crashes, priority), version, hf.KIND_line(name, key), account, tenant, key,
+    select wake_at, hf.rank_of(crashes, priority), version, hf.KIND_line(name, key, priority), account, tenant, key,
       not exists (select from inserted offset 1)
     into turn.from_at, turn.rank, turn.version, turn.line, turn.account, turn.tenant, turn.key, is_single
     from inserted
@@ -76,8 +85,8 @@ begin
     end if;
   elsif found then
     with lane as materialized (
-      select min(wake_at) as first_at, hf.rank_of(crashes, priority) as rank, version, hf.KIND_line(name, key) as line,
-        account, case when key <> '' then tenant else '' end as tenant, key
+      select min(wake_at) as first_at, hf.rank_of(crashes, priority) as rank, version,
+        hf.KIND_line(name, key, priority) as line, account, case when key <> '' then tenant else '' end as tenant, key
       from inserted
       where status = 'ready'
       group by 2, 3, 4, 5, 6, 7
@@ -124,6 +133,7 @@ create type hf.KIND_request as (
   is_shared boolean,    -- True if any of the following limits is set.
   max int,
   max_per_key int,
+  quota text,           -- The scope of the rate, if other names share it.
   rate_max int,
   rate_max_per_key int,
   rate_per_ms float8,
@@ -177,12 +187,12 @@ end $$;
 
 -- Counts starts against a rate. Their functions can be called at any time during the lease, so they last for a lease
 -- and a window, until the worker confirms them. Requests take different times to reach a provider, so the window is a
--- tenth longer than the period, but at most a second.
+-- twentieth longer than the period, but at most a second.
 create or replace function hf.KIND_count_starts(
   claim hf.KIND_progress, scope text, per_ms float8, buckets int[], first_position int
 ) returns void language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
-  window_ms float8 := per_ms + least(per_ms / 10, 1000);
+  window_ms float8 := per_ms + least(per_ms / 20, 1000);
 begin
   insert into hf.KIND_start (owner, position, scope, count, bucket, window_ms, expires_at)
   select claim.owner, first_position + row_number() over (order by bucket), scope, count(*), bucket, window_ms,
@@ -192,10 +202,10 @@ begin
 end $$;
 
 -- Returns how many more items of a scope may start, or null if nothing limits them. If none may, it also returns when
--- to look again.
+-- to look again, and the scope that holds them back.
 create or replace function hf.KIND_key_room(
-  claim hf.KIND_progress, request hf.KIND_request, wanted text,
-  out room int, out held_until timestamptz, out is_open boolean, out per_ms float8
+  claim hf.KIND_progress, request hf.KIND_request, wanted text, rate_scope text,
+  out room int, out held_until timestamptz, out held_by text, out is_open boolean, out per_ms float8
 ) language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
   rate record;
@@ -215,12 +225,14 @@ begin
     held_until := greatest(held_until, date_trunc('second', claim.moment) + interval '2 seconds');
   end if;
 
+  held_by := wanted;
   if request.rate_max_per_key is not null then
-    rate := hf.KIND_rate_usage(wanted, request.rate_max_per_key, request.rate_per_ms);
+    rate := hf.KIND_rate_usage(rate_scope, request.rate_max_per_key, request.rate_per_ms);
     per_ms := rate.per_ms;
     room := least(room, rate.max - rate.starts);
     if rate.starts >= rate.max then
       held_until := greatest(held_until, rate.free_at + interval '1 ms');
+      held_by := rate_scope;
     end if;
   end if;
 
@@ -302,8 +314,10 @@ create or replace function hf.KIND_take_items(
 ) language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
   key_scope text;
+  rate_scope text;
   room int;
   held_until timestamptz;
+  held_scope text;
   is_open boolean;
   per_ms float8;
   addresses tid[];
@@ -314,7 +328,9 @@ declare
 begin
   if request.is_shared then
     key_scope := hf.scope_of(request.name, turn.account, turn.tenant, turn.key);
-    select * into room, held_until, is_open, per_ms from hf.KIND_key_room(claim, request, key_scope);
+    rate_scope := hf.rate_scope_of(request.name, request.quota, turn.account, turn.tenant, turn.key);
+    select * into room, held_until, held_scope, is_open, per_ms
+    from hf.KIND_key_room(claim, request, key_scope, rate_scope);
   end if;
 
   select
@@ -356,7 +372,7 @@ begin
   if request.is_shared and buckets is not null then
     claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(addresses)]);
     if per_ms is not null then
-      perform hf.KIND_count_starts(claim, key_scope, per_ms, buckets,
+      perform hf.KIND_count_starts(claim, rate_scope, per_ms, buckets,
         first_position => cardinality(claim.chosen) - cardinality(addresses));
     end if;
     if is_open then
@@ -366,7 +382,8 @@ begin
       where scope = key_scope;
     end if;
     if cardinality(addresses) = room then
-      held_until := (hf.KIND_key_room(claim, request, key_scope)).held_until;
+      select remaining.held_until, remaining.held_by into held_until, held_scope
+      from hf.KIND_key_room(claim, request, key_scope, rate_scope) as remaining;
     end if;
   end if;
   claim.has_more := claim.has_more or held_until is null and (taken = share or blocked is not null);
@@ -386,7 +403,7 @@ begin
     end,
     wake_at, turn.rank, turn.version, false, turn.line, turn.account, turn.tenant, turn.key,
     case
-      when held_until is not null then key_scope
+      when held_until is not null then held_scope
       -- Naming a skipped item lets the transactions that keep locking it give way.
       when taken < least(share, room) or wake_at < ready_at[cardinality(ready_at)] then id::text
     end
@@ -647,6 +664,7 @@ declare
   first int := cardinality(claim.chosen);
   shared_accounts text[];
   shared_room int;
+  rate_scope text := coalesce(request.quota, request.name);
   rate record;
   room int;
   taken int;
@@ -678,7 +696,7 @@ begin
     room := shared_room;
   end if;
   if request.rate_max is not null then
-    rate := hf.KIND_rate_usage(request.name, request.rate_max, request.rate_per_ms);
+    rate := hf.KIND_rate_usage(rate_scope, request.rate_max, request.rate_per_ms);
     room := least(room, rate.max - rate.starts);
     if rate.starts >= rate.max then
       paused_until := rate.free_at + interval '1 ms';
@@ -690,7 +708,7 @@ begin
   taken := cardinality(claim.chosen) - first;
   if request.rate_max is not null and taken > 0 then
     -- The bucket -2 keeps these starts on this shard. Their positions are negative, unlike those of keys.
-    perform hf.KIND_count_starts(claim, request.name, request.rate_per_ms, array_fill(-2, array[taken]),
+    perform hf.KIND_count_starts(claim, rate_scope, request.rate_per_ms, array_fill(-2, array[taken]),
       first_position => -first - 2);
   end if;
   if taken >= shared_room then
@@ -711,6 +729,54 @@ begin
     order by turn_at
     limit 1
   );
+end $$;
+
+-- Takes the advisory lock of a name or a quota, if there is one. Returns false if it is taken and "may_wait" is false.
+create or replace function hf.KIND_lock_limits(wanted text, may_wait boolean) returns boolean
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  lock_space int := 'hf.KIND'::regclass::oid::int;
+begin
+  if wanted is null then
+    return true;
+  elsif may_wait then
+    perform pg_advisory_xact_lock(lock_space, hashtext(wanted));
+    return true;
+  end if;
+  return pg_try_advisory_xact_lock(lock_space, hashtext(wanted));
+end $$;
+
+-- Counts up to "wanted" further starts of a running item against a quota. "given" has the quota's fields of a
+-- KIND_request. If fewer are granted, "wait_ms" is the time until the quota may have room again.
+create or replace function hf.KIND_take_permits(
+  claim_owner text, lease_ms float8, given json, rate_scope text, bucket int, wanted int,
+  out granted int, out wait_ms float8
+) language plpgsql set search_path = pg_catalog, pg_temp set enable_seqscan = off as $$
+declare
+  request hf.KIND_request := json_populate_record(null::hf.KIND_request, given);
+  claim hf.KIND_progress;
+  total record;
+  own record;
+begin
+  claim.owner := claim_owner;
+  claim.lease_ms := lease_ms;
+  perform hf.KIND_lock_limits(request.quota, may_wait => true);
+  -- A limit that is null has no starts, and "least" ignores it.
+  total := hf.KIND_rate_usage(request.quota, request.rate_max, request.rate_per_ms);
+  own := hf.KIND_rate_usage(rate_scope, request.rate_max_per_key, request.rate_per_ms);
+  granted := greatest(0, least(wanted, total.max - total.starts, own.max - own.starts));
+  wait_ms := 1 + 1000 * date_part('epoch', greatest(
+    case when total.starts >= total.max then total.free_at end,
+    case when own.starts >= own.max then own.free_at end,
+    clock_timestamp()
+  ) - clock_timestamp());
+
+  if granted > 0 and request.rate_max is not null then
+    perform hf.KIND_count_starts(claim, request.quota, request.rate_per_ms, array_fill(-2, array[granted]), 0);
+  end if;
+  if granted > 0 and request.rate_max_per_key is not null then
+    perform hf.KIND_count_starts(claim, rate_scope, own.per_ms, array_fill(bucket, array[granted]), 1);
+  end if;
 end $$;
 
 -- The statement of a worker. It applies "completions", and then leases up to "slots" items for "requests", a JSON
@@ -737,7 +803,6 @@ declare
   request hf.KIND_request;
   lines_left int := json_array_length(requests);
   may_wait boolean := lines_left = 1;
-  lock_space int := 'hf.KIND'::regclass::oid::int;
   before int;
   served record;
 begin
@@ -753,11 +818,13 @@ begin
 
   for request in select * from json_populate_recordset(null::hf.KIND_request, requests) loop
     lines_left := lines_left - 1;
-    if request.is_shared and may_wait then
-      perform pg_advisory_xact_lock(lock_space, hashtext(request.name));
-    elsif request.is_shared and not pg_try_advisory_xact_lock(lock_space, hashtext(request.name)) then
-      lines := lines || 'null'::json;
-      continue;
+    if request.is_shared then
+      -- An "and" could take the locks in either order.
+      if not (case when hf.KIND_lock_limits(request.name, may_wait)
+        then hf.KIND_lock_limits(request.quota, may_wait) else false end) then
+        lines := lines || 'null'::json;
+        continue;
+      end if;
     end if;
 
     before := cardinality(claim.chosen);

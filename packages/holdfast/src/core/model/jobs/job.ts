@@ -311,7 +311,7 @@ export function describeMissingRun(kind: 'job' | 'workflow', name: string): stri
 
 /** Checks the name, the schemas, the functions and the limits. */
 export function findJobProblem(declared: Job): string | undefined {
-  const { name, input, result = input, checkpoint = input, run, key, rate } = declared
+  const { name, input, result = input, checkpoint = input, run, key } = declared
   const problem =
     findNameProblem(name) ??
     findSchemaProblem('input', input) ??
@@ -322,7 +322,5 @@ export function findJobProblem(declared: Job): string | undefined {
     return `the prefix '${WORKFLOW_JOB_PREFIX}' is reserved for the runs of workflows. Use 'workflow.' instead`
   for (const [option, value] of Object.entries({ run, key, onFailed: declared.onFailed }))
     if (value !== undefined && typeof value !== 'function') return `${option} must be a function`
-  if (rate !== undefined && (rate.max ?? rate.maxPerKey) === undefined)
-    return 'rate needs `max` or `maxPerKey`'
   return undefined
 }

@@ -11,7 +11,7 @@ import type { JobProgress, JobReference } from '../jobs/job-client.ts'
 import type { PrincipalContext, PrincipalOf } from '../principal.ts'
 import type { Schema } from '../schema.ts'
 import type { Stored } from '../stored.ts'
-import type { QueueOptions } from '../work-queue.ts'
+import type { QueueOptions, Quota } from '../work-queue.ts'
 import type { WorkflowReference } from './workflow-client.ts'
 
 /** A workflow retries its calls, so a command needs an `idempotencyKey` in its contract. */
@@ -84,10 +84,17 @@ export type StepOptions<Context, Result> = RetryOption & {
       }
   )
 
-/** The option of a `step` that passes its idempotency key to another system. */
-export interface KeyRetentionOption {
+/** The options of a `step` that calls another system. */
+export interface ProviderOptions {
   /**
-   * How long that system keeps a key. The step or its compensation is repeated only within this time after its first
+   * The `quota` against which each attempt of the step or of its compensation counts. While it is used up, the run
+   * waits without a slot, and the step uses no attempt.
+   *
+   * @defaultValue no limit
+   */
+  readonly rate?: Quota
+  /**
+   * How long that system keeps an idempotency key. The step or its compensation is repeated only within this time after its first
    * start, and then waits for an operator.
    *
    * @defaultValue '24h' for a pivot, and otherwise no limit
@@ -190,7 +197,7 @@ export interface WorkflowSteps<
     work: (
       context: StepContext<C, Tx, Chunk>,
     ) => T | AttemptEnding | PromiseLike<T | AttemptEnding>,
-    options?: KeyRetentionOption &
+    options?: ProviderOptions &
       StepOptions<
         StepContext<C, Tx, Chunk> & {
           readonly output: Stored<NoInfer<T>> | undefined

@@ -74,7 +74,7 @@ export function on<E extends NamedOperation<Event>, C extends EventGroup = Event
   return { event, id, ...(options as Pick<EventSource, 'tenant' | 'shardBy'>) }
 }
 
-/** The schemas, the function and the limits of a workflow. `retry` applies to each step, and a limit to each time a run gets a slot. */
+/** The schemas, the function and the limits of a workflow. `retry` applies to each step. */
 export interface WorkflowOptions<
   C extends EventGroup,
   Tx,
@@ -84,7 +84,7 @@ export interface WorkflowOptions<
   O extends Schema,
   Db = undefined,
 >
-  extends QueueOptions, ClientOption<Db> {
+  extends Omit<QueueOptions, 'rate'>, ClientOption<Db> {
   /** Identifies the workflow in its service's database, such as `'checkout'`. */
   readonly name: string
   /**
@@ -183,7 +183,6 @@ const OPTIONS: readonly string[] = [
   'retry',
   'key',
   'concurrency',
-  'rate',
   'breaker',
   'retention',
   'version',
@@ -265,6 +264,11 @@ export function workflow(...args: unknown[]): Workflow {
   } = options
   const { storedName = name, version = 1, upcast = {} } = options
   const where = `workflow '${name}'`
+  if ('rate' in options)
+    throw invalidDeclaration(
+      where,
+      'a workflow has no `rate`. Declare a `quota`, and pass it as the `rate` of the steps that use it',
+    )
   assertKnownOptions(where, options, OPTIONS)
   const job: Job = {
     name: WORKFLOW_JOB_PREFIX + storedName,

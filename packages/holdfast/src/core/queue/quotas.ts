@@ -1,0 +1,113 @@
+/**
+ * Lets the steps of a running item count against quotas, which the claims of jobs count against too (ADR 0138).
+ *
+ * A step needs a permit to start. Its item asks for one, and if the quota is used up, it gives up its slot and becomes
+ * `ready` in a line of its own for that quota. The claims of that line count against the quota, so an item that
+ * comes from there brings its permit with it. A backlog therefore costs nothing until the quota has room.
+ *
+ * Invariants:
+ *   each-step-attempt-has-a-permit: Each attempt of a step with a quota was counted, less than a lease before it starts.
+ *   unused-permits-are-returned: A claim's permit that no step has used stops counting. Otherwise a backlog of runs that
+ *     have passed their deadlines would use up the quota, and new runs would pass theirs behind it.
+ *
+ * Rejected alternatives: a timer for each waiting run, which replays the whole backlog in each period; and booking a
+ * future start, which gives tenants no turns, and wastes the bookings of canceled runs.
+ */
+
+import { fnv1aString } from '../base/world/fnv.ts'
+import { isHeldSql } from '../db/bucket-fence.ts'
+import type { Database } from '../db/database.ts'
+import { queryByIndex } from '../db/planner-settings.ts'
+import { PRIORITY_MAX } from '../db/tables/work.ts'
+import type { Quota } from '../model/work-queue.ts'
+import type { ClaimedItem } from './kind.ts'
+import { type Limits, quotaScopeOf, rateScopeOf } from './limits.ts'
+import { selectOne } from './poll.ts'
+
+/**
+ * Returns the priority of an item that waits for a quota. It is below every other, and the index of ready items keeps
+ * each priority apart. It is stored, so it must never change.
+ */
+export function waitingPriorityOf({ quota }: Quota): number {
+  return -PRIORITY_MAX - 1 - (fnv1aString(quota) >>> 2)
+}
+
+/** Returns the line in which the items with a name wait for a quota. It mirrors `hf.job_line`. */
+export function quotaLineOf(name: string, quota: Quota): string {
+  return `${name} ${waitingPriorityOf(quota)}`
+}
+
+/** Returns the SQL that is true for a priority that stands for a quota. */
+export const isWaitingPrioritySql = (priority: string): string => `${priority} < -${PRIORITY_MAX}`
+
+/** Returns the SQL for the priority with which a run leaves the line of a quota, if it is in one. */
+export const leaveQuotaSql = (priority: string): string =>
+  `case when ${isWaitingPrioritySql(priority)} then 1 else ${priority} end`
+
+/** Returns the scopes in which one permit of an item is counted. */
+export function listPermitScopes(item: ClaimedItem, quota: Quota): readonly string[] {
+  const scope = quotaScopeOf(quota)
+  return [scope ?? [], rateScopeOf(item.name, scope, item)].flat()
+}
+
+/** Counts up to `wanted` starts of a running item. `confirmStarts` must follow. @throws HF_DB_* */
+export function takePermits(
+  database: Database,
+  table: string,
+  item: ClaimedItem,
+  request: {
+    readonly owner: string
+    readonly leaseMs: number
+    readonly limits: Limits
+    readonly perMs: number
+    readonly wanted: number
+  },
+): Promise<{ readonly granted: number; readonly waitMs: number }> {
+  const { owner, leaseMs, limits, perMs, wanted } = request
+  const { quota, starts, startsPerKey } = limits
+  return selectOne(
+    database,
+    `select granted, wait_ms as "waitMs"
+    from hf.${table}_take_permits($1::text, $2::float8, $3::text::json, $4::text, $5::int, $6::int)`,
+    owner,
+    leaseMs,
+    JSON.stringify({ quota, rate_max: starts, rate_max_per_key: startsPerKey, rate_per_ms: perMs }),
+    rateScopeOf(item.name, quota, item),
+    item.bucket,
+    wanted,
+  )
+}
+
+/** Takes back starts that `owner` has counted, one for each element of `scopes`. @throws HF_DB_* */
+export async function returnPermits(
+  database: Database,
+  table: string,
+  owner: string,
+  scopes: readonly string[],
+): Promise<void> {
+  // $1 is the owner, and $2 the scopes.
+  const text = `
+    -- The largest row of each scope, and how many of its starts remain.
+    with returned as materialized (
+      select distinct on (scope) ctid as address, count - cardinality(array_positions($2::text[], scope)) as remaining
+      from hf.${table}_start
+      where owner = $1
+        and scope = any($2::text[])
+        and ${isHeldSql()}
+      order by scope, count desc
+    ),
+    reduced as (
+      update hf.${table}_start
+      set count = remaining
+      from returned
+      where ctid = address
+        and remaining > 0
+    ),
+    removed as (
+      delete from hf.${table}_start
+      where ctid = any(array(select address from returned where remaining <= 0))
+    )
+    -- The keys that were held back may now have room.
+    select hf.${table}_wake_keys($2::text[])::text`
+  await queryByIndex(database, { text, params: [owner, scopes] })
+}

@@ -1,0 +1,70 @@
+/**
+ * The permits with which one attempt of a run starts the steps that have a quota. `core/queue/quotas.ts` has the
+ * protocol and its invariants.
+ *
+ * A plan says which permits it lacks. The run asks for them and plans again, and that plan uses them or loses them.
+ */
+
+import type { Quota } from '../model/work-queue.ts'
+import type { Permits, Slot } from '../queue/kind.ts'
+import type { Action } from './outcomes.ts'
+import { countUnder, type Next, type Plan } from './plan.ts'
+
+/** Call `settle` after each plan that was accepted, and when the attempt ends. */
+export class RunPermits {
+  /** By the name of the quota. */
+  readonly held: Map<string, Permits> = new Map()
+  /** For each quota that was used up, when it may have room again, by the database's clock. */
+  readonly #refusedUntilMs = new Map<string, number>()
+  readonly #take: Slot['takePermits']
+
+  constructor(claimed: Permits | undefined, take: Slot['takePermits']) {
+    if (claimed !== undefined) this.held.set(claimed.quota.quota, claimed)
+    this.#take = take
+  }
+
+  /** True if one of these attempts would start too long after it was counted. `nowMs` is a monotonic time. */
+  haveExpired(actions: readonly Action[], nowMs: number): boolean {
+    return [...this.held.values()].some(
+      ({ quota, untilMs }) => nowMs >= untilMs && countUnder(actions, quota) > 0,
+    )
+  }
+
+  /** Gives up all permits, of which these attempts have used some. */
+  settle(started: readonly Action[]): void {
+    for (const { quota, settle } of this.held.values()) settle(countUnder(started, quota))
+    this.held.clear()
+  }
+
+  /** Asks for the permits that a plan lacks, except those just refused. Returns false if there were none to ask for. */
+  async request(wanted: readonly Quota[], nowMs: () => number): Promise<boolean> {
+    const askedMs = nowMs()
+    const due = wanted.filter((each) => this.#untilMs(each) <= askedMs)
+    for (const [name, same] of Map.groupBy(due, ({ quota }) => quota)) {
+      // A group is never empty.
+      const response = await this.#take(same[0] as Quota, same.length)
+      if ('waitMs' in response) this.#refusedUntilMs.set(name, nowMs() + response.waitMs)
+      else {
+        this.#refusedUntilMs.delete(name)
+        this.held.set(name, response)
+      }
+    }
+    return due.length > 0
+  }
+
+  /** Returns what becomes of a run whose plan lacks permits. `sinceMs` is its place if it has to wait in a line. */
+  decideNext({ next, wanted }: Plan, sinceMs: number | undefined): Next {
+    const [first] = wanted.toSorted((one, other) => this.#untilMs(one) - this.#untilMs(other))
+    if (first === undefined || (next.kind !== 'suspend' && next.kind !== 'continue')) return next
+    const untilMs = this.#untilMs(first)
+    if (next.kind === 'continue' || untilMs === 0)
+      return { kind: 'continue', wakeAtMs: Math.min(next.wakeAtMs, untilMs) }
+    // No timer runs in a line, so a run whose timer comes first waits for that instead.
+    return next.wakeAtMs <= untilMs ? next : { kind: 'queue', quota: first, sinceMs }
+  }
+
+  /** Returns 0 for a quota that has not refused the run. */
+  #untilMs({ quota }: Quota): number {
+    return this.#refusedUntilMs.get(quota) ?? 0
+  }
+}

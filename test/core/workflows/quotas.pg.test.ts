@@ -1,0 +1,259 @@
+/**
+ * Jobs and steps share a quota (`core/queue/quotas.ts`).
+ */
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { job, type Quota, quota, workflow, type WorkflowSteps } from 'holdfast'
+import { z } from 'zod'
+import { assertCovered, range } from '../../conformance/work-queue/rig.ts'
+import { byLevel } from '../../support/level.ts'
+import { openQuotaRig } from './quota-rig.ts'
+
+type Rig = Awaited<ReturnType<typeof openQuotaRig>>
+
+const SECOND = 1_000
+const MINUTE = 60 * SECOND
+
+const byId = { input: z.string(), id: (id: string) => id }
+const onePerMinute = quota({ name: 'provider', max: 1, per: '1m' })
+
+/** A workflow with one step, which calls the provider. */
+const declareCaller = (rig: Rig, rate: Quota, options: { readonly deadline?: '90s' } = {}) =>
+  workflow({
+    name: 'ask',
+    ...byId,
+    ...options,
+    run: (w, id) => w.step('call', () => rig.call(id), { rate }),
+  })
+
+async function startAll(rig: Rig, declared: ReturnType<typeof declareCaller>, ids: string) {
+  for (const id of ids.split(' ')) {
+    await rig.workflows.start(declared, id)
+    await rig.time.notify()
+  }
+}
+
+test('20 workers and three names stay within a quota, use 90% of it, and take turns', async () => {
+  await using rig = await openQuotaRig()
+  const [max, periodMs, periods] = [10, 2 * SECOND, byLevel({ push: 9, full: 60 })]
+  const rate = quota({ name: 'provider', max, per: '2s' })
+  const jobs = ['mail', 'sms'].map((name) => job({ name, rate, run: () => rig.call(name) }))
+  const ask = declareCaller(rig, rate)
+  for (const _ of range(20)) await rig.addWorker({ jobs, workflows: [ask] })
+  for (const n of range(max * periods)) {
+    for (const each of jobs) await rig.jobs.enqueue(each, n)
+    await rig.workflows.start(ask, `ask${n}`)
+  }
+  await rig.time.notify()
+  await rig.time.advanceUntil(() => rig.time.nowMs >= periods * periodMs)
+
+  assert.equal(rig.peak(periodMs), max)
+  assert.ok(rig.calls.length >= 0.9 * max * periods, `${rig.calls.length} calls`)
+  for (const name of ['mail', 'sms', 'ask'])
+    assert.ok(
+      rig.labels().some((label, index) => index >= max && label.startsWith(name)),
+      `'${name}' has had no turn`,
+    )
+  await assertCovered(rig.db, 'job')
+})
+
+test('a job and a step of one tenant share its part, and hold back no other tenant', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', maxPerKey: 2, per: '1m' })
+  const mail = job({ name: 'mail', rate, run: ({ tenant }) => rig.call(`${tenant} mail`) })
+  const ask = declareCaller(rig, rate)
+  await rig.addWorker({ jobs: [mail], workflows: [ask] })
+  await rig.jobs.enqueue(mail, 0, { tenant: 'a' })
+  await rig.time.notify()
+  for (const id of ['a 1', 'a 2', 'a 3', 'b 1']) {
+    await rig.workflows.start(ask, id, { tenant: id.slice(0, 1) })
+    await rig.time.notify()
+  }
+  assert.deepEqual(rig.labels(), ['a mail', 'a 1', 'b 1'])
+
+  await rig.time.advanceUntil(() => rig.calls.length === 5)
+  assert.equal(rig.peak(MINUTE, 'a'), 2)
+})
+
+test('a run waits without a slot, an attempt or a replay, and keeps its place after a deploy', async () => {
+  await using rig = await openQuotaRig()
+  let executions = 0
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    concurrency: 1,
+    retry: { maxAttempts: 1 },
+    async run(w, id) {
+      executions += 1
+      if (id === 'free') return w.step('other', () => rig.call(id))
+      return w.step('call', ({ attempt }) => rig.call(`${id}${attempt}`), { rate: onePerMinute })
+    },
+  })
+  const old = await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a b c d free')
+  await rig.time.advance(10 * SECOND, 5)
+  assert.deepEqual([rig.labels(), executions], [['a1', 'free'], 5])
+
+  old.isFrozen = true
+  await rig.addWorker({ workflows: [ask] })
+  for (const count of [3, 4, 5]) await rig.time.advanceUntil(() => rig.calls.length === count)
+  assert.deepEqual(rig.labels(), ['a1', 'free', 'b1', 'c1', 'd1'])
+  assert.equal(rig.peak(MINUTE - SECOND), 2)
+})
+
+test('the runs that come from the line of a quota share the slots of their workflow', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 2, per: '5s' })
+  const running = { now: 0, peak: 0 }
+  const work = async (): Promise<void> => {
+    running.peak = Math.max(running.peak, (running.now += 1))
+    await rig.time.sleep(SECOND)
+    running.now -= 1
+    rig.call('')
+  }
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    concurrency: 1,
+    run: (w, id) => w.step('call', work, id.startsWith('free') ? {} : { rate }),
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a b c d e f free1 free2 free3 free4 free5 free6 free7 free8')
+  await rig.time.advanceUntil(() => rig.calls.length === 14)
+  assert.equal(running.peak, 1)
+})
+
+test('each retry and each compensation counts, and two quotas do not block each other', async () => {
+  await using rig = await openQuotaRig()
+  const other = quota({ name: 'other', max: 1, per: '10s' })
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      if (id !== 'a') return w.step('other', () => rig.call(`other ${id}`), { rate: other })
+      const work = ({ attempt }: { readonly attempt: number }): void => {
+        rig.call(`a${attempt}`)
+        if (attempt === 1) throw new Error('The provider is down.')
+      }
+      await w.step('call', work, { rate: onePerMinute, compensate: () => rig.call('a undo') })
+      return w.abort('unwanted')
+    },
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a b c')
+  for (const count of [4, 5]) await rig.time.advanceUntil(() => rig.calls.length === count)
+
+  assert.deepEqual(rig.labels(), ['a1', 'other b', 'other c', 'a2', 'a undo'])
+  assert.equal(rig.peak(MINUTE, 'a'), 1)
+})
+
+const INTERRUPTIONS = {
+  'a cancellation': (rig: Rig, ask: ReturnType<typeof declareRacer>) =>
+    rig.workflows.cancel(ask, 'b'),
+  'an event': (rig: Rig, ask: ReturnType<typeof declareRacer>) =>
+    rig.workflows.send(ask, 'b', 'stop', null),
+}
+
+const declareRacer = (rig: Rig, timeout: '5s' | '1d') =>
+  workflow({
+    name: 'ask',
+    ...byId,
+    events: { stop: z.null() },
+    async run(w, id) {
+      const call = w.step('call', () => rig.call(id), { rate: onePerMinute })
+      await Promise.race([call, w.wait('stop', 'stop', { timeout })])
+    },
+  })
+
+for (const [name, interrupt] of Object.entries(INTERRUPTIONS))
+  test(`${name} reaches a waiting run before its turn`, async () => {
+    await using rig = await openQuotaRig()
+    const ask = declareRacer(rig, '1d')
+    await rig.addWorker({ workflows: [ask] })
+    await startAll(rig, ask, 'a b')
+    await interrupt(rig, ask)
+    await rig.time.notify()
+
+    assert.notEqual((await rig.workflows.get(ask, 'b'))?.endedAt, undefined)
+    assert.deepEqual(rig.labels(), ['a'])
+  })
+
+test('a timer fires in time if it is due before the quota has room', async () => {
+  await using rig = await openQuotaRig()
+  const ask = declareRacer(rig, '5s')
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a b')
+  await rig.time.advance(SECOND, 7)
+
+  assert.equal((await rig.workflows.get(ask, 'b'))?.status, 'completed')
+})
+
+test('unused-permits-are-returned: runs that have passed their deadlines use none of the quota', async () => {
+  await using rig = await openQuotaRig()
+  const ask = declareCaller(rig, onePerMinute, { deadline: '90s' })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a b c d e')
+  await rig.time.advanceUntil(() => rig.time.nowMs >= 100 * SECOND)
+  await startAll(rig, ask, 'late')
+  await rig.time.advanceUntil(() => rig.time.nowMs >= 130 * SECOND)
+
+  assert.deepEqual(rig.labels(), ['a', 'b', 'late'])
+})
+
+test('each-step-attempt-has-a-permit: a permit that is older than a lease starts nothing', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 1, per: '10s' })
+  const ask = declareCaller(rig, rate)
+  const mail = job({ name: 'mail', rate, run: () => rig.call('mail') })
+  const worker = await rig.addWorker({ jobs: [mail], workflows: [ask] })
+  let isDelayed = false
+  worker.intercept = async (text, send) => {
+    const result = await send()
+    if (isDelayed || !text.includes('take_permits')) return result
+    isDelayed = true
+    await rig.time.sleep(28 * SECOND)
+    return result
+  }
+  await startAll(rig, ask, 'a')
+  await rig.jobs.enqueue(mail, 0)
+  await rig.time.advanceUntil(() => rig.calls.length === 2)
+
+  assert.equal(rig.peak(10 * SECOND), 1)
+})
+
+test('a run that has crashed in a later step does not wait for the quota again', async () => {
+  await using rig = await openQuotaRig()
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      await w.step('call', () => rig.call(id), { rate: onePerMinute })
+      await w.step('tool', async ({ attempt }) => {
+        if (id === 'b' && attempt === 1) await new Promise(() => {})
+      })
+    },
+  })
+  const first = await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a b c')
+  await rig.time.advanceUntil(() => rig.calls.length === 2)
+  first.isFrozen = true
+  await rig.addWorker({ workflows: [ask] })
+  await rig.time.advance(SECOND, 30)
+
+  assert.equal((await rig.workflows.get(ask, 'b'))?.status, 'completed')
+  const { rows } = await rig.db.query(`select from hf.job where run_id = 'c' and status = 'ready'`)
+  assert.deepEqual([rig.labels(), rows.length], [['a', 'b'], 1])
+})
+
+test('a step refuses a rate that is not a quota', async () => {
+  await using rig = await openQuotaRig()
+  const options: object = { rate: { max: 1, per: '1m' } }
+  const run = (w: Pick<WorkflowSteps, 'step'>) => w.step('call', () => rig.call(''), options)
+  const ask = workflow({ name: 'ask', ...byId, run })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a')
+
+  const { rows } = await rig.db.query('select error from hf.job')
+  assert.match(String(rows[0]?.['error']), /must be a result of `quota/)
+})
