@@ -74,6 +74,7 @@ export {
 } from './core/model/subscription.ts'
 export { unchecked, type Unchecked } from './core/model/unchecked.ts'
 export type { Quota } from './core/model/work-queue.ts'
+export type { WatchEvent } from './core/model/watch.ts'
 export { StepFailed } from './core/model/workflows/step-failed.ts'
 export type {
   CancelWorkflowResult,
@@ -103,4 +104,5 @@ export type {
   SpanListener,
 } from './core/telemetry/span.ts'
 export type { Emitted, OnceResult } from './core/transaction/external-transaction.ts'
+export { toServerSentEvents } from './core/watch/server-sent-events.ts'
 export { type RunningWorker, startWorker, type WorkerOptions } from './core/worker/start-worker.ts'

@@ -6,23 +6,29 @@ import type { Executor } from '../db/connection.ts'
 import { Producer } from '../db/producer.ts'
 import type { StoredValues } from '../runtime/background/stored-values.ts'
 import type { CallerStore, StoreTransaction, WithStore } from '../jobs/store.ts'
-import { createJobWait } from '../jobs/client.ts'
-import { EndWatcher, type WaitContext } from '../jobs/waits.ts'
+import { createJobReader, createJobWait } from '../jobs/client.ts'
+import { EndWatcher, type RowKey, type WaitContext } from '../jobs/waits.ts'
 import { jobValues } from '../jobs/values.ts'
 import { JOBS_CHANNEL } from '../jobs/engine.ts'
 import { listDeclarations } from '../jobs/filter.ts'
 import { overrideWork } from '../jobs/overrides.ts'
-import { createWorkflowWait, jobsOf } from '../workflows/verbs.ts'
+import { createWorkflowReader, createWorkflowWait, jobsOf, toKey } from '../workflows/verbs.ts'
 import { workflowValues } from '../workflows/values.ts'
 import type { AnyPrincipal } from '../model/principal.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { JobClient } from '../model/jobs/job-client.ts'
-import type { OverrideOptions, WorkOverride } from '../model/jobs/work-filter.ts'
+import type { OverrideOptions, TenantOption, WorkOverride } from '../model/jobs/work-filter.ts'
 import { WORKER } from '../model/worker-name.ts'
 import type { WorkflowClient } from '../model/workflows/workflow-client.ts'
 import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
 import { type Backend, CLIENT_WORLD, type Run, type Subject } from './client-backend.ts'
 import type { Application } from '../runtime/work.ts'
+import { AsyncResource } from 'node:async_hooks'
+import type { Workflow } from '../model/workflows/workflow.ts'
+import { toWatch, Watches } from './watches.ts'
+import { queryByIndexIn } from '../db/planner-settings.ts'
+import type { FoundRow } from '../watch/watcher.ts'
+import type { WatchOptions } from '../model/watch.ts'
 
 /** Runs after a read, so that it reports no job as completed before the job's writes are visible. */
 export type AwaitCommits = (subject: Subject) => Promise<void> | undefined
@@ -118,13 +124,31 @@ export function openStores(
 
 /** Creates the members that a transaction does not have. */
 export function createOwnVerbs(
-  { application, awaitCommits, onOverride, waits }: Backend,
+  { application, awaitCommits, onOverride, transact, waits }: Backend,
   run: Run,
 ): {
-  readonly jobs: Pick<JobClient, 'wait' | 'override'>
-  readonly workflows: Pick<WorkflowClient, 'wait' | 'override'>
+  readonly jobs: Pick<JobClient, 'wait' | 'watch' | 'override'>
+  readonly workflows: Pick<WorkflowClient, 'wait' | 'watch' | 'override'>
 } {
   const watchers = new Map<string | undefined, EndWatcher>()
+  const watchesByService = new Map<string, Watches>()
+  const createWatches = AsyncResource.bind((subject: Subject): Watches => {
+    const world = waits?.world ?? { clock: nodeClock, timers: nodeTimers }
+    return new Watches(world, async (statement) => {
+      const { rows } = await transact(subject, (tx) =>
+        queryByIndexIn<FoundRow>(producerOf(tx, subject), statement),
+      )
+      if (rows.length > 0) await awaitCommits?.(subject)
+      return rows
+    })
+  })
+  const watchesOf = (job: Job, values: StoredValues): Watches => {
+    const subject = subjectOf(application, [job], values)
+    const key = `${subject.service} ${values === jobValues}`
+    const watches = watchesByService.get(key) ?? createWatches(subject)
+    watchesByService.set(key, watches)
+    return watches
+  }
   const build = (values: StoredValues, toJobs: (given: unknown) => readonly Job[]) => {
     const [toChange, toRead] = openStores(application, run, values, (subject) =>
       awaitCommits?.(subject),
@@ -159,8 +183,43 @@ export function createOwnVerbs(
   }
   const jobs = build(jobValues, (given) => listDeclarations(given, jobValues))
   const runs = build(workflowValues, jobsOf)
-  return {
-    jobs: { wait: createJobWait(jobs.toRead, jobs.contextOf), override: jobs.override },
-    workflows: { wait: createWorkflowWait(runs.toRead, runs.contextOf), override: runs.override },
+  const watchJob = (reference: unknown, id: string, options: WatchOptions = {}) => {
+    // `get` rejects anything else.
+    const job = reference as Job
+    const found = createJobReader(jobs.toRead)
+      .get(job, id, tenantOf(options))
+      .then((each): RowKey | undefined => each && [each.name, each.tenant ?? '', each.id])
+    return toWatch(found, options, (key, ended) =>
+      watchesOf(job, jobValues).readJob(job, key, ended),
+    )
   }
+  const watchRun = (reference: unknown, id: string, options: WatchOptions = {}) => {
+    // `get` rejects anything else.
+    const workflow = reference as Workflow
+    const found = createWorkflowReader(runs.toRead)
+      .get(workflow, id, tenantOf(options))
+      .then((each) => each && toKey(workflow.job.name, each.tenant ?? '', id))
+    const run = { output: workflow.output, after: options.after }
+    return toWatch(found, options, (key, ended) =>
+      watchesOf(workflow.job, workflowValues).readRun(run, key, ended),
+    )
+  }
+  return {
+    jobs: {
+      wait: createJobWait(jobs.toRead, jobs.contextOf),
+      // The declaration determines the types of the events.
+      watch: watchJob as JobClient['watch'],
+      override: jobs.override,
+    },
+    workflows: {
+      wait: createWorkflowWait(runs.toRead, runs.contextOf),
+      watch: watchRun as WorkflowClient['watch'],
+      override: runs.override,
+    },
+  }
+}
+
+/** Leaves the other options in, so that `get` rejects those that it does not know. */
+function tenantOf({ after: _after, signal: _signal, ...rest }: WatchOptions): TenantOption {
+  return rest
 }

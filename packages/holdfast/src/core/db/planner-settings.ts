@@ -15,7 +15,7 @@
  * would also apply to the caller's later statements and to its commit.
  */
 import type { Rows } from '../model/executor.ts'
-import type { Statement } from './connection.ts'
+import type { Executor, Statement } from './connection.ts'
 import type { Database, StatementOptions } from './database.ts'
 
 /**
@@ -68,6 +68,15 @@ export async function queryByIndex<Row>(
   const [, result] = await target.queryAll([INDEX_SETTINGS, statement])
   // The caller wrote the statement and specifies its row type.
   return result as Rows<Row>
+}
+
+/** Like `queryByIndex`, in a transaction that Holdfast has opened for this statement alone. */
+export async function queryByIndexIn<Row>(
+  transaction: Executor,
+  { text, params }: Statement,
+): Promise<Rows<Row>> {
+  await transaction.query(INDEX_SETTINGS.text)
+  return transaction.query(text, params)
 }
 
 /** Like `queryByIndex`, for several statements in one round trip. Without `options`, they are one transaction. */

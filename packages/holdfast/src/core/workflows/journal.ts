@@ -23,6 +23,7 @@ import {
   TRANSITIONS,
   wasUndone,
 } from './states.ts'
+import type { FanOutSummary } from './fan-out-progress.ts'
 
 /** The name of the entry for `onCompensated`. */
 export const ON_COMPENSATED = '(onCompensated)'
@@ -40,6 +41,7 @@ export interface Header {
   readonly received?: ReceivedRecord | undefined
   /** The names of the first few steps in progress. */
   readonly steps?: readonly string[] | undefined
+  readonly fanOuts?: readonly FanOutSummary[] | undefined
   /** The number of failed attempts. It is kept here so that a list of runs does not read their archived entries. */
   readonly failures?: number | undefined
   readonly lastFailedAtMs?: number | undefined

@@ -58,6 +58,7 @@ import {
 } from './states.ts'
 import { stepKeysOf } from './tree.ts'
 import { describeProblem, encodeInput, encodeResult, workflowValues } from './values.ts'
+import { summarizeFanOuts } from './fan-out-progress.ts'
 
 const STEPS_LISTED = 10
 const CYCLE_MS_MIN = 1_000
@@ -189,8 +190,8 @@ class Planner {
   }
 
   /**
-   * Lists the steps in progress in the journal's header. The list is only for display, so it does not mark
-   * the journal as changed, and is saved with the next real change.
+   * Lists the steps in progress and the fan-outs in the journal's header. That is only for display, so it does not
+   * mark the journal as changed, and is saved with the next real change.
    */
   #noteSteps(): void {
     const journal = this.#journal
@@ -199,6 +200,7 @@ class Planner {
     const open = this.#isFailed ? [] : this.#open
     journal.setHeader({
       steps: [...undoing, ...open].slice(0, STEPS_LISTED).map(({ name }) => name),
+      fanOuts: summarizeFanOuts(entries, this.replay.requests),
     })
     journal.isChanged = isChanged
   }

@@ -13,6 +13,7 @@ import { passReceiptsOn, RECEIPTS_SQL } from '../jobs/receipts.ts'
 import { IS_EXPIRED, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
 import type { Checkpoint } from './stored-journal.ts'
 import { decodeResult } from './values.ts'
+import { RUN_PROGRESS_SQL } from './fan-out-progress.ts'
 
 const { unfinished, finished } = STORED_STATUSES
 
@@ -65,7 +66,8 @@ export const RUNS_FOR_OPERATORS: WorkKind = {
 }
 
 /** The columns of a `RunRow`. */
-export const RUN_COLUMNS: string = `name, tenant, run_id as id, ${STATUS_SQL} as status, key, version, progress,
+export const RUN_COLUMNS: string = `name, tenant, run_id as id, ${STATUS_SQL} as status, key, version,
+  ${RUN_PROGRESS_SQL} as progress,
   context->'principal'->>'id' as "startedBy",
   ${epochMs('enqueued_at')} as "createdAtMs",
   ${epochMs(ENDED_AT_SQL)} as "endedAtMs",

@@ -177,7 +177,8 @@ export function createWorkflowWriter(
   }
 }
 
-function toKey(name: string, tenant: string, id: string): RowKey {
+/** Returns the primary key of a run's row. `name` is the stored one. */
+export function toKey(name: string, tenant: string, id: string): RowKey {
   return [name, tenant, deriveKey(name, qualifyId(tenant || undefined, id))]
 }
 

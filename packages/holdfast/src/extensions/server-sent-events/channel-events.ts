@@ -8,8 +8,10 @@ import { OPTIMIZATION_FENCE } from '../../core/db/planner-hints.ts'
 import type { EventStreamRequest } from '../../services/context/event-stream.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import { RETENTION_MS } from './tables.ts'
-import { EVENT_BYTES_MAX, formatRetry, HEARTBEAT } from './values.ts'
-import type { Lookup, Watcher } from './watcher.ts'
+import { EVENT_BYTES_MAX, toWaitOptions } from './values.ts'
+import { formatRetry } from '../../core/watch/server-sent-events.ts'
+import type { Lookup, Watcher } from '../../core/watch/watcher.ts'
+import { UNASSIGNED_BUCKET } from '../../core/db/tables/buckets.ts'
 
 /** The position in a channel that has no events. Any other position is the ID of an event. */
 const EMPTY = '0'
@@ -49,24 +51,26 @@ export async function* channelEvents(
   context: ServiceContext,
   watcher: Watcher<Page>,
   id: string,
-  { lastEventId = '', ended }: EventStreamRequest,
-): AsyncGenerator<Uint8Array> {
+  request: EventStreamRequest,
+): AsyncGenerator<string> {
+  const { lastEventId = '' } = request
+  const { bucket = UNASSIGNED_BUCKET, world } = context
+  const options = { ...toWaitOptions(request), isLikely: true }
   const emptyPrefix = `empty.${id.slice(0, 8)}.${context.bucket ?? ''}.`
   const nowMs = (): number => Math.floor(context.world.clock.wallMs())
   let seen = parsePosition(lastEventId, emptyPrefix, nowMs())
   // The ID is repeated because some clients forget it after a block that has none.
-  if (seen !== UNKNOWN) yield Buffer.from(`${formatRetry(context)}id: ${lastEventId}\n\n`)
-  for (let isLikely = true; !ended.aborted;) {
-    const page: Page | undefined = await watcher.wait(context, { id, seen }, ended, { isLikely })
-    const events = page === undefined ? [] : eventsAfter(seen, page)
-    isLikely = page !== undefined
-    seen = events.at(-1)?.id ?? page?.newest ?? seen
-    if (page === undefined) yield Buffer.from(HEARTBEAT)
-    else if (events.length === 0) {
+  if (seen !== UNKNOWN) yield `${formatRetry(world.random)}id: ${lastEventId}\n\n`
+  for (;;) {
+    const page = await watcher.wait({ id, bucket, seen }, options)
+    if (page === undefined) return
+    const events = eventsAfter(seen, page)
+    seen = events.at(-1)?.id ?? page.newest
+    if (events.length === 0) {
       const eventId = seen === EMPTY ? emptyPrefix + nowMs() : seen
-      yield Buffer.from(`${formatRetry(context)}event: reload\nid: ${eventId}\ndata: {}\n\n`)
+      yield `${formatRetry(world.random)}event: reload\nid: ${eventId}\ndata: {}\n\n`
     }
-    for (const event of events) yield Buffer.from(`id: ${event.id}\ndata: ${event.data}\n\n`)
+    for (const event of events) yield `id: ${event.id}\ndata: ${event.data}\n\n`
   }
 }
 

@@ -3,25 +3,36 @@
  */
 import { BackgroundLoop } from '../../core/runtime/background/background-loop.ts'
 import { combineWorkers } from '../../core/runtime/background/background-worker.ts'
-import type { EventRoute } from '../../services/context/event-stream.ts'
+import type { EventRoute, EventStreamRequest } from '../../services/context/event-stream.ts'
 import { runsBackground } from '../../services/context/role.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { ServiceExtension } from '../../services/host/service-extension.ts'
 import type { Service } from '../../services/model/service.ts'
 import { CHANNEL_LOOKUP, channelEvents, type Page } from './channel-events.ts'
-import { JOB_LOOKUP, jobEvents, type JobState } from './job-events.ts'
+import { JOB_LOOKUP, type JobState } from '../../core/watch/job-changes.ts'
+import { jobEvents } from './job-events.ts'
 import { openPushScope } from './push.ts'
 import { purge, PUSH_MIGRATIONS } from './tables.ts'
 import { channelId } from './values.ts'
-import { Watcher } from './watcher.ts'
-import { type OutputPage, storeWatch, WORKFLOW_LOOKUP, workflowEvents } from './workflow-events.ts'
+import {
+  type FoundRow,
+  STEP_MS_MIN,
+  type WatchedDatabase,
+  Watcher,
+} from '../../core/watch/watcher.ts'
+import { storeWatch, workflowEvents } from './workflow-events.ts'
+import { RUN_LOOKUP, type RunPage } from '../../core/watch/run-changes.ts'
+import { withHeartbeats } from '../../core/watch/server-sent-events.ts'
+import { queryByIndex } from '../../core/db/planner-settings.ts'
+import { whenVisible } from '../../core/db/distribution.ts'
 
 const PURGE_INTERVAL_MS = 600_000
+const IDLE_MS = 3_600_000
 
 /** The shards of a service share their watchers, so that a wait follows its bucket. */
 const watchers = new WeakMap<
   object,
-  { channels: Watcher<Page>; jobs: Watcher<JobState>; runs: Watcher<OutputPage> }
+  { channels: Watcher<Page>; jobs: Watcher<JobState>; runs: Watcher<RunPage> }
 >()
 
 /** Server-sent events. */
@@ -36,33 +47,34 @@ export const serverSentEventsExtension: ServiceExtension = {
     const { channels, jobs, runs } = watchers.get(host.shards ?? host) ?? {
       channels: new Watcher<Page>(CHANNEL_LOOKUP),
       jobs: new Watcher<JobState>(JOB_LOOKUP),
-      runs: new Watcher<OutputPage>(WORKFLOW_LOOKUP),
+      runs: new Watcher<RunPage>(RUN_LOOKUP),
     }
     watchers.set(host.shards ?? host, { channels, jobs, runs })
     const queries = routes.filter(({ kind }) => kind === 'query')
     const hasOutput = host.service.workflows.some(({ output }) => output !== undefined)
+    const openTexts = (context: ServiceContext, request: EventStreamRequest) => {
+      const { route, selection } = request
+      if ('workflow' in selection) return workflowEvents(context, runs, selection, request)
+      if ('job' in selection) return jobEvents(context, jobs, selection, request)
+      return channelEvents(context, channels, channelId(context, route, selection.channel), request)
+    }
     return {
       hooks: {
         openWriteScope: (context, { tx }) =>
           openPushScope(context, tx, queries, (ids) => channels.notify(ids)),
         ...(hasOutput && { onRunOutput: (id) => runs.notify([id]) }),
         storeEventStream: storeWatch,
-        openEventStream(context, request) {
-          const { route, selection } = request
-          if ('workflow' in selection) return workflowEvents(context, runs, selection, request)
-          return 'job' in selection
-            ? jobEvents(context, jobs, selection, request)
-            : channelEvents(
-                context,
-                channels,
-                channelId(context, route, selection.channel),
-                request,
-              )
+        async *openEventStream(context, request) {
+          for await (const text of withHeartbeats(
+            openTexts(context, request),
+            context.world.timers,
+          ))
+            yield Buffer.from(text)
         },
       },
       createLoop() {
-        const loops = [channels.createLoop(host), jobs.createLoop(host)]
-        if (hasOutput) loops.push(runs.createLoop(host))
+        const loops = [createWatchLoop(host, channels), createWatchLoop(host, jobs)]
+        if (hasOutput) loops.push(createWatchLoop(host, runs))
         if (runsBackground(host.role)) loops.push(createPurgeLoop(host))
         return { ...combineWorkers(loops), startsInEveryRole: true }
       },
@@ -74,6 +86,34 @@ function eventRoutesOf({ contract }: Service): readonly (EventRoute & { readonly
   return Object.values(contract['~contract'].operations).flatMap((each) =>
     each.kind !== 'event' && each.streaming?.kind === 'events' ? each : [],
   )
+}
+
+/** Creates the loop that polls one database. */
+function createWatchLoop<Result>(
+  context: ServiceContext,
+  watcher: Watcher<Result>,
+): BackgroundLoop {
+  const { database, shards, shard, world } = context
+  const watched: WatchedDatabase = {
+    clock: world.clock,
+    async query(statement) {
+      const read = queryByIndex<FoundRow>(database, statement)
+      return (await whenVisible(database, read, ({ rows }) => rows.length > 0)).rows
+    },
+    hasBucket: (bucket) => (shards?.routeOf(bucket) ?? shard) === shard,
+    onMisrouted: () => void shards?.refresh(),
+  }
+  const step = watcher.createStep(watched, () => loop.wake())
+  const loop: BackgroundLoop = new BackgroundLoop(context, {
+    name: 'server-sent events',
+    async step() {
+      const delayMs = await step()
+      if (delayMs === 0) return 0
+      await loop.pause(STEP_MS_MIN)
+      return watcher.isIdle ? IDLE_MS : Math.max(1, delayMs - STEP_MS_MIN)
+    },
+  })
+  return loop
 }
 
 function createPurgeLoop(context: ServiceContext): BackgroundLoop {

@@ -3,24 +3,16 @@
  */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import { randomInteger } from '../../core/base/world/random.ts'
-import type { EventRoute } from '../../services/context/event-stream.ts'
+import type { EventRoute, EventStreamRequest } from '../../services/context/event-stream.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { Channel } from '../../calls/model/streamed-output.ts'
 import { describeIssues } from '../../core/model/schema.ts'
 import { parsedAsData, serialize } from '../../core/model/serialization/serialize.ts'
-import { currentPrincipal } from '../../core/telemetry/context.ts'
+import { accountNameOf, currentPrincipal } from '../../core/telemetry/context.ts'
+import type { WaitRequest } from '../../core/watch/watcher.ts'
 
 /** The largest event, as JSON. */
 export const EVENT_BYTES_MAX = 16_384
-
-/** A comment, which keeps proxies from closing an idle connection. */
-export const HEARTBEAT = ':\n\n'
-
-/** Tells a client when to reconnect. The delays differ, because a shutdown ends all connections at once. */
-export function formatRetry({ world }: ServiceContext): string {
-  return `retry: ${100 + randomInteger(world.random, 900)}\n`
-}
 
 /**
  * Returns the ID of the current tenant's channel.
@@ -85,4 +77,9 @@ export function invalidUse({ name }: EventRoute, problem: string): HoldfastError
 /** Sends the receipts of a job or a run as a comment, which only generated clients read. */
 export function formatReceipts(receipts: string | null | undefined): string {
   return receipts ? `: receipts ${receipts}\n` : ''
+}
+
+/** Returns how a connection waits. */
+export function toWaitOptions({ ended }: EventStreamRequest): Omit<WaitRequest, 'isLikely'> {
+  return { ended, account: accountNameOf(currentPrincipal()) }
 }

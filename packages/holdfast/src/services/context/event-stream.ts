@@ -11,9 +11,6 @@ export interface EventRoute {
   readonly output: Schema
 }
 
-/** The ID of the event after which a stream has no more. */
-export const FINAL_EVENT_ID = 'end'
-
 /** An authorized connection to an `EventRoute`. */
 export interface EventStreamRequest {
   readonly route: EventRoute

@@ -16,6 +16,7 @@ import type {
   WorkOverride,
   WorkPage,
 } from './work-filter.ts'
+import type { WatchEvent, WatchOptions } from '../watch.ts'
 
 /** Identifies a declared job and carries the types of its input and its result. */
 export interface JobReference<Input = never, Result = unknown> {
@@ -229,6 +230,15 @@ export interface JobChange<Options = never> {
 
 /** The `jobs` of a client that has no transaction. Each call commits by itself. */
 export interface JobClient extends JobWriter, JobWaiter {
+  /**
+   * Reports the status and the progress of a job, and then its end, in any process. Check who may see the job first.
+   * `workflows.watch` describes the cost and the errors.
+   */
+  watch<Result>(
+    job: JobReference<never, Result>,
+    id: string,
+    options?: WatchOptions,
+  ): AsyncIterable<WatchEvent<JobStatus, Result, never>>
   /**
    * Pauses, resumes or limits a job, without an expiry. `{ pause: false }` keeps the limits, and `null` clears both the pause
    * and the limits. Workers obey within about 3 seconds, and running jobs continue. Each tenant can have its own pause

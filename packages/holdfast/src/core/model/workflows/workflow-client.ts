@@ -19,6 +19,7 @@ import type {
   WorkOverride,
   WorkPage,
 } from '../jobs/work-filter.ts'
+import type { WatchEvent, WatchOptions } from '../watch.ts'
 
 /** Identifies a declared workflow, and carries the types of its input, result, events and output. */
 export interface WorkflowReference<
@@ -103,7 +104,7 @@ export interface WorkflowSnapshot<Result, Input = unknown> {
   readonly failures: number
   /** When the latest of the `failures` ended. */
   readonly lastFailedAt: Date | undefined
-  /** What the run has last passed to `progress`. */
+  /** What the run has last passed to `progress`. If it never has, the ended items of its `fanOut`. */
   readonly progress: JobProgress | undefined
   /** What the function has returned, if the status is `completed`. */
   readonly result: Result | undefined
@@ -184,6 +185,25 @@ export interface WorkflowChange<Options = never> {
 
 /** The `workflows` of a client that has no transaction. Each call commits by itself. */
 export interface WorkflowClient extends WorkflowWriter, WorkflowWaiter {
+  /**
+   * Reports the output, the status and the progress of a run, and then its end, in any process. Check who may see the
+   * run first. The output since the last `reset` is always the beginning of what the run has stored.
+   *
+   * A watch holds no connection. All watches of a client share one poll, about five times a second, and each reads
+   * ahead by at most 32 KiB of output. Once it has begun, it waits while the database is unreachable.
+   *
+   * @throws the errors of `get`, and HF_DRAINING after the client has been closed (effect none)
+   * @example
+   * for await (const event of workflows.watch(answer, id)) {
+   *   if (event.type === 'reset') text = ''
+   *   if (event.type === 'output') text += event.value
+   * }
+   */
+  watch<Result, Chunk>(
+    workflow: WorkflowReference<never, Result, unknown, Chunk>,
+    id: string,
+    options?: WatchOptions,
+  ): AsyncIterable<WatchEvent<WorkflowStatus, Result, Chunk>>
   /** Like `jobs.override`. Steps in progress finish. The runs then wait, but their deadlines keep running. */
   override(
     workflow: WorkflowReference,

@@ -7,7 +7,7 @@
 import { assert } from '../../../core/base/errors/assert.ts'
 import type { TimedSignal } from '../../../core/base/world/wait.ts'
 import type { Transaction } from '../../../core/db/database.ts'
-import { FINAL_EVENT_ID } from '../../context/event-stream.ts'
+import { END_POSITION } from '../../../core/model/watch.ts'
 import type { ServiceContext } from '../../context/service-context.ts'
 import type { EventSelection } from '../../../calls/model/streamed-output.ts'
 import { Unverified } from '../../model/authenticator.ts'
@@ -49,7 +49,7 @@ export async function sendEventStream(
     )
   if (incoming.request.method === 'HEAD') return empty
   // This status stops a browser from reconnecting.
-  if (lastEventId === FINAL_EVENT_ID) return { ...empty, status: 204 }
+  if (lastEventId === END_POSITION) return { ...empty, status: 204 }
   const selection: EventSelection = Object(incoming.streamed)
   const open = (ended: TimedSignal): AsyncIterator<Uint8Array> => {
     const request = { route: operationOf(incoming), selection, lastEventId, ended }
