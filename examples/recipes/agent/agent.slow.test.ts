@@ -1,60 +1,66 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { replace } from 'holdfast'
-import { readEvents, startTestSystem } from 'holdfast-dev/testing'
-import { byLevel } from '../../../test/support/level.ts'
-import { model, type Model } from './dependencies.ts'
-import { recipe } from './system.ts'
+import { startTestSystem } from 'holdfast-dev/testing'
+import { agent } from './agent.ts'
+import { model, reply } from './model.ts'
 
-const TURNS = byLevel({ push: 20, full: 200 })
+const migrations = new URL('./migrations/', import.meta.url)
+const start = () => startTestSystem({ workflows: [agent], migrations })
 
-test('the model is called once for each turn, and each action needs its own approval', async () => {
-  let calls = 0
-  const reply: Model['reply'] = async (_history, onToken) => {
-    onToken(`Turn ${(calls += 1)}.`)
-    return { text: 'Hm.', action: calls < TURNS ? 'pay' : undefined }
+test('the model is called once for each turn, and each refund needs its own approval', async (t) => {
+  const orders = ['o1', 'o2', undefined]
+  const calls = t.mock.method(model, 'doStream', async () => reply(['Hm', '. '], orders.shift()))
+  await using app = await start()
+  const decide = (callId: string, isApproved: boolean) =>
+    app.workflows.send(agent, 'c1', 'decision', { callId, isApproved })
+  const progress = async () => {
+    await app.advance('1d')
+    return [calls.mock.callCount(), await app.sql('worker')`select * from refunds`]
   }
-  await using app = await startTestSystem(recipe, {
-    replacements: [replace(model, () => ({ reply }))],
-  })
-  const as = (sub: string) => ({ headers: { authorization: `Bearer ${app.token({ sub })}` } })
-  const post = (path: string, json: object, user = 'ada') =>
-    app.fetch(path, { method: 'POST', json, ...as(user) })
-  const decide = (turn: number, isApproved: boolean, user?: string) =>
-    post('/tasks/t1/decisions', { turn, isApproved }, user)
-  const progress = async () => [calls, (await app.sql('agent')`select from actions`).length]
 
-  for await (const { data } of readEvents(await post('/tasks', { id: 't1', prompt: 'Pay.' }))) {
-    assert.deepEqual(data, { token: 'Turn 1.' })
-    break
+  await app.workflows.start(agent, { id: 'c1', prompt: 'Refund my orders.' })
+  assert.deepEqual(await progress(), [1, []])
+  await decide('call-o1', true)
+  await decide('call-o1', true)
+  assert.deepEqual(await progress(), [2, [{ order_id: 'o1' }]])
+  await decide('call-o2', false)
+
+  let text = ''
+  for await (const event of app.workflows.watch(agent, 'c1')) {
+    if (event.type === 'output') text += event.value.callId ?? event.value.text
+    if (event.type === 'end') text += event.status
   }
-  assert.equal((await decide(1, true, 'eve')).status, 404)
-  assert.equal((await app.fetch('/tasks/t1', as('eve'))).status, 404)
-  await app.advance('1d')
-  assert.deepEqual(await progress(), [1, 0])
-
-  await decide(1, true)
-  await decide(1, true)
-  await app.advance('1d')
-  assert.deepEqual(await progress(), [2, 1])
-  const status = await app.fetch('/tasks/t1/status', as('ada'))
-  assert.deepEqual(await status.json(), { status: 'running', turns: 2 })
-
-  for (let turn = 2; turn < TURNS; turn += 1) await decide(turn, turn !== 2)
-  const events: unknown[] = []
-  for await (const { data } of readEvents(await app.fetch('/tasks/t1', as('ada'))))
-    events.push(data)
-  assert.deepEqual(await progress(), [TURNS, TURNS - 2])
-  assert.equal(events.length, 2 * TURNS)
-  assert.deepEqual(events.slice(-3), [
-    { turn: TURNS - 1, action: 'pay' },
-    { token: `Turn ${TURNS}.` },
-    { status: 'completed' },
-  ])
+  assert.equal(text, 'Hm. call-o1Hm. call-o2Hm. completed')
+  assert.deepEqual(await progress(), [3, [{ order_id: 'o1' }]])
 })
 
-test('the workflow has at most 40 lines', () => {
-  const source = readFileSync(new URL('./workflow.ts', import.meta.url), 'utf8')
-  assert.ok(source.trimEnd().split('\n').length <= 40)
+test('a tenant that has used up its quota waits, and another does not', async (t) => {
+  const calls = t.mock.method(model, 'doStream', async () => reply(['Hello.']))
+  await using app = await start()
+  for (let n = 0; n < 22; n += 1)
+    await app.workflows.start(agent, { id: `c${n}`, prompt: 'Hi.' }, { tenant: 'busy' })
+  await app.workflows.start(agent, { id: 'c0', prompt: 'Hi.' }, { tenant: 'quiet' })
+
+  await app.advance('30s')
+  assert.equal(calls.mock.callCount(), 21)
+  await app.advance('1m')
+  assert.equal(calls.mock.callCount(), 23)
+})
+
+test('a model that keeps failing fails the run', async (t) => {
+  t.mock.method(model, 'doStream', () => Promise.reject(new Error('Overloaded.')))
+  await using app = await startTestSystem(
+    { workflows: [agent], migrations },
+    { allow: { errors: [{ operation: 'worker:agent/model', error: /Overloaded/ }] } },
+  )
+  await app.workflows.start(agent, { id: 'c1', prompt: 'Hi.' })
+  await app.advance('1h')
+
+  assert.equal((await app.workflows.get(agent, 'c1'))?.status, 'failed')
+})
+
+test('the agent has at most 60 lines', () => {
+  const source = readFileSync(new URL('./agent.ts', import.meta.url), 'utf8')
+  assert.ok(source.trimEnd().split('\n').length <= 60)
 })

@@ -1,62 +1,58 @@
-/** Runs the generated client of the agent recipe in Chromium. */
-import assert from 'node:assert/strict'
-import { stripTypeScriptTypes } from 'node:module'
-import { test } from 'node:test'
-import { replace } from 'holdfast'
-import { serve } from 'holdfast/services'
-import { createTestIssuer } from 'holdfast-dev/tokens'
-import { agent } from '../../../examples/recipes/agent/contract.ts'
-import { model, type Model } from '../../../examples/recipes/agent/dependencies.ts'
-import { recipe } from '../../../examples/recipes/agent/system.ts'
-import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
-import { launchBrowser } from '../../support/browser.ts'
-import { freshPostgresUrl } from '../../support/databases.ts'
+/**
+ * Streams the answer of the agent recipe to Chromium, and kills its worker.
+ */
 
-const PAGE = `<p></p><script type="module">
-${stripTypeScriptTypes(generateClient(agent, recipe))}
-const client = agentClient({ origin: location.origin, token: location.hash.slice(1), deadlineMs: 60000 })
-const answer = document.querySelector('p')
-for await (const message of client.start({ id: 't1', prompt: 'Count.' })) {
-  if (message.kind === 'event') answer.textContent += message.value.token
-  if (message.kind === 'reload') answer.textContent = ''
-  if (message.kind === 'end') answer.textContent += message.status
-}
+import assert from 'node:assert/strict'
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { test } from 'node:test'
+import { serve } from '@hono/node-server'
+import { createRoutes } from '../../../examples/recipes/agent/routes.ts'
+import { openApplication } from '../../core/client/rig.ts'
+import { launchBrowser } from '../../support/browser.ts'
+import { NODE_FLAGS } from '../../support/node-options.ts'
+import { recipe } from '../../support/recipes.ts'
+
+const PAGE = `<p id="answer"></p><script type="module">
+await fetch('/chats/c1', { method: 'PUT', body: 'Hello?' })
+${recipe('build/watch.md', 'new EventSource')}
+events.addEventListener('end', () => document.title = 'ended')
 </script>`
 
-test('a reload in the middle of an answer shows all of its tokens', async () => {
+test('after a killed worker and a reload, the page shows one complete answer', async () => {
+  await using app = await openApplication()
   await using stack = new AsyncDisposableStack()
-  const tokens = Array.from({ length: 100 }, (_, index) => `${index},`)
-  const gate = Promise.withResolvers<void>()
-  let calls = 0
-  const reply: Model['reply'] = async (_history, onToken) => {
-    calls += 1
-    for (const [index, token] of tokens.entries()) {
-      if (index === 50) await gate.promise
-      onToken(token)
-    }
-    return { text: tokens.join('') }
+  const startWorker = (answer: string) => {
+    const options = { execArgv: [...NODE_FLAGS], env: { ...process.env, DATABASE_URL: app.url } }
+    const child = fork(new URL('./agent-worker.ts', import.meta.url), [answer], options)
+    stack.defer(() => void child.kill('SIGKILL'))
+    return child
   }
-  const issuer = createTestIssuer({ system: recipe })
-  const running = await serve(recipe, {
-    replacements: [replace(model, () => ({ reply }))],
-    environment: {
-      ...issuer.environment,
-      PORT: '0',
-      DATABASE_URL: await freshPostgresUrl(),
-      HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',
-    },
-  })
-  stack.defer(() => running.drain())
-  stack.defer(gate.resolve)
-  const page = await stack.use(await launchBrowser()).newPage()
-  await page.route('**/page', (route) => route.fulfill({ contentType: 'text/html', body: PAGE }))
-  const see = (text: string) => page.getByText(text, { exact: true }).waitFor()
+  const routes = createRoutes(app.connect(), () => 'acme').get('/', (c) => c.html(PAGE))
+  const server = serve({ fetch: routes.fetch, port: 0, hostname: '127.0.0.1' })
+  stack.defer(() => void server.close())
+  await once(server, 'listening')
+  const browser = stack.use(await launchBrowser())
+  const [reloaded, kept] = [await browser.newPage(), await browser.newPage()]
+  const see = (text: string, pages = [reloaded, kept]) =>
+    Promise.all(pages.map((page) => page.getByText(text, { exact: true }).waitFor()))
 
-  await page.goto(`${running.origin}/page#${issuer.token({ sub: 'ada' })}`)
-  await see(tokens.slice(0, 50).join(''))
-  await page.reload()
-  await see(tokens.slice(0, 50).join(''))
-  gate.resolve()
-  await see(`${tokens.join('')}completed`)
-  assert.equal(calls, 1)
+  const first = startWorker('The first answer | never arrives.')
+  for (const page of [reloaded, kept])
+    await page.goto(`http://127.0.0.1:${Reflect.get(Object(server.address()), 'port')}/`)
+  await see('The first answer')
+  first.kill('SIGKILL')
+  await once(first, 'exit')
+  await reloaded.reload()
+  await see('The first answer')
+
+  await app.rows(`update hf.job set wake_at = now() where status = 'running'`)
+  const second = startWorker('A second answer | is complete.')
+  await see('A second answer')
+  await reloaded.reload()
+  second.send('continue')
+  for (const page of [reloaded, kept]) {
+    await page.waitForFunction(`document.title === 'ended'`)
+    assert.equal(await page.textContent('p'), 'A second answer is complete. ')
+  }
 })

@@ -1,1 +1,1 @@
-create table actions (task_id text, turn int, action text not null, primary key (task_id, turn));
+create table refunds (order_id text primary key);

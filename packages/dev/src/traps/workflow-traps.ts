@@ -2,16 +2,22 @@
  * Makes a workflow that is not deterministic fail on its first run in `holdfast dev`, the test kit and the simulator.
  *
  * Its function continues from a replay after each step, and the clock and randomness park the run.
- * Each trap then calls the function that it has replaced, so it changes no value, and has no effect outside a workflow.
+ * In a dependency they only cause a warning, because the user cannot move them, and most of them make IDs or measure
+ * durations that decide nothing. The replay still parks a run whose steps differ. Each trap then calls the function
+ * that it has replaced, so it changes no value, and has no effect outside a workflow.
  */
 import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
+import { getCallSites } from 'node:util'
 import { currentContext, devHooks, reportUnreplayable, runInContext } from 'holdfast/internal'
+import { warn } from '../sim/node/warn.ts'
 import { findChangedVariable } from './outer-variables.ts'
 
 type Trap = readonly [owner: object, key: string, handler: ProxyHandler<() => unknown>]
 
 const LOG_METHODS = ['log', 'info', 'debug', 'warn', 'error', 'trace', 'dir', 'table']
+
+const warnedPackages = new Set<string>()
 
 /** Installs the traps on top of any other patches, and returns a function that removes them. */
 export function installWorkflowTraps(): () => void {
@@ -51,15 +57,36 @@ function listTraps(): readonly Trap[] {
 function unreplayable(source: string): Trap[2] {
   return {
     apply(real, self, args): unknown {
-      reportUnreplayable(source)
+      onUse(source)
       return Reflect.apply(real, self, args)
     },
   }
 }
 
 function constructDate(real: Function, args: unknown[], newTarget: Function): object {
-  if (args.length === 0) reportUnreplayable('new Date()')
+  if (args.length === 0) onUse('new Date()')
   return Reflect.construct(real, args, newTarget)
+}
+
+function onUse(source: string): void {
+  const scope = currentContext()?.workflowScope
+  if (scope === undefined || scope.step !== undefined) return
+  const dependency = findCallingPackage()
+  if (dependency === undefined) return reportUnreplayable(source)
+  if (warnedPackages.has(dependency)) return
+  warnedPackages.add(dependency)
+  const message =
+    `The package '${dependency}' uses ${source} in a workflow's function, outside a step. A replay gets another ` +
+    'value, so if that value reaches a step or decides which steps run, call the package inside a step.'
+  callOutsideWorkflow(warn, undefined, [message])
+}
+
+/** Returns the name of the package whose code has called a trap, or `undefined` for the application's own code. */
+function findCallingPackage(): string | undefined {
+  const caller = getCallSites()
+    .map(({ scriptName }) => scriptName.replaceAll('\\', '/'))
+    .find((name, _, [own]) => name !== own && name !== '' && !name.startsWith('node:'))
+  return /.*\/node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(caller ?? '')?.[1]
 }
 
 /** The console of a test runner such as Vitest reads the clock, also in tasks that it starts. */

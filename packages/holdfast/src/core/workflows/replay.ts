@@ -79,6 +79,9 @@ export const PRETENDED_FAILURE: Error = new Error(
 /** How often an experiment lets the function catch that error and try something else. */
 export const PRETENDED_ROUNDS_MAX = 100
 
+/** After this many ticks without a new step, the function counts as blocked. Without an open step, that is a mistake. */
+const QUIET_TICKS = { besideSteps: 32, alone: 10_000 }
+
 const GUARD_IT =
   'Guard the change with `w.since`, or keep the old code until its runs have ended. ' +
   "After a rollback, keep a withdrawn step as `if (!w.since('withdrawn'))`"
@@ -412,7 +415,9 @@ export class Replay {
   /** Lets the function run until it ends or waits, and checks that it waits for its steps and nothing else. */
   async #runUntilBlocked(): Promise<void> {
     watchRejections()
+    const known = this.requests.size
     await drainMicrotasks()
+    if (this.ending === undefined && this.requests.size === known) await this.#drainTicks()
     this.#isRunning = false
     if (this.#againPromise?.uses === 0 && this.ending?.kind !== 'aborted')
       this.reportMistake('`again` is not awaited. Write `return w.again(input)`')
@@ -421,6 +426,19 @@ export class Replay {
     this.reportMistake(
       `The function awaits something that is not a step, ${describePosition(this.scope)}. Move that into \`w.step\``,
     )
+  }
+
+  /**
+   * Gives a function that has not reacted yet more rounds of `process.nextTick`, which web streams such as those of the
+   * AI SDK need. Node.js cannot say whether any are pending without letting I/O run, so their number is bounded.
+   */
+  async #drainTicks(): Promise<void> {
+    for (let quiet = 0; this.ending === undefined && this.problem === undefined; quiet += 1) {
+      if (quiet >= (this.#open.size > 0 ? QUIET_TICKS.besideSteps : QUIET_TICKS.alone)) return
+      const known = this.requests.size
+      await drainMicrotasks()
+      if (this.requests.size > known) quiet = 0
+    }
   }
 
   /** Notes a mistake in the function or in the step that is running, and throws. */

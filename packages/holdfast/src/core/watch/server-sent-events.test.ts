@@ -1,0 +1,39 @@
+/**
+ * The wire format of a watch.
+ */
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { toServerSentEvents } from './server-sent-events.ts'
+
+async function* generate<Event>(...events: readonly (Event | Promise<never>)[]) {
+  for (const event of events) yield await event
+}
+
+test('each event has its type as the name, and its position as the ID', async () => {
+  const response = await toServerSentEvents(
+    generate(
+      { type: 'output', position: '1', value: 'a\n\nb' },
+      { type: 'end', position: 'end', value: 2n },
+    ),
+  )
+  assert.equal(response.headers.get('content-type'), 'text/event-stream')
+  assert.equal(
+    (await response.text()).replace(/^retry: \d+\n/, ''),
+    'event: output\nid: 1\ndata: {"value":"a\\n\\nb"}\n\nevent: end\nid: end\ndata: {"value":"2"}\n\n',
+  )
+})
+
+test('a watch without events stops the browser from reconnecting', async () => {
+  assert.equal((await toServerSentEvents(generate<never>())).status, 204)
+})
+
+test('an idle stream has a heartbeat', async (t) => {
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  const events = generate({ type: 'progress', position: '0' }, new Promise<never>(() => {}))
+  const reader = (await toServerSentEvents(events)).body?.getReader() ?? assert.fail()
+  await reader.read()
+  await new Promise(setImmediate)
+  t.mock.timers.tick(15_000)
+  assert.equal(Buffer.from((await reader.read()).value).toString(), ':\n\n')
+})
