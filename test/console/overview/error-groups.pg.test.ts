@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
 import type { EndingContext } from '../../../packages/holdfast/src/core/model/attempt-ending.ts'
-import { patternSql } from '../../../packages/holdfast/src/core/jobs/overview/error-pattern.ts'
 import { eventually } from '../../support/eventually.ts'
 import { callConsole, openRig } from './rig.ts'
 
@@ -73,13 +72,22 @@ test('texts that differ only in IDs and numbers have one pattern, and others do 
       "The child 'a' ann of step 'b' ended as failed",
       "The child 'a' bob of step 'b' ended as failed",
     ],
+    ['refused (req_7Hq2)', 'refused (req_jaykaupq)'],
+    ['Request ID: 7hq2, refused', 'Request ID: jaykaupq, refused', 'Request ID: Jay+k/Q=, refused'],
+    ['{"requestId":"7hq2"}', '{"requestId":"jayk"}'],
+    ['trace id 7hq2 refused', 'trace id jay-kaupq refused'],
+    ['request ID missing'],
+    ['request ID expired'],
+    ['card_declined'],
+    ['card_canceled'],
+    ['rows 1, 2, 3', 'rows 403, 404, 405, 406'],
     ["undefined (reading 'iban')"],
     ["undefined (reading 'user_name')"],
   ]
   const found = await sql<{ texts: string[] }>(`
     select array_agg(text order by n) as texts
     from json_array_elements_text($$${JSON.stringify(families.flat())}$$) with ordinality as given(text, n)
-    group by ${patternSql('text')}
+    group by hf.error_pattern(text)
     order by min(n)`)
   assert.deepEqual(
     found.map(({ texts }) => texts),

@@ -18,7 +18,7 @@ import { OUTBOX_TABLES } from './tables/outbox.ts'
 import { PRODUCER_TABLES } from './tables/producers.ts'
 import { RECOVERY_TABLES } from './tables/recovery.ts'
 import { OVERRIDE_TABLES } from './tables/overrides.ts'
-import { attemptColumnsSql } from './tables/work.ts'
+import { attemptColumnsSql, patternColumnSql } from './tables/work.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -35,6 +35,7 @@ comment on column hf.migration.scope    is 'hf for Holdfast''s core, hf:<name> f
 comment on column hf.migration.checksum is 'Hexadecimal SHA-256 of the file, with line endings normalized to \\n'`
 
 const QUEUE = queueSql('waiting_event', readSql(new URL('./queue/events.sql', import.meta.url)))
+const ERROR_PATTERN = readSql(new URL('./queue/error-pattern.sql', import.meta.url))
 
 /** The number of core migrations in version 0.3. A database with fewer must be upgraded by that version. */
 export const CORE_MIGRATIONS_MIN = 5
@@ -71,4 +72,9 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
   { number: 5, name: 'producers', sql: PRODUCER_TABLES },
   { number: 6, name: 'claim_needs_6', sql: QUEUE.claim },
   { number: 7, name: 'backfill', sql: QUEUE.backfill },
+  {
+    number: 8,
+    name: 'error_pattern',
+    sql: ERROR_PATTERN + patternColumnSql('waiting_event', 'move_waiting_event'),
+  },
 ]

@@ -86,8 +86,8 @@ export const isBreakerOpenSql = (thresholds: string): string =>
  * journal on which its status and its count of failures depend. Without `parent`, the row looks to a parent
  * as if it had expired (erased-jobs-never-run).
  */
-export const ERASE_SQL = `(input, result, progress, attempt_history, final_error, parent, key) =
-    (null, null, null, null, null, null, ''),
+export const ERASE_SQL = `(input, result, progress, attempt_history, final_error, error_pattern, parent, key) =
+    (null, null, null, null, null, null, null, ''),
   error = case when error is not null then 'erased' end,
   cancel_reason = case when cancel_reason is not null then 'erased' end,
   checkpoint = case when run_id is not null then json_strip_nulls(json_build_object(

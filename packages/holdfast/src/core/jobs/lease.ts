@@ -14,6 +14,7 @@ import type { Statement } from '../db/connection.ts'
 import { appendRecordSql } from '../queue/history.ts'
 import type { Lease } from '../queue/kind.ts'
 import { renewSql } from '../queue/transitions.ts'
+import { setErrorSql } from '../queue/error-pattern.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
 export interface JobLease extends Lease {
@@ -117,14 +118,14 @@ const FENCES = {
     retrying_since = case when ${IS_SAME} then job.retrying_since end`),
   complete: fencedSql(completeSql('$8::text')),
   giveUp: fencedSql(`${RENEW}, final_error = $8, ${COUNT_FAILURE}`),
-  countFailure: fencedSql(`${RENEW}, error = $8, ${COUNT_FAILURE},
+  countFailure: fencedSql(`${RENEW}, ${setErrorSql('$8')}, ${COUNT_FAILURE},
     setback_at = now(),
     retrying_since = coalesce(job.retrying_since, now())`),
-  fail: fencedSql(`status = 'failed', error = job.final_error, final_error = null, crashes = 0, ${END},
+  fail: fencedSql(`status = 'failed', ${setErrorSql('job.final_error')}, final_error = null, crashes = 0, ${END},
     setback_at = now(),
     context = job.context || case when $8::boolean then '{"isHandled": true}'::jsonb else '{}' end`),
   extend:
-    fencedSql(`${renewSql('job', '($7::float8 + $8::float8)')}, error = coalesce($9, job.error),
+    fencedSql(`${renewSql('job', '($7::float8 + $8::float8)')}, ${setErrorSql('coalesce($9, job.error)')},
     setback_at = case when $9::text is not null then now() else job.setback_at end,
     retrying_since = coalesce(job.retrying_since, case when $9::text is not null then now() end)`),
 }

@@ -268,7 +268,7 @@ const ENQUEUE = `
     context,
     wake_at, retention_ms, bucket,
     account,
-    error, error_code, retrying_since, setback_at
+    error, error_pattern, error_code, retrying_since, setback_at
   )
   select $3::text, tenant, given.id, 'ready', "runId", $4::text::json,
     coalesce($5::int, version), coalesce($6::text, key), coalesce($7::text::json, input),
@@ -285,7 +285,7 @@ const ENQUEUE = `
     join hf.job_schedule as stored on stored.ctid = location
     left join lateral (
       -- A job inherits the error of the one that it replaces, so that alerts see how long the schedule has failed.
-      select job.error, error_code, retrying_since, setback_at
+      select job.error, error_pattern, error_code, retrying_since, setback_at
       from ${LAST_JOB}
         and replaces is not null
       ${OPTIMIZATION_FENCE}

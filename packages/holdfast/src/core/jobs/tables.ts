@@ -1,7 +1,7 @@
 /**
  * The tables in which jobs are stored.
  */
-import { attemptColumnsSql, WORK_COLUMNS, workTablesSql } from '../db/tables/work.ts'
+import { attemptColumnsSql, patternColumnSql, WORK_COLUMNS, workTablesSql } from '../db/tables/work.ts'
 import { BUCKET_COLUMN } from '../db/tables/buckets.ts'
 import type { Migration } from '../db/migrations/migration.ts'
 import { queueSql } from '../db/queue/migrations.ts'
@@ -283,4 +283,5 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 10, name: 'errors', sql: ERRORS },
   { number: 11, name: 'claim_needs_11', sql: QUEUE.claim },
   { number: 12, name: 'backfill', sql: QUEUE.backfill },
+  { number: 13, name: 'error_pattern', sql: patternColumnSql('job') },
 ]

@@ -264,6 +264,7 @@ const pollSql = memoize(
     update hf.${table} as item
     set crashes = crashes + is_crash::int,
       error = case when ${IS_PARKING} then '${PARKED_BY_CRASHES}' else error end,
+      error_pattern = case when ${IS_PARKING} then hf.error_pattern('${PARKED_BY_CRASHES}') else error_pattern end,
       -- An expired lease is an interrupted attempt, which its own worker could not record.
       error_code = case when item.owner is null then error_code else 'HF_LEASE_EXPIRED' end,
       attempt_history = (

@@ -11,6 +11,7 @@ import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { CRASHES_PARKED } from './crashes.ts'
 import type { Lease, Outcome } from './kind.ts'
+import { setErrorSql } from './error-pattern.ts'
 
 /** A live worker renews its leases within this time after the database has returned. */
 export const RENEWAL_MS_MAX = 5_000
@@ -153,7 +154,7 @@ end`
  * The assignments that apply `RELEASE_COLUMNS`. Every release except a handover (`ready`) is a
  * setback: the attempt has ended without completing the item, whether or not it counts as a failure.
  */
-export const RELEASE_SQL: string = `error = nullif(coalesce(new_error, error), ''),
+export const RELEASE_SQL: string = `${setErrorSql(`nullif(coalesce(new_error, error), '')`)},
   error_code = coalesce(new_code, error_code),
   attempt_history = ${appendRecordSql('attempt_history', 'new_record')},
   failures = failures + is_failure::int,

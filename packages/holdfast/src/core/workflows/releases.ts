@@ -37,6 +37,7 @@ import { isNewCode, recordStart, type RunVersion, SAVED_BY_SQL } from './starts.
 import { selectArchive } from './store.ts'
 import { toJournal } from './stored-journal.ts'
 import { withCurrentName } from './stored-names.ts'
+import { setErrorSql } from '../queue/error-pattern.ts'
 
 /** A run that a release cannot continue. */
 export interface UnfitRun {
@@ -389,7 +390,7 @@ export async function checkRelease(
  */
 const PARK = `
   update hf.job
-  set status = 'parked', error = $3, wake_at = least(wake_at, now() + interval '1 minute')
+  set status = 'parked', ${setErrorSql('$3')}, wake_at = least(wake_at, now() + interval '1 minute')
   where ${isHeldSql()}
     and ctid = any(array(
       select ctid

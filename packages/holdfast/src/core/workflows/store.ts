@@ -26,6 +26,7 @@ import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
 import { toSavedBy } from './starts.ts'
 import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
+import { setErrorSql } from '../queue/error-pattern.ts'
 
 /** The recent entries are archived when the checkpoint would be longer than this. */
 const CHECKPOINT_CHARS_MAX = 6_000
@@ -322,7 +323,7 @@ function assignmentsSql(given: Given, status?: Row['next_status']): string {
       : Object.entries(all[status])
   return `checkpoint = ${given('checkpoint')},
     commits = ${given('commits')} + 1,
-    error = ${given('error')},
+    ${setErrorSql(given('error'))},
     failures = ${given('failures')},
     progress = coalesce(${given('progress')}::jsonb, job.progress),
     retrying_since = ${atMs(given('since_ms'))},

@@ -120,3 +120,10 @@ ${copy === undefined ? '' : `alter table if exists hf.${copy} ${ATTEMPT_COLUMNS}
 comment on column hf.${table}.error_code      is 'How the latest unsuccessful attempt has ended';
 comment on column hf.${table}.attempt_history is 'The first and the latest unsuccessful attempts';
 `
+
+/** Returns the migration that adds the pattern of an error. `copy` names a table with the same columns. */
+export const patternColumnSql = (table: string, copy?: string): string => `
+alter table hf.${table} add column error_pattern text;
+${copy === undefined ? '' : `alter table if exists hf.${copy} add column error_pattern text;`}
+comment on column hf.${table}.error_pattern is 'The error without its IDs and numbers, by which errors are grouped';
+`

@@ -34,6 +34,7 @@ import {
 import type { AttemptRecord } from '../../queue/history.ts'
 import { RETRY_SQL } from '../../queue/transitions.ts'
 import { selectStoredNames } from '../../queue/orphans.ts'
+import { PATTERN_SQL } from '../../queue/error-pattern.ts'
 
 /** Selects dead letters. An empty filter matches all of them. */
 export interface DeadLetterFilter {
@@ -73,9 +74,8 @@ export interface DeadLetter {
 /** The maximum number of dead letters in one listing. */
 const LISTED_MAX = 1_000
 
-// Masks the parts of an error that differ between messages with the same cause.
-const CAUSE = String.raw`regexp_replace(error,
-  '[0-9a-f]{16,}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<!status )\m[0-9]+\M', '…', 'g')`
+/** The pattern of an error, as an operator reads it. */
+const CAUSE = `replace(${PATTERN_SQL}, '#', '…')`
 
 const MATCHES_FILTER = `error is not null and ${isOwnedSql()} and ($1::text is null or name = $1) and ($2::text is null or ordering_key = $2)
   and ($3::text is null or event_id = $3) and ($4::text is null or strpos(' ' || error, ' ' || $4 || ':') > 0)
@@ -423,7 +423,8 @@ export function buildAuditInsert(
 export const AUDITED_COLUMNS =
   'bucket, name as edge, event_id as id, ordering_key as key, headers, payload'
 
-const RENEW = `error = null, error_code = null, key = headers ->> 'event', enqueued_at = clock_timestamp(),
+const RENEW = `error = null, error_pattern = null, error_code = null,
+  key = headers ->> 'event', enqueued_at = clock_timestamp(),
   headers = ${WITH_WAIT} || case when ${HAD_NO_EFFECT} then ${AGE_FROM_NOW} else '{}' end`
 
 // An event that had given up its place enters again like a new one, so `readyFirstEvents` decides whether it is first.

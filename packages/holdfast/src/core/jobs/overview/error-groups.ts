@@ -1,15 +1,16 @@
 /**
- * Counts and groups the jobs and runs that have an unresolved error (ADR 0129). Nothing is stored about a group, so it
- * shrinks with each repair, and keeps no text that `erase` would have to find.
+ * Counts and groups the jobs and runs that have an unresolved error (ADR 0129). Each row has its pattern, and nothing
+ * else is stored about a group. It therefore shrinks with each repair, and keeps no text that `erase` would miss.
  */
 import type { Database } from '../../db/database.ts'
 import { epochMs } from '../../db/sql-times.ts'
 import { isOwnedSql } from '../../db/bucket-fence.ts'
 import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import { PATTERN_SQL } from '../../queue/error-pattern.ts'
 import { ERROR_STATES, type ErrorState, IS_UNRESOLVED_SQL, selectErrors } from '../failures.ts'
 import { type Bind, ENDED_AT_SQL } from '../selection.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from './bounded-reads.ts'
-import { groupIdSql, patternSql } from './error-pattern.ts'
+import { groupIdSql } from './group-id.ts'
 
 /** The work with one name whose errors differ only in IDs and numbers. Times are milliseconds since the Unix epoch. */
 export interface ErrorGroup extends Readonly<Record<ErrorState, number>> {
@@ -103,7 +104,7 @@ const SELECT_FIRST_RECORD = `
       ${OPTIMIZATION_FENCE}
     ) as job,
     lateral (
-      select record, ${patternSql(`record->>'message'`)} as recorded
+      select record, hf.error_pattern(record->>'message') as recorded
       from (${SELECT_RECORDS}) as history
       ${OPTIMIZATION_FENCE}
     ) as attempt
@@ -121,7 +122,7 @@ const groupsSql = (bind: Bind, name: string | undefined, salt: string): string =
         -- The job of a slot inherits this time from the failing job that it has replaced.
         case when retrying_since < enqueued_at then retrying_since end as inherited_at,
         ${ERROR_AT_SQL} as error_at,
-        ${patternSql('error')} as pattern
+        ${PATTERN_SQL} as pattern
       from (
         select distinct on (tenant, id) *, count(*) filter (where is_latest) over () = share as is_capped
         from (

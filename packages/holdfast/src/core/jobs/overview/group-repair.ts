@@ -12,6 +12,7 @@
  */
 import { usageError } from '../../base/errors/error.ts'
 import { auditStatement } from '../../db/audit.ts'
+import { PATTERN_SQL } from '../../queue/error-pattern.ts'
 import { breakerThresholds } from '../../queue/measure.ts'
 import type { OperationCall } from '../../operate/operation.ts'
 import type { Risk } from '../../model/jobs/work-filter.ts'
@@ -30,7 +31,7 @@ import type { Bind, Selection } from '../selection.ts'
 import { JOBS } from '../snapshots.ts'
 import { operatorStore } from '../store.ts'
 import { selectRows } from './bounded-reads.ts'
-import { groupIdSql, patternSql, readSalt } from './error-pattern.ts'
+import { groupIdSql, readSalt } from './group-id.ts'
 
 /** What a repair does with one member of a group, or why it leaves that member out. */
 export interface RepairOutcome {
@@ -112,7 +113,7 @@ export async function readBatch(call: OperationCall): Promise<GroupBatch> {
   const hasOldError = (bind: Bind): string =>
     `${IN_ERROR_INDEX} and ${IS_UNRESOLVED_SQL} and ${unchangedSince(began)(bind)}`
   const isMember = (bind: Bind): string =>
-    `${hasOldError(bind)} and ${groupIdSql(bind(salt), patternSql('error'))} = ${bind(group)}`
+    `${hasOldError(bind)} and ${groupIdSql(bind(salt), PATTERN_SQL)} = ${bind(group)}`
   const selection = {
     kind: JOBS,
     bucketSql: 'true',

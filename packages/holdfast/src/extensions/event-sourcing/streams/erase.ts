@@ -16,6 +16,7 @@ import { invalidUse } from './arguments.ts'
 import { checkEvent } from './new-event.ts'
 import { HAS_KEY, keyParams, type PageRow, readPage, type StreamTransaction } from './store.ts'
 import { decodeInput, type StreamKey } from './stored-event.ts'
+import { setErrorSql } from '../../../core/queue/error-pattern.ts'
 
 /** The limit of the outbox (`core/transaction/outbox/writer.ts`). */
 const PAYLOAD_BYTES_MAX = 1_000_000
@@ -99,9 +100,11 @@ const REDACTED = 'unnest($1::text[], $2::int[], $3::text[]) as r(id, payload_ver
 
 const UPDATE_OUTBOX = `update hf.outbox as o set ${SET_PAYLOAD} from ${REDACTED} where o.partition = $4 and o.id = r.id`
 
-// It follows the outbox, from which an event can move here meanwhile. The error is replaced, because it may quote the payload.
+// It follows the outbox, from which an event can move here meanwhile. The errors are replaced, because they may quote
+// the payload.
 const UPDATE_WAITING = `
-  update hf.waiting_event as o set ${SET_PAYLOAD}, error = substring(o.error from '^HF_[A-Z_]+|^') || ': the message was erased'
+  update hf.waiting_event as o set ${SET_PAYLOAD}, attempt_history = null,
+    ${setErrorSql(`substring(o.error from '^HF_[A-Z_]+|^') || ': the message was erased'`)}
   from ${REDACTED} where o.event_id = r.id`
 
 // The record of a skipped dead letter has its payload (`dead-letters.ts`). The responses of other
