@@ -11,17 +11,28 @@ import { consoleRequest } from '../support/console-request.ts'
 import { byLevel } from '../support/level.ts'
 import { runSql } from '../support/managed-postgres.ts'
 import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
-import { plantWork, SECRET, SECRET_NUMBER } from './console-work.ts'
+import { plantWork, SECRET, SECRET_KINDS, SECRET_NUMBER } from './console-work.ts'
 
 const ADDRESS = 'https://app.example/admin'
 const ADMIN = { name: 'ada', canView: true, canReadPayloads: true, canChange: true }
 const WITHOUT_PAYLOADS = { name: 'bob', canView: true, canChange: true }
 const LEAK = new RegExp(`${SECRET}|${SECRET_NUMBER}`, 'i')
 /** After the secret, these complete a value, an ordering key and a unique key. */
-const SUFFIXES = ['', '-input', '-input fail', '-key-fail']
+const SUFFIXES = ['', '-input', '-key fail', '-key-fail']
+/** No page shows these, even to a user who may read payloads. */
+const NEVER_SHOWN = ['chunk', 'event-key', 'schedule']
 const TABLE = Object.entries<AnyHandler>(ROUTES)
 const READS = TABLE.filter(([route]) => route.startsWith('GET'))
 const CHANGES = TABLE.filter(([route]) => !route.startsWith('GET'))
+
+/** Makes each statement that reads work fail with an error that quotes a payload, as a failed cast would. */
+const BREAK_TABLES = ['job', 'job_schedule', 'waiting_event', 'audit']
+  .map(
+    (table) => `
+      alter table hf.${table} rename to broken_${table};
+      create view hf.${table} as select * from hf.broken_${table} where '${SECRET}'::text::int > 0;`,
+  )
+  .join('')
 
 function open(DATABASE_URL: string | undefined) {
   const { fetch, close } = createConsole({
@@ -129,9 +140,10 @@ describe('with a secret in every payload, and no worker', () => {
   let databases = 0
   const urlOf = (name: string) => Object.assign(new URL(server.url), { pathname: name }).href
 
-  async function openCopy() {
+  async function openCopy(setup?: string) {
     const name = `copy${(databases += 1)}`
     await runSql(server.url, `create database ${name} template planted`)
+    if (setup !== undefined) await runSql(urlOf(name), setup)
     return open(urlOf(name))
   }
 
@@ -151,9 +163,13 @@ describe('with a secret in every payload, and no worker', () => {
     await using planted = open(urlOf('planted'))
     const pause = { service: 'worker', target: 'worker#letter', pause: true, reason: 'A test.' }
     assert.equal((await planted.send(ADMIN, 'POST /api/overrides/set', pause)).status, 200)
-    // This filter puts the secret into the audit log.
     const filter = { service: 'worker', name: 'letter', all: true, error: `${SECRET}-error` }
     assert.match(await confirm(planted, ADMIN, 'POST /api/jobs/retry', filter), /Retried 1 job/)
+    // Version 0.3 has put that filter into the audit log.
+    await runSql(
+      urlOf('planted'),
+      `update hf.audit set action = replace(action, '[redacted]', '${filter.error}')`,
+    )
     const { groups }: WorkRoutes['GET /api/errors']['response'] = JSON.parse(
       (await planted.send(WITHOUT_PAYLOADS, 'GET /api/errors')).text,
     )
@@ -181,7 +197,9 @@ describe('with a secret in every payload, and no worker', () => {
       ...jobs.map((id) => ({ name: 'letter', id, q: id })),
       ...['letter', 'order', 'workflow:order', 'nightly'].map((name) => ({ name, all: true })),
       { name: 'letter', id: 'yearly' },
+      { name: 'order', id: 'unstarted' },
       { edge: 'orders>billing', id: event },
+      { edge: 'orders>mailing', id: event },
     ]
   })
   after(() => server.stop())
@@ -205,11 +223,23 @@ describe('with a secret in every payload, and no worker', () => {
       }
       assert.ok(statuses.includes(200), `No sample is a valid request for ${route}.`)
     }
-    const kinds =
-      'input result run-result checkpoint progress error failure step step-error child event dead-letter field abort'
     assert.deepEqual(
-      kinds.split(' ').filter((kind) => !revealed.includes(`${SECRET}-${kind}`)),
-      [],
+      SECRET_KINDS.filter((kind) => !revealed.includes(`${SECRET}-${kind}`)),
+      NEVER_SHOWN,
+    )
+  })
+
+  test('no error of the database reveals a payload without the permission', async () => {
+    await using copy = await openCopy(BREAK_TABLES)
+    for (const [route, handler] of TABLE)
+      for (const parameters of requestsFor(handler)) {
+        const revision = handler.parameters.includes('revision') && { revision: '1' }
+        const { text } = await copy.send(WITHOUT_PAYLOADS, route, { ...parameters, ...revision })
+        assert.doesNotMatch(`${route} ${text}`, LEAK)
+      }
+    assert.match(
+      (await copy.send(WITHOUT_PAYLOADS, 'GET /api/jobs')).text,
+      /HF_DB_STATEMENT_FAILED/,
     )
   })
 

@@ -92,9 +92,7 @@ for (const engine of engines) {
         {
           action: 'skip',
           ...operator,
-          key: 'k',
           event: 'orders.placed',
-          payload: { key: 'k', n: 1 },
         },
       ])
     })
@@ -114,12 +112,8 @@ for (const engine of engines) {
       await until(world, async () => (await outboxSize(database)) === 0)
 
       assert.deepEqual(sentSteps(broker, EDGE), numberedSteps('k', 3))
-      const records = await audit()
-      assert.deepEqual(
-        records.map((each) => each['payload']),
-        [null, null],
-        'the record of a redrive has no payload, because the queue still holds it',
-      )
+      const record = { action: 'redrive', ...operator, event: 'orders.placed' }
+      assert.deepEqual(await audit(), [record, record])
     })
 
     test('expired-redrive-needs-no-effect: a key that was blocked for ten days resumes after a redrive or a skip', async () => {

@@ -294,14 +294,14 @@ describe('holdfast dead-letters', () => {
     assert.deepEqual(
       decisions.map(({ decidedAt: _decidedAt, ...rest }: { readonly decidedAt: string }) => rest),
       [
-        { action: 'redrive', by, reason: 'fixed', edge: EDGE, event: 'orders.paid', ...ID_1 },
+        { action: 'redrive', by, reason: 'fixed', edge: EDGE, event: 'orders.paid', id: 'id-1' },
         {
           action: 'skip',
           by: 'ada',
           reason: 'refunded by hand',
           edge: EDGE,
           event: 'orders.paid',
-          ...ID_4,
+          id: 'id-4',
         },
       ],
     )
@@ -323,6 +323,3 @@ describe('holdfast dead-letters', () => {
     assert.match(wrong.errors, /unknown event edge 'orders>missing'\. Valid edges: /)
   })
 })
-
-const ID_1 = { key: 'a', id: 'id-1' }
-const ID_4 = { key: 'c', id: 'id-4' }

@@ -53,7 +53,7 @@ for (const engine of engines) {
 
     assert.equal(count, 1_100)
     assert.partialDeepStrictEqual(await readAudit([rig.db], 0), [
-      { count, action: 'retry tenant="a" error="timed"' },
+      { count, action: 'retry tenant="a" error="[redacted]"' },
     ])
   })
 

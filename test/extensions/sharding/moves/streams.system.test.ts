@@ -192,9 +192,16 @@ test('streams from before sharding get their bucket, and move', async () => {
 test('a skipped dead letter from before sharding moves with its stream, where an erasure finds it', async () => {
   await using rig = await open()
   await deposit(rig, [1, 2])
-  const letters = `(select -1 as bucket, 'wallets>audit' as edge, id, stream_id as key, '{}'::jsonb as headers, payload
+  const letters = `(select -1 as bucket, 'wallets>audit' as edge, id, '{}'::jsonb as headers
     from hf.stream_event) as letter`
   await rig.column('a', buildAuditInsert(letters, ["'skip'", "'operator'", "''"]))
+  // Version 0.3 has also stored the payload.
+  await rig.column(
+    'a',
+    `update hf.inbox set response = (response::jsonb || jsonb_build_object('payload', event.payload))::text
+     from hf.stream_event as event
+     where case state when 'dead' then response::jsonb ->> 'id' end = event.id`,
+  )
 
   await rig.move({ buckets: [1], to: 'b', method: 'held' })
 

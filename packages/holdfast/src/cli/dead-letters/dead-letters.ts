@@ -231,11 +231,11 @@ export async function runHistory(folder: string, options: OutputOptions): Promis
   const system = await loadOrReadSystem(folder)
   const decisions = flatten(await runOnEachService(system, 'deadLetters.history'))
   if (options.json) return printJson({ decisions })
-  for (const { decidedAt, action, by, edge, event, key, id, reason } of decisions) {
+  for (const { decidedAt, action, by, edge, event, id, reason } of decisions) {
     print(
       `${paint('dim', decidedAt)}  ${action.padEnd(7)} ${escapeText(by)}  ${paint('cyan', edge)}  ${escapeText(event)}`,
     )
-    print(escapeText(`    key ${key || '(none)'}  id ${id}  ${reason}`))
+    print(escapeText(`    id ${id}  ${reason}`))
   }
   if (decisions.length === 0) print('no dead letters have been redriven or skipped')
 }

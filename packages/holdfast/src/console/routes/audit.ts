@@ -31,7 +31,7 @@ export const AUDIT_ROUTES: Handlers<AuditRoutes> = {
   },
 }
 
-/** After its verb, an action can quote a filter or a result. That of an override has only limits. */
+/** After its verb, an action of version 0.3 can quote an error. That of an override has only limits. */
 function withoutArguments(entry: AuditEntry): AuditEntry {
   return entry.kind === 'override'
     ? entry

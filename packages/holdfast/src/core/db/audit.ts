@@ -6,6 +6,8 @@
  *     writes the entry in the first one that changes a database.
  *   one-audit-entry-per-action: An action has one entry. All of its writes use the same ID, on every shard, and
  *     `readAudit` combines them.
+ *   decisions-hold-only-ids: Apart from the operator's reason, a record of a decision holds only names, IDs and counts.
+ *     It outlives the work, and `erase` does not reach it.
  *   audit-writes-delete-expired-entries: An entry is kept for at least `AUDIT_RETENTION`. Each write deletes more
  *     expired entries than it adds, so the table is bounded without a background worker.
  */

@@ -149,7 +149,8 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
   const scope = Object.entries({
     status,
     tenant: selection.account,
-    error: selection.error,
+    // The text can be a payload (decisions-hold-only-ids).
+    error: selection.error && '[redacted]',
     assume: parameters.optionalText('assume'),
     allow: options.allow?.join() || undefined,
   }).flatMap(([field, value]) => (value === undefined ? [] : `${field}=${JSON.stringify(value)}`))

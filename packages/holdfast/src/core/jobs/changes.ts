@@ -82,12 +82,12 @@ export const isBreakerOpenSql = (thresholds: string): string =>
   `(status in ('scheduled', 'ready') and ${cooldownEndSql('job', thresholds)} is not null)`
 
 /**
- * The assignments that erase a finished job or run. The key is derived from the input. A run keeps the part of its
- * journal on which its status and its count of failures depend. Without `parent`, the row looks to a parent
- * as if it had expired (erased-jobs-never-run).
+ * The assignments that erase a finished job or run. The key is derived from the input, and the hash of a unique key
+ * would confirm a guess. A run keeps the part of its journal on which its status and its count of failures depend.
+ * Without `parent`, the row looks to a parent as if it had expired (erased-jobs-never-run).
  */
-export const ERASE_SQL = `(input, result, progress, attempt_history, final_error, error_pattern, parent, key) =
-    (null, null, null, null, null, null, null, ''),
+export const ERASE_SQL = `(input, result, progress, parent, key, unique_key) = (null, null, null, null, '', null),
+  (attempt_history, final_error, error_pattern) = (null, null, null),
   error = case when error is not null then 'erased' end,
   cancel_reason = case when cancel_reason is not null then 'erased' end,
   checkpoint = case when run_id is not null then json_strip_nulls(json_build_object(

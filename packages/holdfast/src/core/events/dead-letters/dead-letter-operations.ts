@@ -47,8 +47,8 @@ import type { Parameters } from '../../operate/parameters.ts'
 
 /** The result of each operation. A change returns the number of events for each database. */
 export interface DeadLetterResults {
-  /** What a redrive would affect. A cause appears once for each shard that has it. */
-  'deadLetters.causes': readonly FailureCause[]
+  /** What a redrive would affect. A cause can appear twice for each shard, with dead letters and with other events. */
+  'deadLetters.causes': readonly (FailureCause & { readonly dead: number })[]
   /** One for each database. */
   'deadLetters.count': readonly DeadLetterCount[]
   'deadLetters.list': {
@@ -74,10 +74,14 @@ const FILTER = ['edge', 'event', 'cause', 'code', 'id', 'account']
 
 /** The operations by name. */
 export const DEAD_LETTER_OPERATIONS: AdminOperations<DeadLetterResults> = {
-  'deadLetters.causes': read(FILTER, async (call) => [
-    ...(await collectCauses(call, listDeadLetterCauses)),
-    ...(await collectCauses(call, listRetryCauses)),
-  ]),
+  'deadLetters.causes': read(FILTER, async (call) => {
+    const dead = await collectCauses(call, listDeadLetterCauses)
+    const failing = await collectCauses(call, listRetryCauses)
+    return [
+      ...dead.map((each) => Object.assign(each, { dead: each.count })),
+      ...failing.map((each) => Object.assign(each, { dead: 0 })),
+    ]
+  }),
   'deadLetters.count': read([], (call) => onEachDatabase(call, countDeadLetters)),
   'deadLetters.list': read(FILTER, async (call) => {
     const filter = readFilter(call.parameters)
@@ -103,10 +107,7 @@ export const DEAD_LETTER_OPERATIONS: AdminOperations<DeadLetterResults> = {
     const count = found.reduce((sum, each) => sum + each.count, 0)
     return { count, letters: redact(call, letters) }
   }),
-  'deadLetters.history': read([], async (call) => {
-    const decisions = await collect(call, listDecisions)
-    return call.canReadPayloads ? decisions : decisions.map(withoutKey)
-  }),
+  'deadLetters.history': read([], (call) => collect(call, listDecisions)),
   'deadLetters.previewPurge': read(['edge'], async (call) => {
     const edge = call.parameters.text('edge')
     const retired = await findRetirable(call, edge)

@@ -14,7 +14,7 @@
  *     if it is known to have had no effect. Either its last error proves that, or the operator confirms it
  *     (`RenewalOptions`).
  *   decisions-are-recorded-atomically: The statement that applies a decision also records it, with the operator and the
- *     message. The record of a skipped message includes its payload.
+ *     ID of the message. It has no payload and no ordering key (decisions-hold-only-ids).
  *   decisions-apply-in-ordered-batches: A decision about many messages is applied in ordered batches. If a batch fails,
  *     the earlier ones stay applied, and repeating the decision applies the rest.
  */
@@ -85,13 +85,25 @@ const MATCHES_FILTER = `error is not null and ${isOwnedSql()} and ($1::text is n
 /** The code of the last error. Version 0.2 has stored it only at the start of the error's text. */
 const CODE = `coalesce(error_code, split_part(error, ':', 1))`
 
-const HAS_ENDED = `status in ('parked', 'failed')`
+/** True for a waiting event that is a dead letter. */
+export const HAS_ENDED = `status in ('parked', 'failed')`
 const IS_DEAD = `${HAS_ENDED} and ${MATCHES_FILTER}`
 
-// An event that only waits, for example after a lost response, is listed after a minute. An operator who
-// has just set an override looks for its effect, so those events are listed at once.
-const IS_FAILING = `not ${HAS_ENDED} and ${MATCHES_FILTER}
-  and (failures > 0 or enqueued_at < clock_timestamp() - interval '1 minute' or ${CODE} = 'HF_OVERRIDE_ACTIVE')`
+const IS_HELD = `${CODE} = 'HF_OVERRIDE_ACTIVE'`
+
+/** True for an event that is being retried. One that only waits, as after a lost response, counts after a minute. */
+export const IS_RETRYING: string = `(not ${HAS_ENDED}
+  and error is not null
+  and (failures > 0 or enqueued_at < clock_timestamp() - interval '1 minute' and not ${IS_HELD}))`
+
+// An operator who has just set an override looks for its effect, so those events are listed too.
+const IS_FAILING = `${MATCHES_FILTER} and (${IS_RETRYING} or not ${HAS_ENDED} and ${IS_HELD})`
+
+/** Removes the advice to read the log from an error, for a page that shows the stack and the trace itself. */
+export function withoutLogHint(error: string): string {
+  // Version 0.3 has stored "service log".
+  return error.replace(/[:;] see the (?:server |service )?log\b.*/s, '')
+}
 
 const LETTER_COLUMNS = `name as edge, headers ->> 'event' as event, ordering_key as key, event_id as id,
   coalesce(headers ->> 'account', '') as account, failures as attempts, error as "lastError",
@@ -263,7 +275,6 @@ export interface DecisionRecord extends Omit<Decision, 'entryId'> {
   readonly action: 'redrive' | 'skip'
   readonly edge: string
   readonly event: string
-  readonly key: string
   readonly id: string
   /** The time of the decision by the database clock, in ISO 8601. */
   readonly decidedAt: string
@@ -277,7 +288,7 @@ export async function listDecisions(database: Database): Promise<readonly Decisi
   const { rows } = await database.query<DecisionRecord>(
     `select record_json ->> 'edge' as edge, record_json ->> 'id' as id, to_json(created_at) #>> '{}' as "decidedAt",
        record_json ->> 'action' as action, record_json ->> 'by' as by, record_json ->> 'reason' as reason,
-       record_json ->> 'key' as key, record_json ->> 'event' as event
+       record_json ->> 'event' as event
      from (select created_at, response::jsonb as record_json from hf.inbox
        where state = 'dead' order by created_at desc limit ${DECISIONS_MAX}) as decided`,
   )
@@ -398,10 +409,9 @@ const WITH_WAIT = `headers || jsonb_build_object('waitedMs', coalesce((headers -
   + greatest(0, extract(epoch from clock_timestamp() - enqueued_at) * 1000)::bigint)`
 
 /**
- * Returns SQL that records a decision for each row of `source`, including the payload of skipped
- * rows. The tuple names the parameters that hold the action, the operator and the reason. The
- * record moves with the event's bucket, so that erasing a stream still reaches the payload. The
- * first skip of an event has a predictable ID, by which a consumer recognizes a redelivery.
+ * Returns SQL that records a decision for each row of `source`. The tuple names the parameters that hold the action,
+ * the operator and the reason. The record moves with the event's bucket. The first skip of an event has a predictable
+ * ID, by which a consumer recognizes a redelivery.
  */
 export function buildAuditInsert(
   source: string,
@@ -414,14 +424,13 @@ export function buildAuditInsert(
       then ${skipIdSql('edge', 'id')} else hf.inbox_id('dead:' || edge, id || '/' || nextval('hf.seq')) end,
     hf.inbox_kind('dead'), 'dead',
     jsonb_build_object('edge', edge, 'id', id,
-    'action', ${action}::text, 'by', ${by}::text, 'reason', ${reason}::text, 'key', key,
-    'event', headers ->> 'event', 'payload', case ${action}::text when 'skip' then payload end)::text
+    'action', ${action}::text, 'by', ${by}::text, 'reason', ${reason}::text,
+    'event', headers ->> 'event')::text
   from (select * from ${source}) as decided`
 }
 
-/** The columns of a waiting event that `buildAuditInsert` needs. */
-export const AUDITED_COLUMNS =
-  'bucket, name as edge, event_id as id, ordering_key as key, headers, payload'
+/** The columns of a waiting event that `buildAuditInsert` and `applyBatch` need. */
+export const AUDITED_COLUMNS = 'bucket, name as edge, event_id as id, ordering_key as key, headers'
 
 const RENEW = `error = null, error_pattern = null, error_code = null,
   key = headers ->> 'event', enqueued_at = clock_timestamp(),

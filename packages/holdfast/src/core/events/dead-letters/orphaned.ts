@@ -94,7 +94,7 @@ const isPurged = (table: string, edge: string, lock = ''): string => `ctid = any
 
 // A relay that moves an outbox row locks it before the edge, so such a row is left for the next purge.
 const PURGE = `
-  with unsent as (delete from hf.outbox where ${isPurged('outbox', 'edge', 'for update skip locked')} returning bucket, edge, id, key, headers, payload),
+  with unsent as (delete from hf.outbox where ${isPurged('outbox', 'edge', 'for update skip locked')} returning bucket, edge, id, key, headers),
   waiting as (delete from hf.waiting_event where ${isPurged('waiting_event', 'name')} returning ${AUDITED_COLUMNS}),
   letter as (select * from unsent union all select * from waiting),
   recorded as (${buildAuditInsert('letter', ['$2', '$3', '$4'])})

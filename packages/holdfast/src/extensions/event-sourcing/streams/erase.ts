@@ -107,7 +107,7 @@ const UPDATE_WAITING = `
     ${setErrorSql(`substring(o.error from '^HF_[A-Z_]+|^') || ': the message was erased'`)}
   from ${REDACTED} where o.event_id = r.id`
 
-// The record of a skipped dead letter has its payload (`dead-letters.ts`). The responses of other
+// Version 0.3 has stored the payload in the record of a skipped dead letter. The responses of other
 // rows need not be JSON, and only CASE guarantees that they are not parsed.
 const UPDATE_SKIPPED = `
   update hf.inbox set response = (response::jsonb || '{"payload": null}')::text
