@@ -157,7 +157,7 @@ test('holdfast console with two instances', async (t) => {
       reason: 'fixed',
     })
 
-    assert.equal(message, 'Redrove 2 dead letters.')
+    assert.equal(message, 'Redrove 2 events.')
     assert.deepEqual(
       (await attached.call('GET /api/dead-letters')).groups.map((each) => each.cause),
       [groups[1]?.cause],

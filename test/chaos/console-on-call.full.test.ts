@@ -69,7 +69,10 @@ suite('an incident in the payouts example', () => {
     await page.addInitScript(`addEventListener('pointerdown', () => countClick(), true)`)
   }
 
-  async function search(text: string, scope = 'All retained work was searched.'): Promise<void> {
+  async function search(
+    text: string,
+    scope = 'All retained jobs and runs were searched',
+  ): Promise<void> {
     effort.searches += 1
     await page.getByRole('search').getByRole('searchbox').fill(text)
     await page.keyboard.press('Enter')

@@ -140,7 +140,7 @@ suite('the console in a browser', () => {
     await button('Redrive all…').click()
     await page.getByLabel('Reason').fill(HOSTILE)
     await assertAccessible('the dialog')
-    await button('Redrive 1 letter').click()
+    await button('Redrive 1 event').click()
 
     await see('No dead letters')
     await goTo('Logs')
@@ -280,7 +280,7 @@ suite('the console in a browser', () => {
 
   test('a dead letter is skipped after a confirmation with a reason', async () => {
     await openView(page, 'dead-letters')
-    await button('Skip this letter…').click()
+    await button('Skip this event…').click()
     await button('Skip the letter permanently').click()
     await page.locator('dialog input:invalid').fill('plums are not sold')
     await button('Skip the letter permanently').click()

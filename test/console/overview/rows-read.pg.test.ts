@@ -22,6 +22,8 @@ const {
   full: { jobs: 2_000_000, names: 100, cycle: 101 },
 })
 
+const EVENTS = 30_000
+
 /**
  * A week of work for 1,000 tenants, during an incident. One job and one workflow have half of it. Of every `CYCLE`
  * items, 4 have failed, 4 are ready and 2 are retrying. No worker has taken a sample, and the planner's statistics are
@@ -69,6 +71,17 @@ const FILL = `
   from (select distinct name from hf.job) as queue, generate_series(0, 96) as n,
     (select *, width_ms * interval '1 ms' as width from unnest('{60000,900000,7200000}'::int[]) as width_ms) as period;
   delete from hf.job_sample`
+
+/** One subscription during an incident. A third of its events are unsent, and the others have failed. */
+const FILL_EVENTS = `
+  insert into hf.outbox (edge, partition, id, payload, headers, due_at)
+  select 'orders>billing', n % 4, n, '{}', '{"event": "orders.placed"}', case when n % 3 = 0 then now() end
+  from generate_series(1, ${EVENTS / 3}) as n;
+  insert into hf.waiting_event (
+    name, tenant, id, event_id, ordering_key, payload, headers, status, wake_at, error, failures)
+  select 'orders>billing', '', gen_random_uuid(), n, '', '{}', '{"event": "orders.placed"}',
+    (array['parked', 'scheduled'])[1 + n % 2], now(), 'HF_HANDLER_FAILED: no order o' || n, 1
+  from generate_series(1, ${(2 * EVENTS) / 3}) as n`
 
 /** A connection reports its counters at the latest when it ends. */
 const OTHER_CONNECTIONS = `
@@ -136,6 +149,29 @@ const REQUESTS: Record<keyof WorkRoutes & `GET ${string}`, readonly Request[]> =
   'GET /api/audit': [[{}, 100]],
 }
 
+/** Returns the rows that the connections which have ended have read. */
+async function countRowsRead(rig: Awaited<ReturnType<typeof openRig>>): Promise<number> {
+  await eventually(async () => (await rig.sql(OTHER_CONNECTIONS)).length === 0)
+  await rig.sql(AWAIT_COLLECTOR)
+  return (await rig.sql<{ count: number }>(ROWS_READ))[0]?.count ?? assert.fail()
+}
+
+test('the overview and the groups of errors do not grow with the waiting events', async (t) => {
+  const rig = await openRig(t)
+  await (await rig.start({ jobs: [job({ name: 'job0', run() {} })] })).drain()
+  await rig.sql(FILL_EVENTS)
+
+  const before = await countRowsRead(rig)
+  assert.deepEqual(await rig.problems(), [
+    'billing<orders.placed failed 1000+',
+    'billing<orders.placed retrying 1000+',
+  ])
+  assert.partialDeepStrictEqual(await rig.groups(), [{ failed: 1_000, isCapped: true }])
+
+  const rows = (await countRowsRead(rig)) - before
+  assert.ok(rows < 7_500, `${rows} rows were read`)
+})
+
 test('no read of the console grows with the retained work', { timeout: 900_000 }, async (t) => {
   const reads = Object.keys(ROUTES).filter((route) => route.startsWith('GET '))
   assert.deepEqual(Object.keys(REQUESTS).toSorted(), reads.toSorted())
@@ -149,23 +185,18 @@ test('no read of the console grows with the retained work', { timeout: 900_000 }
   })
   await worker.drain()
   await rig.sql(FILL)
-  async function countRowsRead(): Promise<number> {
-    await eventually(async () => (await rig.sql(OTHER_CONNECTIONS)).length === 0)
-    await rig.sql(AWAIT_COLLECTOR)
-    return (await rig.sql<{ count: number }>(ROWS_READ))[0]?.count ?? assert.fail()
-  }
 
   const excessive: string[] = []
   for (const statistics of byLevel({ push: ['stale'], full: ['stale', 'fresh'] })) {
     if (statistics === 'fresh') await rig.sql('analyze')
-    let total = await countRowsRead()
+    let total = await countRowsRead(rig)
     for (const [route, requests] of Object.entries(REQUESTS))
       for (const [parameters, rowsMax, rowsMaxPerName = 0] of requests) {
         // `Object.entries` loses the type of the keys.
         await callConsole(rig.url, route as keyof WorkRoutes, parameters)
         // Every request reads rows. PostgreSQL 14 can count them after their connection has gone.
         let rows = 0
-        await eventually(async () => (rows = (await countRowsRead()) - total) > 0)
+        await eventually(async () => (rows = (await countRowsRead(rig)) - total) > 0)
         total += rows
         const bound = rowsMax + rowsMaxPerName * NAMES
         const line = `${route} ${JSON.stringify(parameters)}, ${statistics} statistics: ${rows} rows of ${bound}`

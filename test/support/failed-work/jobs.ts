@@ -1,5 +1,5 @@
 /** Work that fails, and a run that is only rejected. */
-import { job, workflow } from 'holdfast'
+import { event, events, job, subscribe, workflow } from 'holdfast'
 import { z } from 'zod'
 
 const options = { input: z.string(), retry: ['1ms'] } as const
@@ -28,6 +28,18 @@ export const payout = workflow({
     await w.step('reserve', () => {}, { compensate() {} })
     await w.step('pay', () => explode('The bank is closed.'))
   },
+})
+
+export const claims = events('claims', { filed: event({ payload: z.string() }) })
+
+export const archive = subscribe(claims.filed, () => explode('The archive is full.'), {
+  subscriber: 'archive',
+  retry: [],
+})
+
+export const notify = subscribe(claims.filed, () => explode('The phone is off.'), {
+  subscriber: 'notify',
+  retry: ['1h'],
 })
 
 export const review = workflow({

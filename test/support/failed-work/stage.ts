@@ -4,7 +4,7 @@ import { type RunningWorker, startWorker } from 'holdfast'
 import pg from 'pg'
 import { eventually } from '../eventually.ts'
 import { freePorts } from '../free-ports.ts'
-import { digest, letter, payout, review } from './jobs.ts'
+import { archive, claims, digest, letter, notify, payout, review } from './jobs.ts'
 
 /** The project's folder, for the command line. */
 export const FOLDER: string = import.meta.dirname
@@ -14,15 +14,17 @@ export function start(environment: Readonly<Record<string, string>>): Promise<Ru
   return startWorker({
     jobs: [letter, digest],
     workflows: [payout, review],
+    subscriptions: [archive, notify],
     environment,
     onLog() {},
   })
 }
 
-/** Runs a job, a run and one slot of two schedules to their ends. Returns the ID of the job. */
+/** Runs a job, a run, one slot of two schedules, and one attempt of two subscriptions. Returns the ID of the job. */
 export async function failOnce(worker: RunningWorker, databaseUrl: string): Promise<string> {
   const { id } = await worker.jobs.enqueue(letter, 'c1')
   await worker.workflows.start(payout, 'c1')
+  await worker.emit(claims.filed, 'c1')
   const timing = { cron: '0 0 1 1 *', input: 'c1', tenant: 'acme' }
   await worker.jobs.schedule(digest, 'yearly', timing)
   await worker.workflows.schedule(review, 'yearly', timing)

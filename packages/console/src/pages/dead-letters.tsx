@@ -1,5 +1,5 @@
 /**
- * Dead letters grouped by cause, with a preview of each group and the buttons that redrive or skip them.
+ * Dead letters and events that are being retried, grouped by cause, with the buttons that redrive or skip them.
  */
 import { request } from '../api/client.ts'
 import { useStatus } from '../api/status.ts'
@@ -8,31 +8,52 @@ import { refreshQueries, useQuery } from '../api/use-query.ts'
 import { ConfirmButton } from '../components/action-button.tsx'
 import { Badge } from '../components/badge.tsx'
 import { EmptyState } from '../components/empty-state.tsx'
+import { LinkedFilter } from '../components/filters.tsx'
 import { Loaded } from '../components/loaded.tsx'
 import { OverrideNotes } from '../components/override-notes.tsx'
 import { Card, Facts, Page } from '../components/page.tsx'
 import { Json, TraceLink } from '../components/values.tsx'
-import { countOf, formatCount, formatDuration, formatEdge } from '../format.ts'
+import { countOf, formatCount, formatDuration } from '../format.ts'
 import { useAddress } from '../router.ts'
+import { QueueLabel } from './overview/queue-name.tsx'
+import { Attempts } from './work/attempts.tsx'
 import { REDACTED } from './work/links.tsx'
 
 const keyOf = ({ edge, event, cause }: DeadLetterGroup) => `${edge} ${event} ${cause}`
 
-/** The address holds the open `group`, which is the first by default, and the selected `letter`. */
+const subscriberOf = (edge: string) => edge.slice(edge.indexOf('>') + 1)
+
+/** The name of the subscription on the other pages. */
+const nameOf = ({ edge, event }: DeadLetterGroup) => `${subscriberOf(edge)}<${event}`
+
+/**
+ * The address holds the `name` of a subscription, the selected `letter` and the open `group`. That is the first one by
+ * default, and the page of errors names it by its oldest event.
+ */
 export function DeadLettersPage() {
   const query = useQuery('GET /api/dead-letters', {}, ({ data }) =>
     data?.hasLargeBacklog ? Infinity : data?.unavailable.length === 0 ? 2_000 : 15_000,
   )
   const { parameters, update } = useAddress()
-  const openKey = parameters['group']
+  const { name, group: wanted } = parameters
+  const groups = (query.data?.groups ?? []).filter(
+    (each) => name === undefined || nameOf(each) === name,
+  )
+  const named = groups.find((each) => wanted === keyOf(each) || wanted === each.oldestId)
+  const open = wanted === 'none' ? undefined : (named ?? groups[0])
   return (
     <Page
       title="Dead letters"
-      description="Events that kept failing. They wait here until you redrive or skip them."
+      description="Events that have failed. They are retried until their attempts are used up, and then wait as dead letters until you redrive or skip them."
     >
+      {name !== undefined && (
+        <div class="row wraps">
+          <LinkedFilter name="name" label="Subscription" />
+        </div>
+      )}
       <OverrideNotes kind="subscription" />
       <Loaded query={query}>
-        {({ groups, hasLargeBacklog }) => (
+        {({ hasLargeBacklog }) => (
           <>
             {hasLargeBacklog && (
               <p class="row muted">
@@ -45,14 +66,14 @@ export function DeadLettersPage() {
             {groups.length === 0 && (
               <Card>
                 <EmptyState icon="mail" title="No dead letters">
-                  An event appears here when its subscriber has used up its attempts. Later events
-                  with the same ordering key wait behind it.
+                  An event appears here when its subscriber fails. Later events with the same
+                  ordering key wait behind it.
                 </EmptyState>
               </Card>
             )}
-            {groups.map((group, index) => {
+            {groups.map((group) => {
               const key = keyOf(group)
-              const isOpen = openKey === undefined ? index === 0 : openKey === key
+              const isOpen = group === open
               return (
                 <Group
                   key={key}
@@ -76,7 +97,7 @@ function Group(props: {
   isLive: boolean
   onToggle: () => void
 }) {
-  const { service, edge, event, cause, rootCause, count, keys, oldestMs } = props.group
+  const { service, edge, event, cause, title, rootCause, count, dead, keys, oldestMs } = props.group
   const { canReadPayloads, mode } = useStatus()
   // An instance shows the cause even to a read-only admin token.
   const hasCause = canReadPayloads || mode !== 'database'
@@ -84,19 +105,14 @@ function Group(props: {
   return (
     <Card>
       <div class="letter-group">
-        <Badge tone="bad" icon="mail">
-          {countOf(count, 'letter')}
-        </Badge>
+        {dead > 0 && <Badge tone="bad">{countOf(dead, 'dead letter')}</Badge>}
+        {count > dead && <Badge tone="warn">{formatCount(count - dead)} retrying</Badge>}
         <div>
-          <h2>
-            {hasCause
-              ? (rootCause ?? cause.replace(/(: …)?[:;] see the (server|service) log.*/, ''))
-              : event}
-          </h2>
+          <h2>{hasCause ? (rootCause ?? title) : event}</h2>
           <p class="muted">
-            <span class="mono">{event}</span> · {formatEdge(edge)} · {countOf(keys, 'ordering key')}{' '}
-            · oldest {formatDuration(oldestMs)}
-            {rootCause !== null && count > 1 && ' · the heading is the cause of the oldest letter'}
+            <QueueLabel queue={{ service, name: nameOf(props.group) }} /> ·{' '}
+            {countOf(keys, 'ordering key')} · oldest {formatDuration(oldestMs)}
+            {rootCause !== null && count > 1 && ' · the heading is the cause of the oldest event'}
           </p>
         </div>
         <button class="button" aria-expanded={props.isOpen} onClick={props.onToggle}>
@@ -115,11 +131,11 @@ function Redrive(props: { label: string; selection: DeadLetterSelection; count: 
     <ConfirmButton
       label={label}
       class={selection.id === undefined ? 'primary' : undefined}
-      title={`Redrive ${countOf(count, 'letter')}`}
+      title={`Redrive ${countOf(count, 'event')}`}
       send={(reason) => request('POST /api/dead-letters/redrive', { ...selection, reason })}
     >
-      Delivery on {formatEdge(selection.edge)} starts again, in the original order. An event that
-      still fails returns to this page.
+      Delivery to {subscriberOf(selection.edge)} starts again now, in the original order. An event
+      that still fails returns to this page.
     </ConfirmButton>
   )
 }
@@ -167,6 +183,7 @@ function Letter({ letter, selection }: { letter: DeadLetter; selection: DeadLett
   const facts = {
     'Event ID': <span class="mono">{letter.id}</span>,
     ...(letter.rootCause !== null && { Cause: <span class="text-bad">{letter.rootCause}</span> }),
+    State: letter.isDead ? 'A dead letter, which is no longer retried' : 'Still being retried',
     'Last error': <span class="text-bad">{letter.lastError}</span>,
     Attempts: letter.attempts,
     Blocking: countOf(letter.blockedCount, 'later event'),
@@ -182,25 +199,26 @@ function Letter({ letter, selection }: { letter: DeadLetter; selection: DeadLett
       )}
       <div class="row wraps">
         <Redrive
-          label="Redrive this letter"
+          label="Redrive this event"
           selection={{ service, edge, id: letter.id }}
           count={1}
         />
         <ConfirmButton
-          label="Skip this letter"
-          title="Skip the letter permanently"
+          label="Skip this event"
+          title="Skip the event permanently"
           class="danger"
           isReasonRequired
           send={(reason = '') =>
             request('POST /api/dead-letters/skip', { service, edge, id: letter.id, reason })
           }
         >
-          The event <span class="mono">{letter.id}</span> will never be delivered on{' '}
-          {formatEdge(edge)}. This cannot be undone.
+          The event <span class="mono">{letter.id}</span> will never be delivered to{' '}
+          {subscriberOf(edge)}. This cannot be undone.
           {letter.blockedCount > 0 &&
             ` Delivery continues with ${countOf(letter.blockedCount, 'later event')}.`}
         </ConfirmButton>
       </div>
+      {letter.history.length > 0 && <Attempts history={letter.history} />}
     </div>
   )
 }

@@ -1,5 +1,5 @@
 /**
- * The errors of the jobs and runs that have failed, are parked or are retrying, in groups that can be repaired.
+ * The errors of the jobs, runs and events that have failed, are parked or are retrying, in groups that can be repaired.
  */
 import { useState } from 'preact/hooks'
 import { useStatus } from '../api/status.ts'
@@ -97,6 +97,13 @@ function Seen({ group }: { group: ErrorGroup }) {
   )
 }
 
+/** Events are inspected and repaired on the page of dead letters. */
+function memberUrl(group: ErrorGroup, member: ErrorGroup['examples'][number] | undefined): string {
+  const { name, id } = group
+  if (parseName(name).kind !== 'subscription') return workUrl({ ...group, ...member })
+  return pageUrl('dead-letters', { name, group: id, letter: member?.id })
+}
+
 interface GroupProps {
   group: ErrorGroup
   onAction: (action: GroupAction) => void
@@ -108,7 +115,7 @@ function Group({ group, onAction }: GroupProps) {
   const { parameters, urlWith } = useAddress()
   const isOpen = parameters['group'] === id && parameters['name'] === name
   const { noun } = parseName(name)
-  const urlOf = (member?: (typeof examples)[number]) => workUrl({ ...group, ...member })
+  const isEvent = noun === 'event'
   const button = {
     class: 'button',
     disabled: isReadOnly,
@@ -138,10 +145,10 @@ function Group({ group, onAction }: GroupProps) {
         </a>
         <Seen group={group} />
         {isOpen && (
-          <ul aria-label={`The latest ${noun}s`}>
+          <ul aria-label={isEvent ? 'The oldest events' : `The latest ${noun}s`}>
             {examples.map((each) => (
               <li key={each.id}>
-                <a class="mono" href={urlOf(each)}>
+                <a class="mono" href={memberUrl(group, each)}>
                   {each.id}
                 </a>{' '}
                 <span class="muted">
@@ -153,13 +160,15 @@ function Group({ group, onAction }: GroupProps) {
         )}
       </div>
       <div class="row wraps">
-        <a class="button" href={urlOf(examples[0])}>
-          Latest {noun}
+        <a class="button" href={memberUrl(group, examples[0])}>
+          {isEvent ? 'Inspect and redrive' : `Latest ${noun}`}
         </a>
-        <button {...button} onClick={() => onAction('repair')}>
-          Retry all…
-        </button>
-        {group.failed > 0 && (
+        {!isEvent && (
+          <button {...button} onClick={() => onAction('repair')}>
+            Retry all…
+          </button>
+        )}
+        {!isEvent && group.failed > 0 && (
           <button {...button} onClick={() => onAction('dismiss')}>
             Dismiss all…
           </button>

@@ -13,7 +13,7 @@ import { type Column, Table } from '../components/table.tsx'
 import { Sparkline } from '../components/time-chart.tsx'
 import { countOf, formatCount, formatDuration } from '../format.ts'
 import { pageUrl, useAddress } from '../router.ts'
-import { BacklogTrend } from './overview/backlog.tsx'
+import { BacklogTrend, hasStatistics } from './overview/backlog.tsx'
 import {
   type Problem,
   ProblemList,
@@ -25,6 +25,10 @@ import { formatBounded, QueueLabel } from './overview/queue-name.tsx'
 import { Workers } from './overview/workers.tsx'
 
 const sum = (values: readonly number[]) => values.reduce((total, each) => total + each, 0)
+
+/** A count of the last hour. */
+const formatSum = (values: readonly number[]) =>
+  values.length === 0 ? '–' : formatCount(sum(values))
 
 const COLUMNS: readonly Column<QueueOverview>[] = [
   {
@@ -44,14 +48,14 @@ const COLUMNS: readonly Column<QueueOverview>[] = [
     title: 'Completed, 1 h',
     width: 112,
     style: 'number',
-    cell: ({ lastHour }) => formatCount(sum(lastHour.completed)),
+    cell: ({ lastHour }) => formatSum(lastHour.completed),
   },
   {
     title: 'Failed, 1 h',
     width: 84,
     style: 'number',
     cell: ({ lastHour: { failed } }) => (
-      <span class={sum(failed) > 0 ? 'text-bad' : ''}>{formatCount(sum(failed))}</span>
+      <span class={sum(failed) > 0 ? 'text-bad' : ''}>{formatSum(failed)}</span>
     ),
   },
   {
@@ -59,7 +63,7 @@ const COLUMNS: readonly Column<QueueOverview>[] = [
     width: 140,
     style: 'number',
     cell: ({ lastHour: { errors } }) => (
-      <span class={sum(errors) > 0 ? 'text-warn' : ''}>{formatCount(sum(errors))}</span>
+      <span class={sum(errors) > 0 ? 'text-warn' : ''}>{formatSum(errors)}</span>
     ),
   },
   {
@@ -96,11 +100,11 @@ export function OverviewPage() {
           <>
             <Health overview={overview} isStale={query.error !== undefined} />
             <Card
-              title="Jobs and workflows"
+              title="Jobs, workflows and subscriptions"
               actions={<SearchFilter name="filter" label="Filter by name" />}
             >
               <Table
-                label="Jobs and workflows"
+                label="Jobs, workflows and subscriptions"
                 columns={COLUMNS}
                 rows={sortQueues(overview.queues).filter(({ name }) =>
                   name.toLowerCase().includes(filter.toLowerCase()),
@@ -128,18 +132,13 @@ export function OverviewPage() {
 function useProblems({ queues, workers, unavailable }: Overview): Problem[] {
   const { counts } = useStatus()
   const general: Problem[] = []
-  if (workers.length + unavailable.length === 0 && queues.length > 0)
+  // Only the workers of jobs are listed.
+  if (workers.length + unavailable.length === 0 && queues.some(hasStatistics))
     general.push({
       tone: 'warn',
       text: 'No worker is live',
       detail: 'New work waits until one starts.',
       url: pageUrl('jobs'),
-    })
-  if (counts.deadLetters > 0)
-    general.push({
-      tone: 'bad',
-      text: 'Events have become dead letters',
-      url: pageUrl('dead-letters'),
     })
   if (counts.overrides > 0)
     general.push({

@@ -1,9 +1,9 @@
 /**
- * One job, workflow or schedule by its name: its state, its problems and its charts.
+ * One job, workflow, schedule or subscription by its name: its state, its problems and its charts.
  */
 import { useState } from 'preact/hooks'
 import { useStatus } from '../api/status.ts'
-import type { QueueCharts, QueueOverview } from '../api/types.ts'
+import type { QueueCharts, QueueName, QueueOverview } from '../api/types.ts'
 import { useQuery } from '../api/use-query.ts'
 import { Loaded, Notice } from '../components/loaded.tsx'
 import { useOverrides } from '../components/override-notes.tsx'
@@ -22,13 +22,41 @@ const TARGET_SIGNS = { job: '#', workflow: ':', schedule: '@' }
 
 /** The name and the period are in the address. */
 export function QueuePage() {
+  const { services } = useStatus()
+  const { service = services[0] ?? '', name = '' } = useAddress().parameters
+  const { kind } = parseName(name)
+  if (kind === 'subscription') return <SubscriptionPage service={service} name={name} />
+  return <JobQueuePage service={service} name={name} kind={kind} />
+}
+
+/** No statistics are stored for events, so it has no charts. */
+function SubscriptionPage({ service, name }: QueueName) {
+  const overview = useQuery('GET /api/overview', { service, name }, 5_000)
+  return (
+    <Page
+      title={parseName(name).label}
+      description="A subscription."
+      parent={{ label: 'Overview', url: pageUrl('overview') }}
+      actions={
+        <a class="button" href={listUrl({ service, name })}>
+          List the failing events
+        </a>
+      }
+    >
+      <Loaded query={overview}>
+        {({ queues: [queue] }) => queue && <State queue={queue} target={name} />}
+      </Loaded>
+    </Page>
+  )
+}
+
+function JobQueuePage({ service, name, kind }: QueueName & { kind: keyof typeof TARGET_SIGNS }) {
   const { parameters, urlWith } = useAddress()
   const { services } = useStatus()
-  const { service = services[0] ?? '', name = '' } = parameters
   const period = oneOf(parameters['period'], PERIODS) ?? 'hour'
   const overview = useQuery('GET /api/overview', { service, name }, 5_000)
   const charts = useQuery('GET /api/charts', { service, name, period }, 5_000)
-  const { kind, noun, label } = parseName(name)
+  const { noun, label } = parseName(name)
   const target = service + TARGET_SIGNS[kind] + label
   const actions = (
     <>

@@ -41,7 +41,7 @@ export function SearchPage() {
 function Matches({ q, hint }: { q: string; hint: string }) {
   const { data, error, isBusy, more, stop } = useSearch(q)
   const searched = useStatus().canReadPayloads
-    ? 'All retained work was searched.'
+    ? 'All retained jobs and runs were searched by ID, tenant, key and input. Errors and events are not searched.'
     : 'Only IDs and tenants were searched. Keys and inputs need the permission to read payloads.'
   return (
     <Loaded query={{ data, error }}>

@@ -228,24 +228,27 @@ function listCommand(ofJobs: string, ofRuns = ofJobs): string {
 
 function operationAlerts(system: string): readonly Rule[] {
   const deadLetters = select('deadLetters', { system })
+  const bySubscription = ['system', 'service', 'edge', 'event'] as const
+  const subscriber = `{{ reReplaceAll ".*>" "" $labels.${prometheusLabel('edge')} }}`
+  const subscription = `${subscriber} on {{ $labels.${prometheusLabel('event')} }}`
   return [
     {
       alert: 'HoldfastEventsStuck',
-      expr: `${aggregate('max', ['system', 'service', 'edge'], select('outboxLag', { system }))} > 600`,
+      expr: `${aggregate('max', bySubscription, select('outboxLag', { system }))} > 600`,
       for: '5m',
       labels: { severity: 'ticket' },
       annotations: {
-        summary: `{{ $labels.${prometheusLabel('edge')} }} has an event that is over 15 minutes late`,
+        summary: `${subscription} has an event that is over 15 minutes late`,
         description: 'Run `holdfast dead-letters list` to see the errors of failing events.',
         runbook: runbook('events-are-late'),
       },
     },
     {
       alert: 'HoldfastDeadLetters',
-      expr: `${aggregate('max', ['system', 'service', 'edge'], deadLetters)} > 0`,
+      expr: `${aggregate('max', bySubscription, deadLetters)} > 0`,
       labels: { severity: 'ticket' },
       annotations: {
-        summary: `{{ $labels.${prometheusLabel('edge')} }} has dead letters`,
+        summary: `${subscription} has dead letters`,
         description: 'Run `holdfast dead-letters list` to see them, then redrive or skip them.',
         runbook: runbook('there-are-dead-letters'),
       },

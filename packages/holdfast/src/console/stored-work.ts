@@ -24,7 +24,7 @@ import { unchecked } from '../core/model/unchecked.ts'
 import { toHandler } from '../core/model/handler.ts'
 
 const NEEDS_NO_CODE = [
-  /^(?:jobs|overrides|audit)\./,
+  /^(?:jobs|subscriptions|overrides|audit)\./,
   /^workflows\.(?!check$)/,
   /^(?:jobSchedules|schedules)\.(?:list|search)$/,
   /^deadLetters\.(?!purge$|previewPurge$)/,

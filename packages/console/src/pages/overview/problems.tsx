@@ -6,6 +6,7 @@ import { Icon } from '../../components/icon.tsx'
 import { RelativeTime } from '../../components/values.tsx'
 import { formatDuration } from '../../format.ts'
 import { pageUrl } from '../../router.ts'
+import { hasStatistics } from './backlog.tsx'
 import { formatBounded, listUrl, parseName, QueueLabel } from './queue-name.tsx'
 
 /** One line. A `neutral` one does not count as something that is wrong now. */
@@ -46,7 +47,10 @@ function describe(queue: QueueOverview, problem: QueueOverview['problems'][numbe
     schedules: { text: `${items} ${are} failing` },
     orphaned: {
       text: `${items} ${are} due without a worker`,
-      detail: 'No live worker declares this name in this version. Start one, or cancel the work.',
+      detail:
+        noun === 'event'
+          ? 'No live worker declares this subscription. Start one.'
+          : 'No live worker declares this name in this version. Start one, or cancel the work.',
       url: listUrl(queue),
     },
   }
@@ -62,7 +66,9 @@ export function listProblems(queue: QueueOverview): Problem[] {
       queue,
       tone: 'warn',
       text: `${isPaused ? 'It is paused, and work' : 'Work'} has waited for ${formatDuration(ageMs)}`,
-      detail: `The backlog of ${formatBounded(backlog)} is ${backlog.perMinute < 0 ? '' : 'not '}shrinking.`,
+      detail: hasStatistics(queue)
+        ? `The backlog of ${formatBounded(backlog)} is ${backlog.perMinute < 0 ? '' : 'not '}shrinking.`
+        : `The backlog is ${formatBounded(backlog)}.`,
       url: pageUrl('queue', { service, name }),
     })
   return sortProblems(all)

@@ -1,5 +1,6 @@
 /**
- * Shows a stored name, which is that of a job, `workflow:NAME` or `@SCHEDULE`, and links to the work that has it.
+ * Shows a stored name, which is that of a job, `workflow:NAME`, `@SCHEDULE` or `SUBSCRIBER<GROUP.EVENT`, and links to
+ * the work that has it.
  */
 import { useStatus } from '../../api/status.ts'
 import type { QueueName } from '../../api/types.ts'
@@ -7,10 +8,17 @@ import { Icon } from '../../components/icon.tsx'
 import { formatCount } from '../../format.ts'
 import { type PageParameters, pageUrl } from '../../router.ts'
 
-const ICONS = { job: 'queue', workflow: 'workflow', schedule: 'clock' } as const
+const ICONS = {
+  job: 'queue',
+  workflow: 'workflow',
+  schedule: 'clock',
+  subscription: 'mail',
+} as const
 
 /** Returns what a name stands for, what one of its items is called, and the name without its prefix. */
 export function parseName(name: string) {
+  if (name.includes('<'))
+    return { kind: 'subscription', noun: 'event', label: name.replace('<', ' on ') } as const
   const kind = name.startsWith('workflow:') ? 'workflow' : name.startsWith('@') ? 'schedule' : 'job'
   return {
     kind,
@@ -22,6 +30,7 @@ export function parseName(name: string) {
 /** The address of the list of the jobs or runs with a name. */
 export function listUrl({ service, name }: QueueName, filter: PageParameters = {}): string {
   const { kind, label } = parseName(name)
+  if (kind === 'subscription') return pageUrl('dead-letters', { name })
   const [page, shown] = kind === 'workflow' ? ['workflows', label] : ['jobs', name]
   return pageUrl(page, { service, name: shown, ...filter })
 }

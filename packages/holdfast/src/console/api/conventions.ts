@@ -64,6 +64,6 @@ export interface Revised {
 
 /** The response to a change. */
 export interface ChangeResult {
-  /** A sentence for the user, such as `Redrove 3 dead letters.` */
+  /** A sentence for the user, such as `Redrove 3 events.` */
   readonly message: string
 }

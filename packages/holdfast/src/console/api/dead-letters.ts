@@ -21,7 +21,7 @@ export interface DeadLetterRoutes {
   >
 }
 
-/** The dead letters of one event type that have the same cause. */
+/** The dead letters and the retried events of one subscription that have the same cause. */
 export interface DeadLetterGroup {
   /** The service whose database holds the letters. */
   readonly service: string
@@ -33,10 +33,15 @@ export interface DeadLetterGroup {
   readonly cause: string
   /** What the subscriber logged for the oldest letter, if `cause` only refers to the log. */
   readonly rootCause: string | null
+  /** `cause` without its advice to read the log. */
+  readonly title: string
   readonly count: number
+  /** How many of them are dead letters. The others are still retried. */
+  readonly dead: number
   /** The number of distinct ordering keys. */
   readonly keys: number
   readonly oldestMs: number
+  readonly oldestId: string
 }
 
 /** A group, by its fields, or with `id` one letter. */
@@ -55,7 +60,7 @@ export interface DeadLetterPreview {
   readonly letters: DeadLetter[]
 }
 
-/** An event whose delivery is no longer retried. Its payload is `null` with a read-only admin token. */
+/** A dead letter, or an event that is still retried. Its payload is `null` with a read-only admin token. */
 export interface DeadLetter extends Omit<
   Results['deadLetters.preview']['letters'][number],
   'traceparent'

@@ -1,6 +1,6 @@
 /**
  * The types of the console's routes for its first page, its charts and its groups of errors. A `name` is the stored
- * one: that of a job, `workflow:NAME` or `@SCHEDULE`.
+ * one: that of a job, `workflow:NAME` or `@SCHEDULE`. That of a subscription is `SUBSCRIBER<GROUP.EVENT`.
  */
 import type { WorkResults as Results } from '../../core/worker/operations.ts'
 import type { Change, ChangeResult, Gathered, InService, Revised, Route } from './conventions.ts'

@@ -2,6 +2,7 @@
  * The console's routes for dead letters.
  */
 import { plural } from '../../core/base/errors/plural.ts'
+import { withoutLogHint } from '../../core/events/dead-letters/dead-letters.ts'
 import type { WorkResults } from '../../core/worker/operations.ts'
 import type {
   DeadLetterRoutes,
@@ -23,7 +24,15 @@ export const DEAD_LETTER_ROUTES: Handlers<DeadLetterRoutes> = {
     parameters: [],
     withoutPayloads: {
       ...GATHERED,
-      groups: { service: 'show', edge: 'show', event: 'show', cause: 'hide', rootCause: 'hide' },
+      groups: {
+        service: 'show',
+        edge: 'show',
+        event: 'show',
+        oldestId: 'show',
+        cause: 'hide',
+        title: 'hide',
+        rootCause: 'hide',
+      },
     },
     run: listDeadLetters,
   },
@@ -59,7 +68,7 @@ export const DEAD_LETTER_ROUTES: Handlers<DeadLetterRoutes> = {
     run: async (context, given) => {
       const counts = await change(context, given, 'deadLetters.redrive')
       const count = counts.reduce((sum, each) => sum + each, 0)
-      return { message: `Redrove ${plural(count, 'dead letter')}.` }
+      return { message: `Redrove ${plural(count, 'event')}.` }
     },
   },
   'POST /api/dead-letters/skip': {
@@ -70,8 +79,11 @@ export const DEAD_LETTER_ROUTES: Handlers<DeadLetterRoutes> = {
       if (given.text('reason').trim() === '')
         throw new RequestError(400, 'Give the reason why the event is not needed.')
       if ((await change(context, given, 'deadLetters.skip')).some((count) => count > 0))
-        return { message: 'Skipped the dead letter. It will not be delivered.' }
-      throw new RequestError(409, 'The event is not a dead letter. Nothing was changed.')
+        return { message: 'Skipped the event. It will not be delivered.' }
+      throw new RequestError(
+        409,
+        'The event is not failing, or is being delivered. Nothing was changed.',
+      )
     },
   },
 }
@@ -99,13 +111,12 @@ async function listDeadLetters(
   const groups = items
     .toSorted((one, other) => other.count - one.count)
     .map(async (group, index): Promise<DeadLetterGroup> => {
+      const title = withoutLogHint(group.cause)
       const isExplained =
-        observed !== undefined &&
-        index < EXPLAINED_GROUPS_MAX &&
-        // Version 0.3 has stored the second wording.
-        /see the (server|service) log/.test(group.cause)
+        observed !== undefined && index < EXPLAINED_GROUPS_MAX && title !== group.cause
       const oldest = { service: group.service, edge: group.edge, id: group.oldestId }
-      return { ...group, rootCause: isExplained ? await readRootCause(context, oldest) : null }
+      const rootCause = isExplained ? await readRootCause(context, oldest) : null
+      return { ...group, title, rootCause }
     })
   const explained = await Promise.all(groups)
   const counts = await gather(services, (service) => read(service, 'deadLetters.count'))
@@ -128,6 +139,7 @@ function mergeCauses(causes: Causes, isByCause: boolean): Causes {
     group.reduce((a, b) => ({
       ...(a.oldestMs >= b.oldestMs ? a : b),
       count: a.count + b.count,
+      dead: a.dead + b.dead,
       keys: a.keys + b.keys,
     })),
   )
@@ -154,14 +166,22 @@ async function previewDeadLetters(
   const { count, letters } = await read(selection.service, 'deadLetters.preview', selection)
   return {
     count,
-    letters: letters.map(({ traceparent, ...letter }) => {
+    letters: letters.map(({ traceparent, history, ...letter }) => {
       const traceId = /^\w\w-(\w{32})-/.exec(traceparent)?.[1] ?? null
       const subscription = `${letter.edge.split('>')[1]}<${letter.event}`
       const rootCause =
         traceId === null
           ? null
           : (observed?.findEventRootCause({ traceId, subscription, id: letter.id }) ?? null)
-      return { ...letter, traceId, rootCause }
+      return {
+        ...letter,
+        lastError: withoutLogHint(letter.lastError),
+        history: history.map((each) =>
+          Object.assign(each, { message: withoutLogHint(each.message) }),
+        ),
+        traceId,
+        rootCause,
+      }
     }),
   }
 }

@@ -1,9 +1,11 @@
 /**
  * The console's routes for its first page, its charts and its groups of errors.
  */
+import { isSubscriptionName } from '../../core/jobs/overview/subscriptions.ts'
+import type { WorkResults } from '../../core/worker/operations.ts'
 import type { InService } from '../api/conventions.ts'
 import type { OverviewRoutes } from '../api/overview.ts'
-import { gather } from '../context.ts'
+import { gather, type RouteContext } from '../context.ts'
 import { assertRevision, GATHERED, type Handlers } from '../route.ts'
 import { selectServices } from '../work-lists.ts'
 
@@ -39,7 +41,7 @@ export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
     async run(context, given) {
       const queue = given.optionalText('name')
       const { items, unavailable } = await gather(selectServices(context, given), async (service) =>
-        inService(service, [await context.read(service, 'jobs.overview', { queue })]),
+        inService(service, [await readOverview(context, service, queue)]),
       )
       return {
         queues: items.flatMap(({ service, queues }) => inService(service, queues)),
@@ -76,7 +78,7 @@ export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
     async run(context, given) {
       const queue = given.optionalText('name')
       const { items, unavailable } = await gather(selectServices(context, given), async (service) =>
-        inService(service, await context.read(service, 'jobs.errorGroups', { queue })),
+        inService(service, await readErrorGroups(context, service, queue)),
       )
       const byName = Map.groupBy(items, ({ service, name }) => `${service} ${name}`)
       const share = items.length <= GROUPS_MAX ? GROUPS_MAX : Math.ceil(GROUPS_MAX / byName.size)
@@ -114,6 +116,32 @@ export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
       return { message: 'The failure was dismissed.' }
     },
   },
+}
+
+/** Reads the work with one name, or else the jobs and the subscriptions. */
+async function readOverview(
+  { read }: RouteContext,
+  service: string,
+  queue: string | undefined,
+): Promise<WorkResults['jobs.overview']> {
+  const readSubscriptions = () => read(service, 'subscriptions.overview', { queue })
+  if (queue !== undefined && isSubscriptionName(queue))
+    return { queues: await readSubscriptions(), workers: [], deploys: [] }
+  const jobs = await read(service, 'jobs.overview', { queue })
+  if (queue !== undefined) return jobs
+  return { ...jobs, queues: [...jobs.queues, ...(await readSubscriptions())] }
+}
+
+/** Like `readOverview`, for the groups of errors. */
+async function readErrorGroups(
+  { read }: RouteContext,
+  service: string,
+  queue: string | undefined,
+): Promise<WorkResults['jobs.errorGroups']> {
+  const ofJobs = () => read(service, 'jobs.errorGroups', { queue })
+  const ofSubscriptions = () => read(service, 'subscriptions.errorGroups', { queue })
+  if (queue === undefined) return [...(await ofJobs()), ...(await ofSubscriptions())]
+  return isSubscriptionName(queue) ? ofSubscriptions() : ofJobs()
 }
 
 function inService<Item>(service: string, items: readonly Item[]): (Item & InService)[] {

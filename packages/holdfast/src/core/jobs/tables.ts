@@ -1,7 +1,12 @@
 /**
  * The tables in which jobs are stored.
  */
-import { attemptColumnsSql, patternColumnSql, WORK_COLUMNS, workTablesSql } from '../db/tables/work.ts'
+import {
+  attemptColumnsSql,
+  patternColumnSql,
+  WORK_COLUMNS,
+  workTablesSql,
+} from '../db/tables/work.ts'
 import { BUCKET_COLUMN } from '../db/tables/buckets.ts'
 import type { Migration } from '../db/migrations/migration.ts'
 import { queueSql } from '../db/queue/migrations.ts'

@@ -8,6 +8,10 @@ import {
 import { OVERRIDE_OPERATIONS, type OverrideResults } from '../operate/overrides/operations.ts'
 import { JOB_OPERATIONS, type JobResults } from '../jobs/admin-operations.ts'
 import { OVERVIEW_OPERATIONS, type OverviewResults } from '../jobs/overview/operations.ts'
+import {
+  SUBSCRIPTION_OPERATIONS,
+  type SubscriptionResults,
+} from '../jobs/overview/subscriptions.ts'
 import { SCHEDULE_OPERATIONS, type ScheduleResults } from '../jobs/schedule-operations.ts'
 import { WORKFLOW_OPERATIONS, type WorkflowResults } from '../workflows/admin-operations.ts'
 import { type AuditEntry, readAudit } from '../db/audit.ts'
@@ -24,6 +28,7 @@ export type WorkResults = DeadLetterResults &
   JobResults &
   OverviewResults &
   ScheduleResults &
+  SubscriptionResults &
   WorkflowResults & { 'audit.list': readonly AuditEntry[] }
 
 const LIST_AUDIT = read(['sinceMs'], async ({ databases, parameters }) =>
@@ -34,9 +39,16 @@ function tablesOf(set: TableSet): NonNullable<OperationGroup['tables']> {
   return { name: set.name, isNeededBy: ({ work }) => listWorkTables(work).includes(set) }
 }
 
-/** The operations on dead letters, overrides, the audit log, jobs, schedules and workflows. */
+/** The operations on dead letters, subscriptions, overrides, the audit log, jobs, schedules and workflows. */
 export const WORK_OPERATIONS: readonly OperationGroup[] = [
-  { operations: { ...DEAD_LETTER_OPERATIONS, 'audit.list': LIST_AUDIT, ...OVERRIDE_OPERATIONS } },
+  {
+    operations: {
+      ...DEAD_LETTER_OPERATIONS,
+      ...SUBSCRIPTION_OPERATIONS,
+      'audit.list': LIST_AUDIT,
+      ...OVERRIDE_OPERATIONS,
+    },
+  },
   {
     operations: { ...JOB_OPERATIONS, ...SCHEDULE_OPERATIONS, ...OVERVIEW_OPERATIONS },
     tables: tablesOf(JOB_TABLES),

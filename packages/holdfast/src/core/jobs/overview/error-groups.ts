@@ -29,7 +29,7 @@ export interface ErrorGroup extends Readonly<Record<ErrorState, number>> {
   readonly lastAtMs: number
   /** The release of the first attempt with this error, or else the last one that was deployed before it. */
   readonly release: string | null
-  /** The latest members. The ID of a run includes its tenant. */
+  /** The latest members, or the oldest events. The ID of a run includes its tenant. */
   readonly examples: readonly {
     readonly id: string
     readonly tenant: string

@@ -126,7 +126,8 @@ async function readShard({ work }: OperationCall, database: Database, queue: str
   return { measured, problems, statistics: await readStatistics(database, 'hour', queue) }
 }
 
-function mergeProblems(problems: readonly WorkProblem[]): WorkProblem[] {
+/** Combines the problems of one name from all shards. */
+export function mergeProblems(problems: readonly WorkProblem[]): WorkProblem[] {
   const latestFirst = problems.toSorted((one, other) => (other.lastAtMs ?? 0) - (one.lastAtMs ?? 0))
   return Array.from(
     Map.groupBy(latestFirst, ({ kind }) => kind),
