@@ -21,7 +21,8 @@ test('the console shows and repairs work with only DATABASE_URL', async (t) => {
   const failed = { service: 'worker', name: 'letter', id }
 
   assert.equal((await command.call('GET /api/jobs', failed)).items[0]?.status, 'failed')
-  assert.equal((await command.call('GET /api/workflows')).items.length, runs.length)
+  // The other two are a child, and a run that has only received an event.
+  assert.equal((await command.call('GET /api/workflows')).items.length, runs.length + 2)
   assert.match(JSON.stringify(await command.call('GET /api/schedules')), /nightly/)
   assert.equal((await command.call('GET /api/dead-letters')).groups[0]?.count, 1)
   assert.equal((await command.call('GET /api/status')).counts.deadLetters, 1)

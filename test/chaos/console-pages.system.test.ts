@@ -281,9 +281,9 @@ suite('the console in a browser', () => {
   test('a dead letter is skipped after a confirmation with a reason', async () => {
     await openView(page, 'dead-letters')
     await button('Skip this event…').click()
-    await button('Skip the letter permanently').click()
+    await button('Skip the event permanently').click()
     await page.locator('dialog input:invalid').fill('plums are not sold')
-    await button('Skip the letter permanently').click()
+    await button('Skip the event permanently').click()
 
     await see('No dead letters')
     await goTo('Audit log')

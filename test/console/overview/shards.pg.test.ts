@@ -28,4 +28,10 @@ test('the shards of a service add up, and the repair of a group is refused', asy
   const { queues } = await office.admin('jobs.overview', { queue })
   assert.partialDeepStrictEqual(queues, [{ problems: [{ kind: 'retrying', count: 4 }] }])
   assert.match(await (await office.send('jobs.retryGroup', { queue, group })).text(), /sharded/)
+
+  await eventually(async () => {
+    const subscriptions = await office.admin('subscriptions.overview')
+    assert.partialDeepStrictEqual(subscriptions, [{ problems: [{ kind: 'failed', count: 4 }] }])
+  })
+  assert.partialDeepStrictEqual(await office.admin('subscriptions.errorGroups'), [{ failed: 4 }])
 })

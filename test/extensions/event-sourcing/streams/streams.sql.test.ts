@@ -223,10 +223,18 @@ for (const engine of engines) {
     await rig.run(({ streams }) => streams.append(account, 'b', open('b', 'Ben'), ANY))
     const skipped = `(select * from hf.outbox where payload ->> 'name' = 'Ada') as letter`
     await rig.column('bank', buildAuditInsert(skipped, ["'skip'", "'operator'", "''"]))
+    // Version 0.3 has also stored the payload.
     await rig.column(
       'bank',
-      `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, status, error)
-       select 'bank>other', '', gen_random_uuid(), id, key, payload, headers, 'parked', 'HF_HANDLER_FAILED: Ada' from ${skipped}`,
+      `update hf.inbox set response = (response::jsonb || '{"payload": "Ada"}')::text where state = 'dead'`,
+    )
+    await rig.column(
+      'bank',
+      `insert into hf.waiting_event (
+         name, tenant, id, event_id, ordering_key, payload, headers, status, error, error_pattern, attempt_history)
+       select 'bank>other', '', gen_random_uuid(), id, key, payload, headers, 'parked',
+         'HF_HANDLER_FAILED: Ada', 'HF_HANDLER_FAILED: Ada', '[{"message": "Ada"}]'
+       from ${skipped}`,
     )
     const tablesWith = async (name: string) =>
       rig.column(

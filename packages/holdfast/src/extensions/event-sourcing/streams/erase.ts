@@ -104,7 +104,7 @@ const UPDATE_OUTBOX = `update hf.outbox as o set ${SET_PAYLOAD} from ${REDACTED}
 // the payload.
 const UPDATE_WAITING = `
   update hf.waiting_event as o set ${SET_PAYLOAD}, attempt_history = null,
-    ${setErrorSql(`substring(o.error from '^HF_[A-Z_]+|^') || ': the message was erased'`)}
+    ${setErrorSql(`substring(o.error, '^HF_[A-Z_]+|^') || ': the message was erased'`)}
   from ${REDACTED} where o.event_id = r.id`
 
 // Version 0.3 has stored the payload in the record of a skipped dead letter. The responses of other
