@@ -4,6 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
+import {
+  countEvents,
+  groupEventErrors,
+} from '../../../packages/holdfast/src/core/jobs/overview/subscription-sample.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import {
   getDeadLetterDetails,
@@ -66,6 +70,19 @@ for (const engine of engines) {
   describe(`dead letters on ${engine.name}`, () => {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
+
+    test('the overview counts a dead letter and the events that it blocks under its subscription', async () => {
+      await createDeadLetter()
+      const name = `${EDGE.split('>')[1]}<orders.placed`
+
+      const counts = (await countEvents(database)).filter(({ count }) => count > 0)
+
+      assert.deepEqual(
+        counts.map((each) => `${each.name} ${each.state} ${each.count}`).toSorted(),
+        [`${name} failed 1`, `${name} scheduled 2`],
+      )
+      assert.partialDeepStrictEqual(await groupEventErrors(database), [{ name, failed: 1 }])
+    })
 
     test('the details of a dead letter include its payload and the number of events that it blocks', async () => {
       const id = await createDeadLetter()

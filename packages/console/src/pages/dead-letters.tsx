@@ -44,7 +44,7 @@ export function DeadLettersPage() {
   return (
     <Page
       title="Dead letters"
-      description="Events that have failed. They are retried until their attempts are used up, and then wait as dead letters until you redrive or skip them."
+      description="Failing events. When its retries end, an event waits as a dead letter until you redrive or skip it."
     >
       {name !== undefined && (
         <div class="row wraps">

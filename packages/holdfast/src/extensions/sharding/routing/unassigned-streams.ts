@@ -49,7 +49,7 @@ export async function assignStreams(
   if (mode === 'assign') await database.query(ASSIGN_SKIPPED, [], TIMEOUT)
 }
 
-// Version 0.3 has stored the payload in the record of a skipped dead letter, so that must be where the stream is erased.
+// The record of a dead letter that version 0.3 has skipped has its payload, so it must be where the stream is erased.
 const ASSIGN_SKIPPED = `
   update hf.inbox set bucket = event.bucket from hf.stream_event as event
   where state = 'dead' and inbox.bucket = ${UNASSIGNED_BUCKET}
