@@ -157,7 +157,7 @@ test('holdfast console with two instances', async (t) => {
       reason: 'fixed',
     })
 
-    assert.equal(message, 'Redrove 2 dead letters.')
+    assert.equal(message, 'Redrove 2 events.')
     assert.deepEqual(
       (await attached.call('GET /api/dead-letters')).groups.map((each) => each.cause),
       [groups[1]?.cause],
@@ -170,7 +170,7 @@ test('holdfast console with two instances', async (t) => {
       const hidden = 'HF_HANDLER_FAILED: see the server log for details'
       await runSql(
         environment.DATABASE_URL_SHOP,
-        `update hf.waiting_event set error = '${hidden}' where status = 'parked'`,
+        `update hf.waiting_event set error = '${hidden}', error_pattern = null where status = 'parked'`,
       )
       await eventually(async () => {
         const { groups } = await attached.call('GET /api/dead-letters')

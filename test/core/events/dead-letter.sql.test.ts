@@ -4,6 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
+import {
+  countEvents,
+  groupEventErrors,
+} from '../../../packages/holdfast/src/core/jobs/overview/subscription-sample.ts'
 import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import {
   getDeadLetterDetails,
@@ -67,6 +71,19 @@ for (const engine of engines) {
     beforeEach(() => clear(database))
     afterEach(() => relays.stop())
 
+    test('the overview counts a dead letter and the events that it blocks under its subscription', async () => {
+      await createDeadLetter()
+      const name = `${EDGE.split('>')[1]}<orders.placed`
+
+      const counts = (await countEvents(database)).filter(({ count }) => count > 0)
+
+      assert.deepEqual(
+        counts.map((each) => `${each.name} ${each.state} ${each.count}`).toSorted(),
+        [`${name} failed 1`, `${name} scheduled 2`],
+      )
+      assert.partialDeepStrictEqual(await groupEventErrors(database), [{ name, failed: 1 }])
+    })
+
     test('the details of a dead letter include its payload and the number of events that it blocks', async () => {
       const id = await createDeadLetter()
 
@@ -92,9 +109,7 @@ for (const engine of engines) {
         {
           action: 'skip',
           ...operator,
-          key: 'k',
           event: 'orders.placed',
-          payload: { key: 'k', n: 1 },
         },
       ])
     })
@@ -114,12 +129,8 @@ for (const engine of engines) {
       await until(world, async () => (await outboxSize(database)) === 0)
 
       assert.deepEqual(sentSteps(broker, EDGE), numberedSteps('k', 3))
-      const records = await audit()
-      assert.deepEqual(
-        records.map((each) => each['payload']),
-        [null, null],
-        'the record of a redrive has no payload, because the queue still holds it',
-      )
+      const record = { action: 'redrive', ...operator, event: 'orders.placed' }
+      assert.deepEqual(await audit(), [record, record])
     })
 
     test('expired-redrive-needs-no-effect: a key that was blocked for ten days resumes after a redrive or a skip', async () => {

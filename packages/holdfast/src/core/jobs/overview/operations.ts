@@ -23,7 +23,7 @@ import { addCounts, type BoundedCount } from './bounded-reads.ts'
 import { type Backlog, type ChartPoint, readStatistics, toBacklog, toPoints } from './charts.ts'
 import { dismissGroup, dismissOne } from './dismissal.ts'
 import { countErrors, type ErrorGroup, findErrorGroups, mergeErrorGroups } from './error-groups.ts'
-import { readSalt } from './error-pattern.ts'
+import { readSalt } from './group-id.ts'
 import { countFailingSchedules } from './failing-schedules.ts'
 import { GROUP_PARAMETERS, type GroupRepair, repairGroup } from './group-repair.ts'
 import { PERIODS } from './intervals.ts'
@@ -126,7 +126,8 @@ async function readShard({ work }: OperationCall, database: Database, queue: str
   return { measured, problems, statistics: await readStatistics(database, 'hour', queue) }
 }
 
-function mergeProblems(problems: readonly WorkProblem[]): WorkProblem[] {
+/** Combines the problems of one name from all shards. */
+export function mergeProblems(problems: readonly WorkProblem[]): WorkProblem[] {
   const latestFirst = problems.toSorted((one, other) => (other.lastAtMs ?? 0) - (one.lastAtMs ?? 0))
   return Array.from(
     Map.groupBy(latestFirst, ({ kind }) => kind),
