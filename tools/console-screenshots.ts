@@ -93,7 +93,7 @@ async function captureFailedPayout(): Promise<void> {
   await page.goto(`${payouts.origin}/console`)
   await page.getByRole('link', { name: /payout: .*parked/ }).click()
   await page.getByRole('link', { name: 'Latest run' }).click()
-  await page.locator('.step-row', { hasText: 'Stuck' }).waitFor()
+  await page.locator('.step-row', { hasText: 'Parked' }).waitFor()
   await page.mouse.move(0, 0)
   await saveWebp(page, 'docs/operate/console-run.webp')
 }

@@ -178,8 +178,8 @@ suite('an incident in the payouts example', () => {
   ask('What happened to this payout?', { searches: 1, clicks: 1 }, async () => {
     await openRun(201)
     await see('.step-row', /Done.*close-approval.*Result.*"iban":"DE201"/)
-    await see('.step-row', /Stuck.*pay.*3 failed attempts.*transfers with 503/)
-    await see('.wait-reasons', 'Needs repair')
+    await see('.step-row', /Parked.*pay.*3 failed attempts.*transfers with 503/)
+    await see('.wait-reasons', 'Parked')
   })
 
   ask('Which jobs belong to this customer?', { searches: 1, clicks: 0 }, async () => {

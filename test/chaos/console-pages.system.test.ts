@@ -344,11 +344,10 @@ suite('the console in a browser', () => {
     assert.equal(await page.getByText('month end').count(), 1)
   })
 
-  test('stuck workflows and burning SLOs need attention', async () => {
+  test('burning SLOs need attention', async () => {
     const { counts } = await market.api('GET /api/status', {})
-    await withStatus({ counts: { ...counts, stuckWorkflows: 2, firingAlerts: 1 } }, async () => {
+    await withStatus({ counts: { ...counts, firingAlerts: 1 } }, async () => {
       await goTo('Map')
-      await page.getByRole('link', { name: '2 stuck workflow runs' }).last().waitFor()
       await page.locator('.map-overview').getByRole('link', { name: '1 burning SLO' }).waitFor()
     })
   })

@@ -1,7 +1,7 @@
 /**
  * Compares the market's four databases with each other and with the provider's charges.
  */
-import { STATUS_SQL } from '../../packages/holdfast/src/core/workflows/client.ts'
+import { PHASE_SQL } from '../../packages/holdfast/src/core/workflows/status.ts'
 import assert from 'node:assert/strict'
 import { connectService } from '../../packages/holdfast/src/serve/connections.ts'
 import { readConfig } from '../../packages/holdfast/src/services/config/config.ts'
@@ -84,7 +84,7 @@ export async function audit(
   )
   const ending = `case status when 'paid' then 'completed' when 'rejected' then 'compensated' end`
   assert.deepEqual(
-    await lines('orders', `run_id, ${STATUS_SQL}`, 'from hf.job where run_id is not null'),
+    await lines('orders', `run_id, ${PHASE_SQL}`, 'from hf.job where run_id is not null'),
     await lines('orders', `order_id, ${ending}`, 'from orders'),
     'each run is completed with a paid order, or compensated with a rejected one',
   )

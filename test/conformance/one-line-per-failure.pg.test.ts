@@ -74,7 +74,7 @@ test('one failure gives one line, which says what has failed and why', async (t)
     /trip\/pay .*no card/,
     /trip\/book .*no refund/,
   )
-  await check('POST /mistake', 'workflow stuck', /^workflow stuck .*"fetcher".*Response/)
+  await check('POST /mistake', 'workflow parked', /^workflow parked .*"fetcher".*Response/)
   await check(
     'POST /event',
     'dead letter',

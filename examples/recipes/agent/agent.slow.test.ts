@@ -39,7 +39,7 @@ test('the model is called once for each turn, and each action needs its own appr
   await app.advance('1d')
   assert.deepEqual(await progress(), [2, 1])
   const status = await app.fetch('/tasks/t1/status', as('ada'))
-  assert.deepEqual(await status.json(), { status: 'running', turns: 2 })
+  assert.deepEqual(await status.json(), { status: 'waiting', turns: 2 })
 
   for (let turn = 2; turn < TURNS; turn += 1) await decide(turn, turn !== 2)
   const events: unknown[] = []

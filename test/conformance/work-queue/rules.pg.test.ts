@@ -420,9 +420,7 @@ function failures(open: Open, { table, hasJobFeatures }: Driver): void {
     rig.assertStarted('b')
     await rig.assertItem('a', 'parked')
     assert.match((await rig.read('a')).error, /does not match its schema/)
-    assert.ok(
-      rig.telemetry.some((each) => 'change' in each && /^(parked|stuck)$/.test(each.change)),
-    )
+    assert.ok(rig.telemetry.some((each) => 'change' in each && each.change === 'parked'))
     await rig.drain()
     await rig.addWorker()
     await rig.time.advance(5 * MINUTE)

@@ -56,9 +56,9 @@ test('workflows show prints results, events, and the ID, attempts and error of a
 
   assert.match(out, /reserve.*\n +result +"reference-4711"/)
   assert.match(out, /approval.*\n +event approved +{"by":"grace"}/)
-  assert.match(out, new RegExp(`check +${child?.id} +scheduled +3 unsuccessful.*answered 503`))
+  assert.match(out, new RegExp(`check +${child?.id} +retrying +3 unsuccessful.*answered 503`))
   assert.match(
     out,
-    /1 unfinished, 25 completed.*\n.*review +c1 +running +3 unsuccessful.*answered 503/,
+    /1 unfinished, 25 completed.*\n.*review +c1 +retrying +3 unsuccessful.*answered 503/,
   )
 })

@@ -204,7 +204,7 @@ test('failed runs are retried once their `onCompensated` is accepted, and reject
   for (const id of [...ids, 'fraud', 'fraud-of-0.2']) await worker.workflows.start(claim, id)
   await worker.settle()
   await rig.sql(`update hf.job set error_code = null where run_id = 'fraud-of-0.2'`)
-  assert.deepEqual(await rig.problems(), ['workflow:claim failed 22'])
+  assert.deepEqual(await rig.problems(), ['workflow:claim compensated 22'])
   const group = await rig.groupOf('workflow:claim')
   assert.equal(group.release, 'v1')
   vendor.isUp = true

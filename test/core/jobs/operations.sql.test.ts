@@ -6,7 +6,15 @@ import { buildMap, diffMaps } from '../../../packages/dev/src/map/index.ts'
 import { z } from 'zod'
 import { backgroundJson } from '../../../packages/dev/src/map/render/background-json.ts'
 import { readAudit } from '../../../packages/holdfast/src/core/db/audit.ts'
-import { measureQueues } from '../../../packages/holdfast/src/core/queue/measure.ts'
+import {
+  breakerThresholds,
+  isStuckSql,
+  measureQueues,
+} from '../../../packages/holdfast/src/core/queue/measure.ts'
+import { findJobs } from '../../../packages/holdfast/src/core/jobs/admin.ts'
+import type { Bind } from '../../../packages/holdfast/src/core/jobs/selection.ts'
+import { JOBS } from '../../../packages/holdfast/src/core/jobs/snapshots.ts'
+import type { Job } from '../../../packages/holdfast/src/core/model/jobs/job.ts'
 import { createRecorder } from '../../../packages/holdfast/src/services/metrics/recorder.ts'
 import { readGauges } from '../../../packages/holdfast/src/services/metrics/gauges.ts'
 import { engines } from '../../support/databases.ts'
@@ -30,7 +38,15 @@ async function insert(rig: JobRig, count: number, values: Record<string, string>
 const daysAgo = (days: number) => `now() - interval '${days * 24} hours'`
 
 const hostOf = (rig: JobRig) => rig.hosts[0] ?? assert.fail()
-const listStuck = (rig: JobRig) => runOnHost(hostOf(rig), 'jobs.list', { status: 'stuck' })
+
+/** Lists the jobs that the metric `holdfast.jobs.stuck` counts. */
+function listStuck(rig: JobRig, job: Job) {
+  const thresholds = breakerThresholds([job])
+  const conditionSql = (bind: Bind) => isStuckSql('job', bind(thresholds))
+  const selection = { kind: JOBS, bucketSql: 'true', thresholds, conditionSql }
+  return findJobs(rig.db, selection, { limit: 10 }).then(({ items }) => items)
+}
+
 const AGE_SETBACKS = `update hf.job set retrying_since = retrying_since - interval '1 hour', setback_at = setback_at - interval '1 hour'`
 
 for (const engine of engines) {
@@ -99,23 +115,23 @@ for (const engine of engines) {
       async () =>
         (await rig.db.query('select from hf.job where retrying_since is not null')).rowCount === 5,
     )
-    assert.deepEqual(await listStuck(rig), [])
+    assert.deepEqual(await listStuck(rig, send), [])
 
     await rig.db.query(AGE_SETBACKS)
     await rig.db.query(
       `update hf.job set wake_at = now() where status = 'scheduled' and account <> 'waits'`,
     )
     await rig.time.advanceUntil(
-      async () => rig.count('started') === 8 && (await listStuck(rig)).length >= 3,
+      async () => rig.count('started') === 8 && (await listStuck(rig, send)).length >= 3,
     )
 
-    const stuck = await listStuck(rig)
+    const stuck = await listStuck(rig, send)
     const [counts] = await measureQueues(rig.db, 'job', [send], 60_000)
     isAway = false
     end.resolve()
     assert.deepEqual(stuck.map(({ account, status }) => `${account} ${status}`).toSorted(), [
       'commits running',
-      'fails scheduled',
+      'fails retrying',
       'postpones scheduled',
     ])
     assert.equal(counts?.stuck, 3)
@@ -137,11 +153,11 @@ for (const engine of engines) {
     await Promise.all(['ann', 'bob'].map(enqueue))
     await rig.time.advanceUntil(() => rig.count('retrying') === 2)
     await rig.db.query(AGE_SETBACKS)
-    await rig.time.advanceUntil(async () => (await listStuck(rig)).length === 2)
+    await rig.time.advanceUntil(async () => (await listStuck(rig, send)).length === 2)
     await enqueue('ann')
 
-    assert.partialDeepStrictEqual(await listStuck(rig), [
-      { account: 'ann', status: 'ready', isBreakerOpen: true },
+    assert.partialDeepStrictEqual(await listStuck(rig, send), [
+      { account: 'ann', status: 'retrying', isBreakerOpen: true },
     ])
     assert.partialDeepStrictEqual(await measureQueues(rig.db, 'job', [send], 60_000), [
       { stuck: 2 },
@@ -162,7 +178,7 @@ for (const engine of engines) {
     await rig.time.advanceUntil(() => rig.count('completed') === 2)
     assert.equal(rig.count('retrying'), 3)
     assert.deepEqual(
-      (await listStuck(rig)).map(({ account }) => account),
+      (await listStuck(rig, send)).map(({ account }) => account),
       ['bob'],
     )
   })

@@ -145,7 +145,7 @@ for (const engine of engines) {
       await miss(rig)
       assert.deepEqual(
         (await rig.outside().list(failing)).items.map(({ status }) => status),
-        ['scheduled'],
+        ['retrying'],
       )
     })
 

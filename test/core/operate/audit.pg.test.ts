@@ -125,7 +125,7 @@ test('the registry', async (t) => {
       (await office.send('workflows.abandon', { ...workflow, reason: 'refused' })).status,
       500,
     )
-    assert.equal((await office.admin('workflows.show', workflow)).status, 'running')
+    assert.equal((await office.admin('workflows.show', workflow)).phase, 'running')
   })
 
   await t.test('deletes entries after 90 days', async () => {

@@ -13,15 +13,15 @@ const SAFE = {
   failed: 'failed',
   undone: 'compensated',
   declined: 'compensated',
-  lost: 'stuck',
-  paid: 'stuck',
+  lost: 'parked',
+  paid: 'parked',
 }
 const UNSAFE = {
   aborted: 'compensated',
   canceled: 'compensated',
-  once: 'stuck',
-  expired: 'stuck',
-  unstorable: 'stuck',
+  once: 'parked',
+  expired: 'parked',
+  unstorable: 'parked',
 }
 
 const runsOf = (kinds: Record<string, string>) =>
@@ -90,7 +90,7 @@ test('after an outage, one command continues every safe run, lists the others, a
   const finished = [...safe, ...unsafe.filter(({ kind }) => kind === 'unstorable')]
   for (const { id } of finished) await app.until(payout, id, 'completed')
   const expected = [...safe, ...unsafe].flatMap((run) => {
-    const steps = finished.includes(run) ? 4 : run.status === 'stuck' ? 3 : 1
+    const steps = finished.includes(run) ? 4 : run.status === 'parked' ? 3 : 1
     return ['quote', 'debit', 'pay', 'mail'].slice(0, steps).map((step) => `${step} ${run.id}`)
   })
   assert.deepEqual(vendor.effects.toSorted(), expected.toSorted())
@@ -105,13 +105,13 @@ test('a cancellation by filter also reaches the parked runs that are being offer
   const states = ['parked', 'ready', 'running']
   await using app = await startRepairs([broken])
   for (const id of states) await app.worker.workflows.start(broken, id)
-  for (const id of states) await app.until(broken, id, 'stuck')
+  for (const id of states) await app.until(broken, id, 'parked')
   await app.worker.drain()
   const client = new Client(app.url)
   await client.connect()
   try {
     await client.query('update hf.job set status = run_id')
-    await app.cli('workflows cancel broken --all --status=stuck --yes')
+    await app.cli('workflows cancel broken --all --status=parked --yes')
     assert.equal(
       (await client.query('select from hf.job where cancel_reason is not null')).rowCount,
       3,

@@ -183,16 +183,17 @@ class Deployment implements AsyncDisposable {
     return this.#time.advanceUntil(async () => {
       const found = await this.#workflows.get(buy, '1')
       const hasEnded = found?.status === 'completed' || found?.status === 'compensated'
-      return (hasEnded || found?.stuckReason?.includes('needs an operator') === true) && found
+      return (hasEnded || found?.error?.includes('needs an operator') === true) && found
     })
   }
 
-  async untilStuck(): Promise<string> {
+  async untilParked(): Promise<string> {
     const buy = this.#buy
     assert.ok(buy)
-    return this.#time.advanceUntil(
-      async () => (await this.#workflows.get(buy, '1'))?.stuckReason ?? false,
-    )
+    return this.#time.advanceUntil(async () => {
+      const found = await this.#workflows.get(buy, '1')
+      return found?.status === 'parked' && (found.error ?? '')
+    })
   }
 
   /** Sends a request with the key `k` to `wallet`, as `shop`. */
@@ -298,16 +299,16 @@ for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
       assert.equal((await deployment.ending()).status, 'compensated')
     })
 
-    test('a run is stuck if the compensation of a successful call undoes nothing', async () => {
+    test('a run is parked if the compensation of a successful call undoes nothing', async () => {
       await using deployment = await Deployment.open(engine, { key: byCents })
       await deployment.start()
       await deployment.untilHeld()
 
       await deployment.deploy({ key: ({ cents }) => `v2-${cents}`, aborts: true })
 
-      const { status, stuckReason } = await deployment.ending()
-      assert.equal(status, 'compensating')
-      assert.match(stuckReason ?? '', /wallet\.hold succeeded, but its compensation found nothing/)
+      const { status, failure, error } = await deployment.ending()
+      assert.deepEqual([status, failure?.reason], ['parked', 'aborted'])
+      assert.match(error ?? '', /wallet\.hold succeeded, but its compensation found nothing/)
     })
 
     for (const [kind, variant] of [

@@ -30,11 +30,11 @@ const start = (rig: JobRig, flow: Workflow<{ id: string }>, id = 'a') =>
 const cancel = (rig: JobRig, flow: Workflow) =>
   rig.handle(({ workflows }) => workflows.cancel(flow, 'a'))
 
-/** Waits until a run has a status, or is `stuck`. */
+/** Waits until a run has a status. */
 function until<Result>(rig: JobRig, flow: Workflow<never, Result>, status: string, id = 'a') {
   return rig.time.advanceUntil(async () => {
     const found = await holdfast.in(rig.db).workflows.get(flow, id)
-    return (found?.stuckReason === undefined ? found?.status : 'stuck') === status && found
+    return found?.status === status && found
   })
 }
 
@@ -123,8 +123,8 @@ for (const engine of engines) {
       })
       await using rig = await JobRig.open(engine, { workflows: [flow] })
       await start(rig, flow)
-      const { stuckReason = '' } = await until(rig, flow, 'stuck')
-      assert.match(stuckReason, /is not listed in `workflows`/)
+      const { error = '' } = await until(rig, flow, 'parked')
+      assert.match(error, /is not listed in `workflows`/)
       assert.deepEqual(await rig.lines(), [])
     })
 
@@ -194,7 +194,7 @@ for (const engine of engines) {
       await using rig = await JobRig.open(engine, { workflows: [flow] })
       for (const id of ['declined', 'a']) await start(rig, flow, id)
       assert.equal((await until(rig, flow, 'compensated', 'declined')).failure?.code, 'declined')
-      assert.match((await until(rig, flow, 'stuck')).stuckReason ?? '', /no response/)
+      assert.match((await until(rig, flow, 'parked')).error ?? '', /no response/)
       assert.equal(await cancel(rig, flow), 'pending')
       // The cancellation wakes the run, and an operator cannot retry it while a worker has it.
       await rig.time.advanceUntil(() =>
@@ -273,7 +273,7 @@ for (const engine of engines) {
             (reached = await workflows.wait(flow, 'a', { step: 'confirm' })),
         }),
       )
-      assert.partialDeepStrictEqual(reached, { hasReachedStep: true, status: 'running' })
+      assert.partialDeepStrictEqual(reached, { hasReachedStep: true, endedAt: undefined })
       const { rows } = await rig.trips.query(
         `select json_array_length(checkpoint->'entries') as entries from hf.job`,
       )
@@ -350,7 +350,7 @@ for (const engine of engines) {
       await rig.stop()
       isHeld = false
       await rig.addInstance(declareFanOut(1, ran, () => false))
-      assert.equal((await until(rig, flow, 'stuck')).status, 'running')
+      assert.equal((await until(rig, flow, 'parked')).failure, undefined)
       await rig.stop()
       await rig.addInstance(newer)
       await until(rig, flow, 'completed')

@@ -23,9 +23,9 @@ test('a denied step is reported after its first attempt, and is retried until it
   const error = await rig.time.advanceUntil(async () => (await rig.show('t1')).error ?? undefined)
   rig.intercept = (_operation, send) => send()
 
-  const { status, stuckReason } = await rig.until(trip, 't1')
+  const { status, error: lastError } = await rig.until(trip, 't1')
   assert.deepEqual(
-    [status, stuckReason, await rig.lines('hotel')],
+    [status, lastError, await rig.lines('hotel')],
     ['completed', undefined, ['charge t1']],
   )
   assert.match(error, /Step 'charge': HF_CALLER_DENIED/)

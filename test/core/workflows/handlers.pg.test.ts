@@ -98,6 +98,7 @@ describe('workflows in handlers', () => {
   test('wait returns the finished run, the running one after its timeout, or nothing', async () => {
     await using rig = await open()
     await rig.start(review, { id: 't1' })
+    await rig.until(review, 't1', ({ status }) => status === 'waiting')
     const seen: unknown[] = []
     await rig.time.advanceThrough(
       rig.handle({
@@ -114,7 +115,7 @@ describe('workflows in handlers', () => {
       }),
     )
 
-    assert.deepEqual(seen, [undefined, 'running', 'completed', 'approved'])
+    assert.deepEqual(seen, [undefined, 'waiting', 'completed', 'approved'])
   })
 
   test('a cancellation commits with its handler, and says if it is too late', async () => {
@@ -165,7 +166,7 @@ describe('workflows in handlers', () => {
         await workflows.start(restricted, { id: 't1' })
         await workflows.start(review, { id: 't1' })
         await workflows.cancel(review, 't1')
-        assert.equal((await workflows.get(review, 't1'))?.status, 'running')
+        assert.equal((await workflows.get(review, 't1'))?.status, 'ready')
       },
     })
 

@@ -33,9 +33,10 @@ test('no-resend-after-key-expiry: a pivot is not repeated after a save that has 
 
   await rig.handle(({ workflows }) => workflows.start(flow, { id: 'a' }))
 
-  const reason = await rig.time.advanceUntil(
-    async () => (await holdfast.in(rig.db).workflows.get(flow, 'a'))?.stuckReason,
-  )
+  const { error: reason = '' } = await rig.time.advanceUntil(async () => {
+    const run = await holdfast.in(rig.db).workflows.get(flow, 'a')
+    return run?.status === 'parked' && run
+  })
   assert.match(reason, /may no longer retain/)
   assert.equal(send.mock.callCount(), 1)
 })

@@ -39,8 +39,8 @@ function loseRequests(rig: WorkflowRig, lost: string): void {
 
 const details = (rig: WorkflowRig, id = 't1') => showRun(rig.trips, { name: 'trip', id })
 
-async function untilStuck(rig: WorkflowRig, id = 't1'): Promise<void> {
-  await rig.time.advanceUntil(async () => (await details(rig, id)).stuckReason !== null)
+async function untilParked(rig: WorkflowRig, id = 't1'): Promise<void> {
+  await rig.time.advanceUntil(async () => (await details(rig, id)).status === 'parked')
 }
 
 async function show(rig: WorkflowRig, id = 't1'): Promise<string> {
@@ -77,12 +77,12 @@ describe('holdfast workflows', () => {
     loseRequests(rig, 'release')
     await rig.start(booking, { id, note: 'full\u009B\u202E' })
     await rig.start(booking, { id: 'waits', n: 1 })
-    await untilStuck(rig, id)
+    await untilParked(rig, id)
 
-    const list = await cli(rig, 'list', '--status', 'stuck')
+    const list = await cli(rig, 'list', '--status', 'parked')
     assert.equal(list.code, 1)
-    assert.match(list.out, /^trips:trip {2}t\\u001b\[2J\\nforged {2}compensating {2}at reserve/i)
-    assert.match(list.out, /stuck {2}The compensation of step 'reserve' .*needs an operator/)
+    assert.match(list.out, /^trips:trip {2}t\\u001b\[2J\\nforged {2}parked {2}at reserve/i)
+    assert.match(list.out, /error {2}The compensation of step 'reserve' .*needs an operator/)
     assert.doesNotMatch(list.out, /waits/)
 
     loseRequests(rig, 'nothing')
@@ -112,19 +112,19 @@ describe('holdfast workflows', () => {
 
     const { code, out } = await cli(rig, 'list')
     assert.equal(code, 0)
-    assert.match(out, /\n {4}failing {2}.*'charge'.*no response/)
-    assert.match(await show(rig), /running +charge .*\(1 failed attempt, next at/)
+    assert.match(out, /retrying.*\n {4}error {2}.*'charge'.*no response/)
+    assert.match(await show(rig), /retrying +charge .*\(1 failed attempt, next at/)
   })
 
   test('show and --assume distinguish a compensation from its step', async () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     loseRequests(rig, 'release')
     await rig.start(booking, { id: 't1', note: 'full' })
-    await untilStuck(rig)
+    await untilParked(rig)
     const assume = (outcome: string) =>
       cli(rig, 'retry', 'trip', 't1', '--assume', outcome, '--reason=checked')
 
-    assert.match(await show(rig), /done +reserve [^]*compensating +reserve .*\(\d+ failed attempt/)
+    assert.match(await show(rig), /done +reserve [^]*parked +reserve .*\(\d+ failed attempt/)
     assert.match((await assume('failed')).errors, /is already being compensated[^]*by hand/)
     assert.match(
       (await assume('succeeded')).out,
@@ -141,7 +141,7 @@ describe('holdfast workflows', () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     loseRequests(rig, 'charge')
     await rig.start(booking, { id: 't1' })
-    await untilStuck(rig)
+    await untilParked(rig)
     const assume = (...args: string[]) =>
       cli(rig, 'retry', 'trip', 't1', '--assume=succeeded', '--reason=checked', ...args)
 
@@ -236,7 +236,7 @@ describe('an operator', () => {
     await using rig = await WorkflowRig.open(postgres, booking)
     loseRequests(rig, 'charge')
     await rig.start(booking, { id: 't1' })
-    await untilStuck(rig)
+    await untilParked(rig)
 
     await retry(rig, 'failed')
 
@@ -282,8 +282,8 @@ describe('an operator', () => {
     await using rig = await WorkflowRig.open(postgres, declared)
     loseRequests(rig, 'release')
     await rig.start(declared, { id: 't1' })
-    await untilStuck(rig)
-    assert.match(await show(rig), /failed +reserve.*\n.*compensating +reserve/)
+    await untilParked(rig)
+    assert.match(await show(rig), /failed +reserve.*\n.*parked +reserve/)
 
     await retry(rig, 'succeeded')
 
@@ -303,10 +303,10 @@ describe('an operator', () => {
     })
     await using rig = await WorkflowRig.open(postgres, declared)
     await rig.start(declared, { id: 't1' })
-    await untilStuck(rig)
+    await untilParked(rig)
 
     await retry(rig, 'failed')
-    await untilStuck(rig)
+    await untilParked(rig)
     item = 'corrected'
     await retry(rig)
     await rig.until(declared, 't1')

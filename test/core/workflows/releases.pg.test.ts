@@ -56,8 +56,11 @@ async function replaceFirstRelease(rig: WorkflowRig, next: Workflow) {
   return rig.addInstance([next])
 }
 
-function untilStuck(rig: WorkflowRig, id: string): Promise<string> {
-  return rig.time.advanceUntil(async () => (await rig.show(id)).stuckReason ?? undefined)
+function untilParked(rig: WorkflowRig, id: string): Promise<string> {
+  return rig.time.advanceUntil(async () => {
+    const { status, error } = await rig.show(id)
+    return status === 'parked' && (error ?? '')
+  })
 }
 
 const renamedInput = { input: z.object({ id: z.string(), count: z.number() }) }
@@ -177,12 +180,15 @@ describe('releases', () => {
     await rig.stop(second)
 
     const rollback = await rig.addInstance([first])
-    assert.match(await untilStuck(rig, 't2'), /cannot continue the run. The run has the step 'new'/)
+    assert.match(
+      await untilParked(rig, 't2'),
+      /cannot continue the run. The run has the step 'new'/,
+    )
     await rig.stop(rollback)
     await rig.stop(await rig.addInstance([first]))
 
     await rig.deliver('approved', 't2', await rig.addInstance([guarded]))
-    assert.equal((await rig.until(guarded, 't2')).stuckReason, undefined)
+    assert.equal((await rig.until(guarded, 't2')).error, undefined)
     assert.deepEqual(await rig.lines('trips'), ['t2 new v2', 't2 b v2'])
   })
 
@@ -205,16 +211,16 @@ describe('releases', () => {
     assert.equal((await rig.until(next, 't1')).result, 10)
   })
 
-  test('a stored input that does not fit is kept, and the run says why it is stuck', async () => {
+  test('a stored input that does not fit is kept, and the run says why it is parked', async () => {
     await using rig = await openWaiting()
     const store = (n: unknown) =>
       rig.trips.query('update hf.job set input = $1::text::json', [JSON.stringify({ id: 't1', n })])
     await store('seven')
     await rig.deliver('approved', 't1')
 
-    assert.match(await untilStuck(rig, 't1'), /stored input does not match its schema: .*n/)
+    assert.match(await untilParked(rig, 't1'), /stored input does not match its schema: .*n/)
     const { input, events, status } = await rig.show('t1')
-    assert.deepEqual([input, events, status], ['{"id":"t1","n":"seven"}', 1, 'running'])
+    assert.deepEqual([input, events, status], ['{"id":"t1","n":"seven"}', 1, 'parked'])
     await store(7)
     assert.equal((await rig.until(first, 't1')).status, 'completed')
   })

@@ -66,11 +66,11 @@ export async function startRepairs(declared: readonly Workflow[], jobs: readonly
       const { out, errors } = await runCli(args, environment)
       return out + errors
     },
-    /** Waits until a run has a status, or is `stuck`. */
+    /** Waits until a run has a status. */
     until: (flow: Workflow, id: string, status: string) =>
       eventually(async () => {
         const run = await worker.workflows.get(flow, id)
-        return (run?.stuckReason === undefined ? run?.status : 'stuck') === status
+        return run?.status === status
       }),
     [Symbol.asyncDispose]: () => worker.drain(),
   }

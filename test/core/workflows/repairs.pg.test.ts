@@ -101,7 +101,7 @@ function control(name: string, id: string) {
     until: (status: string) =>
       rig.time.advanceUntil(async () => {
         const run = await showRun(rig.db, target).catch(() => undefined)
-        return (run?.stuckReason ? 'stuck' : run?.status) === status && run
+        return run?.status === status && run
       }),
   }
 }
@@ -159,7 +159,7 @@ suite('a repair', () => {
       },
     })
     await run.retryAllowing(['compensated', 'handled'])
-    assert.match((await run.until('stuck')).error ?? '', /'bill' instead of 'charge'/)
+    assert.match((await run.until('parked')).error ?? '', /'bill' instead of 'charge'/)
     assert.deepEqual(vendor.effects, ['charge', 'hold'])
 
     await run.retryAllowing(['duplicate', 'handled'], { repeat: ['charge'] })
@@ -247,7 +247,7 @@ suite('a repair', () => {
   for (const pivot of [false, true])
     test(`notices a refund in a catch that has passed on the failure (pivot: ${pivot})`, async () => {
       const vendor = new Vendor(/pay/)
-      const run = await afterOutage(pivot ? 'stuck' : 'failed', vendor, {
+      const run = await afterOutage(pivot ? 'parked' : 'failed', vendor, {
         main: (w) =>
           w.step('pay', vendor.pay('pay'), PIVOT).catch(async (error: unknown) => {
             await w.step('refund', vendor.apply('refund'), pivot ? PIVOT : {})
@@ -270,11 +270,11 @@ suite('a repair', () => {
         await w.step('mail', vendor.apply('mail'))
       },
     })
-    await run.until('stuck')
+    await run.until('parked')
     vendor.down = /mail/
     await assert.rejects(run.retry(), /may have expired/)
     await run.retryAllowing(['duplicate'])
-    assert.match((await run.until('stuck')).error ?? '', /'mail'/)
+    assert.match((await run.until('parked')).error ?? '', /'mail'/)
     vendor.down = undefined
     await assert.rejects(run.retry({ ...BULK, repeat: ['pay'] }), /has completed step 'pay'/)
     await run.retry()
@@ -343,7 +343,7 @@ suite('a repair', () => {
     await assert.rejects(run.retry(correct('rate', '1.08')), /in step 'log'/)
     await run.retryAllowing(['handled'], correct('rate', '1.08'))
     assert.equal(
-      (await run.until('stuck')).audit[0]?.action,
+      (await run.until('parked')).audit[0]?.action,
       "correct the result of 'rate', allowing handled",
     )
     await assert.rejects(
@@ -393,7 +393,7 @@ suite('a repair', () => {
       },
       item: (w, n) => w.step('book', vendor.apply(`book ${n}`), vendor.undo),
     })
-    await rig.time.advanceUntil(async () => (await run.until('running')).steps.includes('linger'))
+    await rig.time.advanceUntil(async () => (await run.until('waiting')).steps.includes('linger'))
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
     await run.until('compensated')
     vendor.down = undefined
@@ -404,7 +404,7 @@ suite('a repair', () => {
   })
 
   for (const [maxFailures, status] of [
-    [1, 'stuck'],
+    [1, 'parked'],
     [3, 'completed'],
   ] as const)
     test(`pays only the failed items of a batch that is ${status}, and leaves an aborted one`, async () => {
@@ -422,11 +422,11 @@ suite('a repair', () => {
         },
       })
       await assert.rejects(run.child(2).retry(), /does not wait for it/)
-      if (status === 'stuck')
+      if (status === 'parked')
         await assert.rejects(run.retry(), /child 'item' \S*3, which was aborted/)
       else await assert.rejects(run.retry({ repeat: ['pay'] }), /outcome of 'pay' in step 'report'/)
       const allow =
-        status === 'stuck' ? (['compensated'] as const) : (['compensated', 'duplicate'] as const)
+        status === 'parked' ? (['compensated'] as const) : (['compensated', 'duplicate'] as const)
       await run.retry({ repeat: ['pay'], allow })
       await run.until('completed')
       assert.deepEqual(vendor.effects.toSorted(), [
@@ -508,14 +508,14 @@ suite('a repair', () => {
 
   test('undoes nothing while the only attempt of a step has no outcome', async () => {
     const vendor = new Vendor(/wire/)
-    const run = await afterOutage('stuck', vendor, {
+    const run = await afterOutage('parked', vendor, {
       async main(w) {
         await w.step('debit', vendor.apply('debit'), vendor.undo)
         await w.step('wire', vendor.apply('wire'), { retry: { maxAttempts: 1 } })
       },
     })
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
-    await rig.time.advanceUntil(async () => (await run.until('stuck')).status === 'compensating')
+    await rig.time.advanceUntil(async () => (await run.until('parked')).phase === 'compensating')
     await assert.rejects(
       run.retry({ allow: ['duplicate', 'canceled'] }),
       /no longer needs step 'wire'/,

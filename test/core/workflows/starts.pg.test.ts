@@ -57,19 +57,19 @@ describe('starts', () => {
     await rig.begin(first, 'r1')
     await rig.finish(first, 'r1')
     await rig.begin(second, 'r2')
-    const reports = () => rig.logs.filter((line) => line.endsWith('workflow stuck'))
+    const reports = () => rig.logs.filter((line) => line.endsWith('workflow parked'))
 
     const { workflows } = await rig.start([first, withSteps('w', { name: 'other' })])
-    assert.deepEqual(reports(), ['warn workflow stuck'])
+    assert.deepEqual(reports(), ['warn workflow parked'])
 
     await rig.sql(
       `update hf.job set retrying_since = now() - interval '11 minutes' where run_id = 'r2'`,
     )
     await workflows.send(first, 'r2', 'go', {})
-    await eventually(() => reports().includes('error workflow stuck'))
+    await eventually(() => reports().includes('error workflow parked'))
   })
 
-  test('a parked run that is being offered stays stuck, and fails no check', async (t) => {
+  test('a parked run that is being offered stays parked, and fails no check', async (t) => {
     const rig = await openDeploys(t)
     const broken = withSteps('a a')
     const worker = await rig.start([broken])
@@ -80,12 +80,15 @@ describe('starts', () => {
 
     const check = await cli(rig.url, 'workflows', 'check')
     assert.match(`${check.code} ${check.out}`, /^0 .*r1 {2}already parked/)
-    assert.match((await cli(rig.url, 'workflows', 'list', '--status=stuck')).out, /r1.*used twice/s)
+    assert.match(
+      (await cli(rig.url, 'workflows', 'list', '--status=parked')).out,
+      /r1.*used twice/s,
+    )
     await (await rig.start([withSteps('', { run: async () => {} })])).drain()
 
     const { workflows } = await rig.start([first])
     await rig.until('r1', 'scheduled')
-    assert.equal((await workflows.get(first, 'r1'))?.stuckReason, undefined)
+    assert.equal((await workflows.get(first, 'r1'))?.error, undefined)
   })
 
   test('the check prints a problem once for all runs that have it', async (t) => {

@@ -28,7 +28,7 @@ test('I/O outside a step is rarely repeated, and a deploy resumes the run at onc
   const host = await rig.start(declare(false))
   await rig.workflows.start(declare(false), 'a')
   await rig.time.notify()
-  assert.match(String((await readAfter(60))?.stuckReason), /awaits something that is not a step/)
+  assert.match(String((await readAfter(60))?.error), /awaits something that is not a step/)
   assert.equal(mails, 2)
 
   void host.drain()

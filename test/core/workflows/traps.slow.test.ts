@@ -167,8 +167,8 @@ for (const [name, message, expected, mistake] of MISTAKES)
     await app.advance(byLevel({ push: '3s', full: '10s' }))
 
     const run = await read()
-    assert.match(run?.stuckReason ?? '', message)
-    assert.deepEqual([run?.status, effects], ['running', ['hold', ...expected]])
+    assert.match(run?.error ?? '', message)
+    assert.deepEqual([run?.status, effects], ['parked', ['hold', ...expected]])
   })
 
 test('a branch on a variable that a step assigns fails the test', async () => {
@@ -225,7 +225,7 @@ test('code that no longer fits the journal parks the run', async () => {
   body = (w) => say(w, 'changed')
   await app.advance('10s')
 
-  assert.match((await read())?.stuckReason ?? '', /has the step 'nap'.*'say'.*`w.since`/)
+  assert.match((await read())?.error ?? '', /has the step 'nap'.*'say'.*`w.since`/)
   assert.deepEqual(effects, ['hold'])
 })
 

@@ -129,6 +129,6 @@ test('a wait in the test kit lets simulated time pass', async () => {
   await using app = await startTestSystem({ workflows: [nap] })
   await app.workflows.start(nap, 'n')
 
-  assert.equal((await app.workflows.wait(nap, 'n', { timeout: '1s' }))?.status, 'running')
+  assert.equal((await app.workflows.wait(nap, 'n', { timeout: '1s' }))?.status, 'waiting')
   assert.equal((await app.workflows.wait(nap, 'n'))?.status, 'completed')
 })

@@ -230,7 +230,7 @@ describe('the worker', () => {
     const stop = (): void => drained.resolve(rig.firstInstance.drain())
     await rig.insert(declared, { id: 't1' })
     await rig.time.advanceThrough(drained.promise)
-    assert.equal((await rig.show('t1')).status, 'running')
+    assert.equal((await rig.show('t1')).phase, 'running')
     await rig.time.advanceUntil(
       async () => (await rig.trips.query('select from hf.job where wake_at < now()')).rowCount > 0,
     )

@@ -295,12 +295,12 @@ export async function testBehavior(
               [row, ...results],
               [COMPLETED, '`read` tried to write or to lock rows', true, false, 'scheduled'],
             )
-            const { stuckReason } = await eventually(async () => {
+            const { error } = await eventually(async () => {
               const found = await worker.workflows.get(flow, id)
               if (found === undefined) return false
-              return (found.status === 'completed' || found.stuckReason !== undefined) && found
+              return (found.status === 'completed' || found.status === 'parked') && found
             }, 'the run has completed')
-            assert.equal(stuckReason, undefined)
+            assert.equal(error, undefined)
             assert.deepEqual(await orders(), [id])
           },
         )

@@ -41,7 +41,6 @@ const STATUSES_BY_TONE = {
     'error',
     'down',
     'failed',
-    'stuck',
     'parked',
     'abandoned',
     'unmatched',

@@ -125,6 +125,7 @@ function Group({ group, onAction }: GroupProps) {
           {STATES.filter((state) => group[state] > 0).map((state) => (
             <Badge key={state} tone={state === 'retrying' ? 'warn' : 'bad'}>
               {formatBounded({ count: group[state], isCapped })} {state}
+              {state === 'failed' && noun === 'run' && ' or compensated'}
             </Badge>
           ))}
         </div>

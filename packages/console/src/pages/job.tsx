@@ -19,7 +19,7 @@ import { DismissButton } from './work/dismiss-button.tsx'
 import { FullId, Moment, REDACTED, SearchLink, workUrl } from './work/links.tsx'
 import { Payloads } from './work/payloads.tsx'
 import { WaitReasons } from './work/wait-reasons.tsx'
-import { JobStatus } from './work/work-rows.tsx'
+import { WorkStatus } from './work/work-status.tsx'
 
 /** Ends a sentence whose subject is a job. */
 export const CANCEL_EFFECT =
@@ -91,7 +91,7 @@ function Summary({ job }: { job: JobDetails }) {
   return (
     <Card class="work-summary">
       <p class="row">
-        <JobStatus job={job} />
+        <WorkStatus status={job.status} />
         <strong>{explain(job)}</strong>
       </p>
       {error !== null && <p class="text-bad">{error === REDACTED ? job.errorCode : error}</p>}
@@ -100,12 +100,12 @@ function Summary({ job }: { job: JobDetails }) {
   )
 }
 
-function explain({ status, failures, canRetry, parent, waitsFor, isCanceled }: JobDetails): string {
+function explain({ status, failures, canRetry, parent, isCanceled }: JobDetails): string {
   const after = failures === 0 ? '' : ` after ${countOf(failures, 'failed attempt')}`
   if (status === 'canceled') return 'It was canceled, and can never run again.'
   if (status === 'completed') return `It has completed${after}.`
   if (isCanceled) return 'It was canceled, and its attempt is being stopped.'
-  if (status !== 'failed') return `It is ${waitsFor.length === 0 ? 'running' : 'waiting'}${after}.`
+  if (status !== 'failed') return `It is ${status}${after}.`
   if (canRetry) return `It has ended${after}, and runs again only if you retry it.`
   if (parent !== null)
     return `It has ended${after}. To run it again, repair the run that started it.`

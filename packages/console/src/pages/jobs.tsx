@@ -17,10 +17,10 @@ import { CANCEL_EFFECT } from './job.tsx'
 import { FilteredList, LIST_INTERVAL_MS } from './work/work-list.tsx'
 import { JobRows } from './work/work-rows.tsx'
 
-const UNFINISHED = ['parked', 'stuck', 'running', 'ready', 'scheduled', 'blocked']
+const UNFINISHED = ['parked', 'retrying', 'running', 'ready', 'scheduled', 'blocked']
 const STATUSES = ['failed', ...UNFINISHED, 'completed', 'canceled']
 const CHANGEABLE = {
-  retry: ['scheduled', 'ready', 'stuck', 'parked', 'failed'],
+  retry: ['scheduled', 'ready', 'retrying', 'parked', 'failed'],
   cancel: UNFINISHED,
 }
 

@@ -14,8 +14,8 @@ import { Attempts } from './work/attempts.tsx'
 import { FullId, Moment, SearchLink, workUrl } from './work/links.tsx'
 import { Payloads, StoredValue } from './work/payloads.tsx'
 import { WaitReasons } from './work/wait-reasons.tsx'
+import { errorClassOf, WorkStatus } from './work/work-status.tsx'
 import { WorkflowActions } from './workflow/workflow-actions.tsx'
-import { errorClassOf, WorkflowStatus } from './workflow/workflow-status.tsx'
 import { WorkflowTimeline } from './workflow/workflow-timeline.tsx'
 
 /** The address holds the run's `service`, `name` and `id`. */
@@ -81,7 +81,7 @@ function Summary({ workflow }: { workflow: WorkflowDetails }) {
   return (
     <Card class="work-summary">
       <p class="row">
-        <WorkflowStatus workflow={workflow} />
+        <WorkStatus status={workflow.status} />
         <strong>{workflow.explanation}</strong>
       </p>
       {[...errors].map(

@@ -12,10 +12,12 @@ import { RunRows } from './work/work-rows.tsx'
 const STATUSES = [
   'failed',
   'compensated',
-  'stuck',
-  'unfinished',
-  'running',
+  'parked',
+  'retrying',
   'compensating',
+  'running',
+  'ready',
+  'waiting',
   'completed',
   'abandoned',
   'unmatched',
@@ -44,12 +46,6 @@ export function WorkflowsPage() {
       <FilteredList query={query} statuses={STATUSES} empty={empty}>
         {(runs) => <RunRows runs={runs} />}
       </FilteredList>
-      {filter.status === 'failed' && (
-        <p class="muted">
-          A run that has failed and was then undone is listed as{' '}
-          <a href={pageUrl('workflows', { ...filter, status: 'compensated' })}>compensated</a>.
-        </p>
-      )}
     </Page>
   )
 }

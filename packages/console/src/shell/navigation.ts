@@ -87,13 +87,12 @@ export const SECTIONS: Readonly<Record<string, readonly NavigationItem[]>> = {
     { page: 'activity', label: 'Activity', icon: 'pulse', key: 'v' },
   ],
   Operate: [
-    { page: 'jobs', label: 'Jobs', icon: 'queue', key: 'q', count: 'lateQueues', detail: 'job' },
+    { page: 'jobs', label: 'Jobs', icon: 'queue', key: 'q', detail: 'job' },
     {
       page: 'workflows',
       label: 'Workflows',
       icon: 'workflow',
       key: 's',
-      count: 'stuckWorkflows',
       detail: 'workflow',
     },
     { page: 'schedules', label: 'Schedules', icon: 'clock', key: 'c' },

@@ -22,13 +22,7 @@ import { countUnknownOutcomes, listUnknownOutcomes } from './store/entries.ts'
 import { countLogs, LOG_LEVELS, LOGS_MAX, searchLogs } from './store/logs.ts'
 import { HOUR_MS, MINUTE_MS } from './store/tallies.ts'
 import * as traces from './store/traces.ts'
-import {
-  holdsRuns,
-  listDifferences,
-  listReconciliations,
-  listReplicas,
-  listStreams,
-} from './stored-data.ts'
+import { listDifferences, listReconciliations, listReplicas, listStreams } from './stored-data.ts'
 import { STREAM_ROUTES } from './stream-routes.ts'
 import { buildTimeline, copyAudit } from './timeline.ts'
 import { listUnusedPages } from './unused-pages.ts'
@@ -152,7 +146,6 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
   const { system, storage, fleet, faults, actor, publicOrigin, world } = context
   const snapshots = await fleet.snapshots()
   const databases = databasesOf(snapshots)
-  const queues = databases.flatMap(({ jobs = [] }) => jobs)
   const nowAtMs = world.clock.wallMs()
   return {
     actor,
@@ -174,10 +167,6 @@ async function describeStatus(context: ConsoleContext): Promise<Status> {
     },
     counts: {
       deadLetters: sum(databases.flatMap(({ outbox }) => outbox.map((each) => each.deadLetters))),
-      stuckWorkflows: sum(queues.filter(holdsRuns).map(({ stuck, parked }) => stuck + parked)),
-      lateQueues: queues.filter(
-        (each) => !holdsRuns(each) && (each.stuck > 0 || each.ageMs > MINUTE_MS),
-      ).length,
       firingAlerts: listSlos(context).filter(({ status }) => status === 'burning').length,
       unknownOutcomes: countUnknownOutcomes(storage, nowAtMs - HOUR_MS),
       faults: faults?.size ?? 0,

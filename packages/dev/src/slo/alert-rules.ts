@@ -153,7 +153,7 @@ function jobAlerts(system: string): readonly Rule[] {
       labels: { severity: 'ticket' },
       annotations: {
         summary: `${jobs} keep failing or postponing themselves`,
-        description: `Run ${listCommand(' --status stuck')} to see their last errors.`,
+        description: `Run ${listCommand(' --status retrying')} to see their last errors.`,
         runbook: runbook('jobs-are-stuck'),
       },
     },
@@ -165,7 +165,7 @@ function jobAlerts(system: string): readonly Rule[] {
       labels: { severity: 'ticket' },
       annotations: {
         summary: `${jobs} are parked`,
-        description: `Run ${listCommand(' --status parked', ' --status stuck')} to see why.`,
+        description: `Run ${listCommand(' --status parked')} to see why.`,
         runbook: runbook('jobs-are-parked'),
       },
     },

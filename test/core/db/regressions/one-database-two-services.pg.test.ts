@@ -94,7 +94,7 @@ test("the application's own transaction finds the schema, even without a search 
     await connectSystem(shop).in(tx).emit(orders.placed, { id: 'a' })
     await holdfast.in(tx).workflows.start(confirmation, { id: 'a' })
   })
-  assert.equal((await holdfast.in(tx).workflows.get(confirmation, 'a'))?.status, 'running')
+  assert.equal((await holdfast.in(tx).workflows.get(confirmation, 'a'))?.status, 'ready')
   await client.query('commit')
   await client.end()
 

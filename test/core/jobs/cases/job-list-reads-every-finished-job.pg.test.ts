@@ -37,7 +37,8 @@ test('a page reads few rows, and a search that stops early can be continued', as
     'a rare status': [() => jobs.list(mail, { status: ['failed', 'unfinished'] }), 0],
     'one tenant': [() => jobs.list(mail, { tenant: 't7' }), 12],
     runs: [() => workflows.list('*', { limit: 50 }), 50],
-    'stuck runs': [() => workflows.list(trip, { status: 'stuck' }), 0],
+    'parked runs': [() => workflows.list(trip, { status: 'parked' }), 0],
+    'retrying runs': [() => workflows.list(trip, { status: 'retrying' }), 0],
   } as const
 
   for (const [name, [read, length]] of Object.entries(pages))

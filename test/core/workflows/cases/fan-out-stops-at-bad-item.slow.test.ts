@@ -58,5 +58,5 @@ test('children that wait for a retry hold up no others', async () => {
   const { delivered, run } = await sendCampaign(0, (id) => id % 10 === 0)
 
   assert.deepEqual([delivered.length, new Set(delivered).size], [108, 108])
-  assert.deepEqual([run?.status, run?.stuckReason], ['running', undefined])
+  assert.deepEqual([run?.status, run?.error], ['waiting', undefined])
 })

@@ -77,7 +77,7 @@ test('a batch that has partly paid is not refunded, and its failure reaches no `
   await app.advance('40s')
 
   assert.match(
-    (await app.workflows.get(payout, 'p1'))?.stuckReason ?? '',
+    (await app.workflows.get(payout, 'p1'))?.error ?? '',
     /Other children have passed their pivots/,
   )
   assert.deepEqual(ledger, ['paid'])

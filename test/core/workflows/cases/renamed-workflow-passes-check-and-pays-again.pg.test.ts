@@ -20,7 +20,7 @@ test('the check fails for every name with open runs that the release lacks, unle
   const ended = workflow({ ...quick, name: 'ended', async run() {} })
   await using app = await startRepairs([payout, parked, ended])
   for (const each of [payout, parked, ended]) await app.worker.workflows.start(each, 'p1')
-  await app.until(parked, 'p1', 'stuck')
+  await app.until(parked, 'p1', 'parked')
   await app.until(ended, 'p1', 'completed')
   const check = async (...others: string[]): Promise<string> => {
     const options = others.map((name) => `--other=${name}`)

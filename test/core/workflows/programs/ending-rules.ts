@@ -38,9 +38,8 @@ export const ENDING_RULES: Rules = {
 
   *'every run ends'(ledger) {
     if (!ledger.endings.has(ledger.root)) yield 'the run does not exist'
-    for (const [path, { status, steps, stuckReason = '' }] of ledger.endings)
-      if (status === 'running' || status === 'compensating')
-        yield `${path} is ${status} at ${steps.join()}. ${stuckReason}`
+    for (const [path, { status, steps, endedAt, error = '' }] of ledger.endings)
+      if (endedAt === undefined) yield `${path} is ${status} at ${steps.join()}. ${error}`
     // A child that aborts, times out or was abandoned cannot complete, and after a payout its parent cannot fail.
     for (const { path } of ledger.repairs(/^abandon in the end/)) {
       const reason = ledger.notes('stuck', path).at(-1)?.value ?? ''

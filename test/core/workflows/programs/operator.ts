@@ -69,7 +69,7 @@ export class Operator {
       if (job.status === 'parked' && job.errorCode === 'HF_OUTCOME_UNKNOWN')
         await this.#settleJob(job)
     const runs = await this.#listRuns('unfinished')
-    for (const run of runs) if (run.stuckReason !== null) await this.#settleRun(run)
+    for (const run of runs) if (run.status === 'parked') await this.#settleRun(run)
     return jobs.length + runs.length
   }
 
@@ -88,7 +88,7 @@ export class Operator {
   }
 
   async #settleRun(run: WorkflowSummary): Promise<unknown> {
-    const [path, reason] = [run.id.slice(1), run.stuckReason ?? '']
+    const [path, reason] = [run.id.slice(1), run.error ?? '']
     const ledger = this.#ledgerOf(path)
     // The last release has to continue these by itself.
     if (/cannot continue the run|cannot be read/.test(reason)) return undefined

@@ -35,7 +35,7 @@ const trip = workflow(trips, database, {
   await rig.start(trip, { id: 'never' })
   console.log((await rig.until(trip, 'full')).failure?.code)
   for (const id of ['bug', 'never'])
-    console.log((await rig.until(trip, id, (run) => run.stuckReason !== undefined)).stuckReason)
+    console.log((await rig.until(trip, id, (run) => run.status === 'parked')).error)
 }
 void Promise.reject(new Error('from the application'))
 await delay(1_000)

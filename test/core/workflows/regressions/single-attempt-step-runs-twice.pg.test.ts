@@ -38,9 +38,10 @@ test('a pivot with one attempt waits for an operator after a deploy, even if it 
   t.after(() => next.drain())
   await next.workflows.cancel(payout, 'p1')
 
-  const reason = await eventually(
-    async () => (await next.workflows.get(payout, 'p1'))?.stuckReason ?? false,
-  )
+  const reason = await eventually(async () => {
+    const run = await next.workflows.get(payout, 'p1')
+    return run?.status === 'parked' && (run.error ?? '')
+  })
   assert.match(reason, /Step 'wire' needs an operator: HF_OUTCOME_UNKNOWN/)
   const retryAll = ['workflows', 'retry', 'payout', '--all', '--yes', '--reason=outage']
   const { out } = await runCli([...retryAll, 'test/core/jobs/regressions/letters'], environment)

@@ -24,8 +24,8 @@ test('a run is parked after its sixth crash, and can be canceled', async () => {
   await rig.trips.query(
     `update hf.job set status = 'running', crashes = 5, owner = 'dead/1', wake_at = now()`,
   )
-  const { stuckReason } = await rig.until(declared, 't1', (found) => !!found.stuckReason)
-  assert.match(stuckReason ?? '', /6 times/)
+  const { error } = await rig.until(declared, 't1', (found) => found.status === 'parked')
+  assert.match(error ?? '', /6 times/)
   await rig.cancel(declared, 't1')
 
   assert.equal((await rig.until(declared, 't1')).status, 'compensated')

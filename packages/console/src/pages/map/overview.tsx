@@ -75,7 +75,7 @@ function useWorkProblems() {
 
 /** Returns what needs attention, apart from edges. */
 function useOtherProblems(nodes: LiveMap['nodes']) {
-  const { stuckWorkflows, lateQueues, firingAlerts } = useFleetStatus().counts
+  const { firingAlerts } = useFleetStatus().counts
   // Other overrides are drawn on their edges.
   const overrides = useOverrides('job')
   const work = useWorkProblems()
@@ -88,24 +88,6 @@ function useOtherProblems(nodes: LiveMap['nodes']) {
         text: `${name}: ${outage}`,
       })),
     ...work,
-    ...(stuckWorkflows > 0
-      ? [
-          {
-            status: 'stuck',
-            url: pageUrl('workflows', { status: 'stuck' }),
-            text: countOf(stuckWorkflows, 'stuck workflow run'),
-          },
-        ]
-      : []),
-    ...(lateQueues > 0
-      ? [
-          {
-            status: 'degraded',
-            url: pageUrl('jobs'),
-            text: `${countOf(lateQueues, 'queue')} with jobs that are stuck or have waited over a minute`,
-          },
-        ]
-      : []),
     ...overrides.map(({ subject, limits }) => ({
       status: 'paused',
       url: pageUrl('overrides'),

@@ -40,9 +40,10 @@ function describe(queue: QueueOverview, problem: QueueOverview['problems'][numbe
     return { ...line, tone: 'neutral', text: `There are too many ${noun}s to check them all` }
   const variants: Record<typeof kind, Pick<Problem, 'text'> & Partial<Problem>> = {
     failed: { text: `${items} failed` },
+    compensated: { text: `${items} ${are} compensated after a failure` },
     parked: { text: `${items} ${are} parked` },
     retrying: { text: `${items} ${are} retrying`, tone: 'warn' },
-    stuck: { text: `${items} ${are} stuck in retries`, url: listUrl(queue, { status: 'stuck' }) },
+    stuck: { text: `${items} made no progress in 10 minutes of attempts`, url: listUrl(queue) },
     schedules: { text: `${items} ${are} failing` },
     orphaned: {
       text: `${items} ${are} due without a worker`,

@@ -16,7 +16,7 @@ const KINDS: Record<WaitReason['kind'], { label: string; tone?: Tone; until?: st
   pause: { label: 'Pause', tone: 'warn', until: 'The pause ends' },
   'earlier-item': { label: 'Earlier item' },
   'no-worker': { label: 'No worker', tone: 'bad' },
-  operator: { label: 'Needs repair', tone: 'bad', until: 'A worker looks at it again' },
+  operator: { label: 'Parked', tone: 'bad', until: 'A worker looks at it again' },
   event: { label: 'Event', until: 'It times out' },
   children: { label: 'Children' },
   turn: { label: 'Its turn' },

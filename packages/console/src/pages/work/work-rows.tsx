@@ -4,21 +4,12 @@
 import type { ComponentChildren } from 'preact'
 import { useStatus } from '../../api/status.ts'
 import type { JobSummary, WorkflowSummary } from '../../api/types.ts'
-import { Badge, StatusBadge } from '../../components/badge.tsx'
+import { Badge } from '../../components/badge.tsx'
 import { Progress } from '../../components/progress.tsx'
 import { RelativeTime, ServiceName } from '../../components/values.tsx'
 import { countOf } from '../../format.ts'
-import { errorClassOf, WorkflowStatus } from '../workflow/workflow-status.tsx'
 import { REDACTED, workUrl } from './links.tsx'
-
-/** The status of a job. An error matters more than the place where it waits. */
-export function JobStatus({ job }: { job: Omit<JobSummary, 'cursor'> }) {
-  const { status } = job
-  if (job.isCanceled && status === 'running') return <StatusBadge status="canceling" />
-  if (job.stuckSinceMs !== null) return <StatusBadge status="stuck" />
-  if (status === 'ready') return <Badge icon="clock">Ready</Badge>
-  return <StatusBadge status={status === 'scheduled' && job.error !== null ? 'retrying' : status} />
-}
+import { errorClassOf, WorkStatus } from './work-status.tsx'
 
 /** Each row opens its job. */
 export function JobRows({ jobs }: { jobs: readonly JobSummary[] }) {
@@ -31,13 +22,13 @@ export function JobRows({ jobs }: { jobs: readonly JobSummary[] }) {
           work={job}
           account={job.account}
           atMs={job.enqueuedAtMs}
-          status={<JobStatus job={job} />}
         >
           {job.error !== null && (
             <p class="text-bad work-error">{job.error === REDACTED ? job.errorCode : job.error}</p>
           )}
           <p class="work-notes muted">
             {job.failures > 0 && <span>{countOf(job.failures, 'failed attempt')}</span>}
+            {job.isCanceled && job.status === 'running' && <span>Being canceled</span>}
             {job.isBreakerOpen && <span>Circuit breaker open</span>}
             {job.dueAtMs !== null && (
               <span>
@@ -62,7 +53,6 @@ export function RunRows({ runs }: { runs: readonly WorkflowSummary[] }) {
           work={run}
           account={run.tenant}
           atMs={run.startedAtMs}
-          status={<WorkflowStatus workflow={run} />}
         >
           {run.error !== null && (
             <p class={`${errorClassOf(run)} work-error`}>
@@ -84,14 +74,15 @@ function Row(props: {
   url: string
   account: string
   atMs: number
-  status: ComponentChildren
   children: ComponentChildren
 }) {
   const { services } = useStatus()
   const { service, name, id, inputPreview, progress } = props.work
   return (
     <li>
-      <div>{props.status}</div>
+      <div>
+        <WorkStatus status={props.work.status} />
+      </div>
       <div>
         <p class="truncate">
           <a class="row-link" href={props.url}>

@@ -2,12 +2,12 @@
  * What a step has left behind: its result, its errors and its children.
  */
 import type { WorkflowStep } from '../../api/types.ts'
-import { StatusBadge } from '../../components/badge.tsx'
 import { RelativeTime } from '../../components/values.tsx'
 import { countOf, formatCount } from '../../format.ts'
 import { Attempts } from '../work/attempts.tsx'
 import { REDACTED, workUrl } from '../work/links.tsx'
 import { StoredValue } from '../work/payloads.tsx'
+import { WorkStatus } from '../work/work-status.tsx'
 
 /** The lines below a step's bar. */
 export function StepDetails({ service, step }: { service: string; step: WorkflowStep }) {
@@ -59,13 +59,7 @@ function Children({
     <ul class="step-children">
       {shown.map((child) => (
         <li key={child.id} class="row wraps">
-          <StatusBadge
-            status={
-              child.error !== null && ['scheduled', 'running'].includes(child.status)
-                ? 'retrying'
-                : child.status
-            }
-          />
+          <WorkStatus status={child.status} />
           <a href={workUrl({ service, ...child })}>
             {child.name} <span class="mono">{child.id}</span>
           </a>

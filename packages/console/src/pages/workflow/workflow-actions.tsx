@@ -14,9 +14,11 @@ export function WorkflowActions({ workflow }: { workflow: WorkflowDetails }) {
   const { service, name, id, status, timeline } = workflow
   const run = { service, name, id }
   if (status === 'abandoned' || status === 'unmatched') return null
-  const isOpen = status === 'running' || status === 'compensating'
+  const isOpen = workflow.endedAtMs === null
   const isFailing =
-    workflow.stuckReason !== null || timeline.some((step) => step.setback !== undefined)
+    status === 'parked' ||
+    status === 'retrying' ||
+    timeline.some((step) => step.setback !== undefined)
   const needsRepair = isOpen ? isFailing : status !== 'completed'
   const repairs: (RepairKind | false)[] = [
     needsRepair && 'Retry',

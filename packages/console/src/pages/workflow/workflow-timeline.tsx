@@ -15,13 +15,13 @@ interface Axis {
 
 /** The axis runs from the start of the cycle to its last step, or to now. */
 export function WorkflowTimeline({
-  workflow: { service, timeline, status },
+  workflow: { service, timeline, endedAtMs },
 }: {
   workflow: WorkflowDetails
 }) {
   const { nowAtMs } = useStatus()
   const times = timeline.flatMap((step) => [step.startedAtMs ?? [], step.endedAtMs ?? []].flat())
-  if (status === 'running' || status === 'compensating') times.push(nowAtMs)
+  if (endedAtMs === null) times.push(nowAtMs)
   const startAtMs = Math.min(...times)
   const axis = { startAtMs, lengthMs: Math.max(1, Math.max(...times) - startAtMs) }
   const compensations = timeline.filter(({ isCompensation }) => isCompensation)
@@ -54,9 +54,8 @@ export function WorkflowTimeline({
 
 /** A step in progress lasts until now. A compensation is drawn as a point in time. */
 function Row({ service, step, axis }: { service: string; step: WorkflowStep; axis: Axis }) {
-  const { isCompensation, status } = step
+  const { isCompensation, isOpen, status } = step
   const percent = (ms: number) => `${Math.min(100, Math.max(0, (100 * ms) / axis.lengthMs))}%`
-  const isOpen = status === 'running' || status === 'compensating'
   const endAtMs = isOpen ? axis.startAtMs + axis.lengthMs : step.endedAtMs
   const startAtMs = step.startedAtMs ?? endAtMs ?? 0
   const times = endAtMs !== undefined && {
@@ -66,7 +65,7 @@ function Row({ service, step, axis }: { service: string; step: WorkflowStep; axi
   return (
     <li class="step-row">
       <span>
-        <StatusBadge status={describeStatus(step)} />
+        <StatusBadge status={status} />
       </span>
       <span class="step-name">
         <strong>{step.name}</strong>
@@ -76,7 +75,7 @@ function Row({ service, step, axis }: { service: string; step: WorkflowStep; axi
       <span class="span-track">
         {times && (
           <span
-            class={`step-bar text-${toneOf(describeStatus(step))} ${status}`}
+            class={`step-bar text-${toneOf(status)} ${isCompensation ? 'compensation' : isOpen ? 'open' : ''}`}
             style={{ left: percent(times.offsetMs), width: percent(times.lengthMs) }}
           />
         )}
@@ -90,12 +89,4 @@ function Row({ service, step, axis }: { service: string; step: WorkflowStep; axi
       <StepDetails service={service} step={step} />
     </li>
   )
-}
-
-/** The journal calls every open step running. */
-function describeStatus({ status, setback, dueAtMs, children }: WorkflowStep): string {
-  if (status !== 'running') return status
-  if (setback !== undefined && setback.retryAtMs === undefined) return 'stuck'
-  if (setback !== undefined && setback.failures > 0) return 'retrying'
-  return (setback ?? dueAtMs ?? children) === undefined ? status : 'waiting'
 }

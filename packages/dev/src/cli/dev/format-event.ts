@@ -122,7 +122,7 @@ function describeWorkflow(
   const { workflow, id, change, step, detail } = event
   if (change === 'step-started' || change === 'compensation-started') return undefined
   const isGood = ['started', 'signaled', 'step-completed', 'repeated', 'completed'].includes(change)
-  const color = change === 'stuck' ? 'red' : isGood ? 'green' : 'yellow'
+  const color = change === 'parked' ? 'red' : isGood ? 'green' : 'yellow'
   const subject = step === undefined ? workflow : `${workflow}/${step}`
   return `◆ ${subject.padEnd(30)} ${paint(color, change)} ${paint('dim', shortenId(id))}${detail === undefined ? '' : `  ${detail}`}`
 }

@@ -75,7 +75,7 @@ function describeFailure(
   const { id, change } = event
   if (event.type === 'job')
     return `The job ${id} of ${event.job} ${change === 'parked' ? 'is parked' : 'failed'}`
-  const problem = change === 'stuck' ? 'is stuck' : `had an error in the step ${event.step}`
+  const problem = change === 'parked' ? 'is parked' : `had an error in the step ${event.step}`
   return `The run ${id} of ${event.workflow} ${problem}`
 }
 

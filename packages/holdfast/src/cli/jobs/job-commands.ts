@@ -13,7 +13,7 @@ import {
 import { addFilters, addSelection } from '../operations/selection.ts'
 
 const NAME_ARGUMENT = ['<name>', "the job, such as 'export' or 'orders#export'"] as const
-const UNFINISHED = ['scheduled', 'ready', 'running', 'blocked', 'parked', 'stuck']
+const UNFINISHED = ['scheduled', 'ready', 'running', 'retrying', 'blocked', 'parked']
 
 const jobs = () => import('./jobs.ts')
 
@@ -37,9 +37,9 @@ export function addJobCommands(parent: Command): void {
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
     .action(async (name, id, folder, options) => (await jobs()).runShow(name, id, folder, options))
-  addChange(parent, 'retry', ['scheduled', 'ready', 'parked', 'failed', 'stuck'])
+  addChange(parent, 'retry', ['scheduled', 'ready', 'retrying', 'parked', 'failed'])
     .description(
-      'run failed, parked or scheduled jobs now, from their checkpoints, and end the cooldown of their keys',
+      'run failed, parked or retrying jobs now, from their checkpoints, and end the cooldown of their keys',
     )
     .option(...ALLOW_OPTION)
     .addOption(

@@ -136,13 +136,13 @@ function formatJob(job: Omit<ListedJob, 'cursor'>): string {
   const { service, name, id, status, account, progress, failures, dueAtMs, error } = job
   const parts = [
     id,
-    job.isCanceled && status === 'running' ? 'canceling' : status,
+    status,
+    job.isCanceled && status === 'running' && 'being canceled',
     job.version > 1 && `version ${job.version}`,
     account && `account ${account}`,
     job.key && `key ${job.key}`,
     progress && formatProgress(progress),
     failures > 0 && plural(failures, 'failed attempt'),
-    job.stuckSinceMs !== null && `stuck since ${formatTimestamp(job.stuckSinceMs)}`,
     job.isBreakerOpen && `circuit breaker open${job.key && ` for ${job.key}`}`,
     dueAtMs !== null && `due ${formatTimestamp(dueAtMs)}`,
   ]

@@ -27,9 +27,9 @@ export function formatTitle({
   return `${paint('cyan', escapeText(`${service}:${name}`))}  ${escapeText(id)}`
 }
 
-/** Formats one run of a list, with a second line if it is stuck, is failing or has failed. */
+/** Formats one run of a list, with a second line if it has an error. */
 export function formatSummary(run: InService<WorkflowSummary>): string {
-  const { status, steps, events, stuckReason, error, wakeAtMs } = run
+  const { status, steps, events, error, wakeAtMs } = run
   const line = [
     formatTitle(run),
     status,
@@ -41,12 +41,10 @@ export function formatSummary(run: InService<WorkflowSummary>): string {
   ]
     .filter(Boolean)
     .join('  ')
-  if (stuckReason !== null)
-    return `${line}\n    ${paint('red', 'stuck')}  ${escapeText(stuckReason)}`
   if (error === null) return line
-  if (status !== 'running' && status !== 'compensating')
-    return `${line}\n    ${paint('dim', 'cause')}  ${escapeText(error)}`
-  return `${line}\n    ${paint('yellow', isOverrideText(error) ? 'held' : 'failing')}  ${escapeText(error)}`
+  if (run.endedAtMs !== null) return `${line}\n    ${paint('dim', 'cause')}  ${escapeText(error)}`
+  const label = isOverrideText(error) ? 'held' : 'error'
+  return `${line}\n    ${paint(status === 'parked' ? 'red' : 'yellow', label)}  ${escapeText(error)}`
 }
 
 /** Formats everything that is stored about a run. */
@@ -133,8 +131,8 @@ function formatOutcome({ result, event, children }: TimelineStep): string[] {
 function describeProgress({ setback, dueAtMs, note }: TimelineStep): string | undefined {
   if (setback === undefined) return dueAtMs === undefined ? note : `until ${formatTime(dueAtMs)}`
   const { failures, retryAtMs, error } = setback
-  const next = retryAtMs === undefined ? 'needs an operator' : `next at ${formatTime(retryAtMs)}`
-  return `${failures === 0 ? 'delayed' : plural(failures, 'failed attempt')}, ${next}: ${error}`
+  const next = retryAtMs === undefined ? '' : `, next at ${formatTime(retryAtMs)}`
+  return `${failures === 0 ? 'delayed' : plural(failures, 'failed attempt')}${next}: ${error}`
 }
 
 function formatTime(epochMs: number): string {

@@ -16,7 +16,7 @@ import { addFilters, addSelection } from '../operations/selection.ts'
 import type { RunAction } from './change-runs.ts'
 
 const TENANT_OPTION = ['--tenant <id>', 'the tenant of the run, unless the ID has it'] as const
-const UNFINISHED = ['stuck', 'running', 'compensating']
+const UNFINISHED = ['ready', 'running', 'waiting', 'retrying', 'parked', 'compensating']
 const REPAIRABLE = [...UNFINISHED, 'failed', 'compensated']
 const STATUSES = [
   'unfinished',
@@ -34,7 +34,7 @@ const workflows = () => import('./workflows.ts')
 /** Adds the subcommands of `holdfast workflows`. */
 export function addWorkflowCommands(parent: Command): void {
   addFilters(parent.command('list'))
-    .description('list runs, newest first; exit with 1 if a listed run is stuck')
+    .description('list runs, newest first; exit with 1 if a listed run is parked')
     .argument(...FOLDER_ARGUMENT)
     .addOption(
       new Option('--status <status>', "'unmatched' finds events that no run has consumed")
@@ -53,7 +53,7 @@ export function addWorkflowCommands(parent: Command): void {
       (await workflows()).runShow(name, { id, folder }, options),
     )
   addRepair(addChange(parent, 'retry', [...REPAIRABLE, 'completed'])).description(
-    'continue a run that is failing, stuck, failed or compensated, with its failed children',
+    'continue a run that is retrying, parked, failed or compensated, with its failed children',
   )
   addRepair(addChange(parent, 'restart', [...REPAIRABLE, 'completed'])).description(
     'like retry, but only show what would run until you pass --yes, also for one ID',

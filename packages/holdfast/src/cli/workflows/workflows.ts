@@ -28,7 +28,7 @@ interface Operands {
   readonly folder: string
 }
 
-/** Prints runs. Exits with 1 if a listed run is stuck. */
+/** Prints runs. Exits with 1 if a listed run is parked. */
 export async function runList(folder: string, options: ListOptions): Promise<void> {
   const { status, tenant, error, limit, after } = options
   const system = await loadOrReadSystem(folder)
@@ -48,7 +48,7 @@ export async function runList(folder: string, options: ListOptions): Promise<voi
   )
   const runs = found.toSorted((one, other) => other.startedAtMs - one.startedAtMs).slice(0, limit)
   const hasMore = found.length > limit
-  if (runs.some(({ stuckReason }) => stuckReason !== null)) process.exitCode = 1
+  if (runs.some((run) => run.status === 'parked')) process.exitCode = 1
   if (options.json) return printJson({ runs, hasMore })
   await printOverridesOf(system, 'workflow', only)
   for (const each of runs) print(formatSummary(each))

@@ -26,10 +26,6 @@ export interface ConsoleStatus {
   /** Numbers for the navigation. They can be a few seconds old. */
   readonly counts: {
     readonly deadLetters: number
-    /** The runs that are stuck or parked. */
-    readonly stuckWorkflows: number
-    /** The queues in which a job is stuck, or has been due for over a minute. */
-    readonly lateQueues: number
     readonly overrides: number
   }
 }

@@ -52,7 +52,7 @@ export interface WorkflowQuery extends Paging {
   readonly tenant?: string
   /** A part of the last error. */
   readonly error?: string
-  readonly status?: WorkflowStatus | 'unfinished' | 'stuck'
+  readonly status?: WorkflowStatus | 'unfinished'
 }
 
 /** One line of a list of runs. */

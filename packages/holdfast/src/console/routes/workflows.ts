@@ -40,7 +40,6 @@ export const RUN_SUMMARY: FieldMasks<WorkflowSummary> = {
   steps: 'show',
   progress: 'hide',
   error: keepCode,
-  stuckReason: keepCode,
   failureReason: 'show',
   tenant: 'show',
   traceId: 'show',
@@ -171,6 +170,7 @@ async function showWorkflow(
     entries: _entries,
     children: _children,
     pivot: _pivot,
+    phase,
     ...rest
   } = run
   return {
@@ -185,7 +185,7 @@ async function showWorkflow(
       Object.assign(each, { payload: shorten(each.payload) }),
     ),
     // After its pivot, a run can still be stopped before its next cycle.
-    canCancel: run.status === 'running' && run.cancelReason === null,
+    canCancel: phase === 'running' && run.cancelReason === null,
     payloads:
       input === null && !result
         ? null
@@ -219,7 +219,8 @@ function explain(run: WorkResults['workflows.show']): string {
   if (status === 'abandoned') return 'An operator has abandoned it. Its effects were not undone.'
   if (status === 'unmatched') return 'Events have arrived for it, but it has not been started.'
   const where = steps.length === 0 ? '' : ` at '${steps.join("', '")}'`
-  if (run.stuckReason !== null) return `It is stuck${where}.`
-  if (run.cancelReason !== null && run.pivot !== 'passed') return 'A cancellation is pending.'
-  return `It is ${run.waitsFor.length === 0 ? 'running' : 'waiting'}${where}.`
+  if (run.phase === 'compensating') return `${cause}, and its compensation is ${status}${where}.`
+  const isCanceling = run.cancelReason !== null && run.pivot !== 'passed'
+  if (isCanceling && status !== 'parked') return 'A cancellation is pending.'
+  return `It is ${status}${where}.`
 }

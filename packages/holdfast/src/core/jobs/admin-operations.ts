@@ -8,12 +8,10 @@ import { plural } from '../base/errors/plural.ts'
 import { auditStatement } from '../db/audit.ts'
 import type { Database } from '../db/database.ts'
 import { isOwnedSql } from '../db/bucket-fence.ts'
-import { addQueueCounts, measureQueues, type QueueCounts } from '../queue/measure.ts'
 import type { AttemptRecord } from '../queue/history.ts'
 import {
   type AdminOperations,
   change,
-  list,
   onEachDatabase,
   type OperationCall,
   read,
@@ -67,8 +65,6 @@ export interface JobResults {
     }
   'jobs.retry': ChangedJobs
   'jobs.cancel': ChangedJobs
-  /** The counts of each name, including those of workflows. */
-  'jobs.queues': readonly (QueueCounts & { readonly job: string })[]
 }
 
 /** The result of a change, or of its dry run. */
@@ -80,15 +76,13 @@ export interface ChangedJobs {
   readonly revision?: string
 }
 
-const MEASURE_MS_MAX = 5_000
-
 const FILTER = ['name', 'id', 'status', 'tenant', 'error']
 
 const CHANGE = [...FILTER, 'all', 'dryRun', 'revision']
 
 const CHANGEABLE: Readonly<Record<Verb, readonly string[]>> = {
-  retry: ['scheduled', 'ready', 'parked', 'failed', 'stuck'],
-  cancel: ['scheduled', 'ready', 'running', 'blocked', 'parked', 'stuck'],
+  retry: ['scheduled', 'ready', 'retrying', 'parked', 'failed'],
+  cancel: ['scheduled', 'ready', 'running', 'retrying', 'blocked', 'parked'],
 }
 
 const MOVING =
@@ -122,18 +116,6 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   }),
   'jobs.retry': change([...CHANGE, 'allow', 'assume', 'result'], (call) => apply(call, 'retry')),
   'jobs.cancel': change(CHANGE, (call) => apply(call, 'cancel')),
-  'jobs.queues': list([], async (call) => {
-    const counts = await onEachDatabase(call, (each) =>
-      measureQueues(each, 'job', call.work.jobs, MEASURE_MS_MAX),
-    )
-    return Array.from(
-      Map.groupBy(counts.flat(), ({ name }) => name),
-      ([job, parts]) => ({
-        ...parts.reduce(addQueueCounts),
-        job,
-      }),
-    )
-  }),
 }
 
 async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
@@ -294,7 +276,7 @@ function readFilter({ parameters }: OperationCall): Selection {
     parameters.optionalText(each),
   )
   if (id !== undefined && !isJobId(id)) throw usage('the ID of a job must be a UUID')
-  const status = parameters.oneOf('status', [...JOB_STATUSES, 'stuck' as const])
+  const status = parameters.oneOf('status', JOB_STATUSES)
   return {
     kind: JOBS,
     bucketSql: isOwnedSql(),

@@ -4,7 +4,7 @@
 import type { Database } from '../db/database.ts'
 import { epochMs } from '../db/sql-times.ts'
 import type { AttemptRecord } from '../queue/history.ts'
-import { cooldownEndSql, isStuckSql } from '../queue/measure.ts'
+import { cooldownEndSql } from '../queue/measure.ts'
 import type { JobProgress, JobStatus } from '../model/jobs/job-client.ts'
 import { RISKS, type WorkPage } from '../model/jobs/work-filter.ts'
 import { ACTIONS, isBreakerOpenSql } from './changes.ts'
@@ -19,6 +19,7 @@ import {
   type Selection,
   STARTED_AT_SQL,
 } from './selection.ts'
+import { JOB_STATUS_SQL } from './snapshots.ts'
 import { operatorStore } from './store.ts'
 
 /** One line of a list of jobs. Times are milliseconds since the Unix epoch. */
@@ -34,8 +35,6 @@ export interface JobSummary {
   /** A canceled job stays `running` until its attempt has stopped. */
   readonly isCanceled: boolean
   readonly isBreakerOpen: boolean
-  /** When the retries began, if the job keeps failing or postponing itself. */
-  readonly stuckSinceMs: number | null
   readonly failures: number
   readonly progress: JobProgress | null
   readonly error: string | null
@@ -73,8 +72,9 @@ export function summarySql(bind: Bind, selection: Selection): string {
   const thresholds = bind(selection.thresholds ?? '{}')
   const isBreakerOpen = isBreakerOpenSql(thresholds)
   const byId = { ...selection, ids: [] }
-  return `name, id, tenant, account, key, status, is_canceled as "isCanceled", failures, progress, error, parent,
+  return `name, id, tenant, account, key, is_canceled as "isCanceled", failures, progress, error, parent,
     version, priority,
+    ${JOB_STATUS_SQL} as status,
     ${REVISION_SQL} as revision,
     ${selection.kind.errorCodeSql} as "errorCode",
     ${INPUT_PREVIEW_SQL} as "inputPreview",
@@ -86,7 +86,6 @@ export function summarySql(bind: Bind, selection: Selection): string {
     case when status in ('scheduled', 'ready', 'parked')
       then ${epochMs(`greatest(wake_at, case when ${isBreakerOpen} then ${cooldownEndSql('job', thresholds)} end)`)}
     end as "dueAtMs",
-    case when ${isStuckSql('job', thresholds)} then ${epochMs('retrying_since')} end as "stuckSinceMs",
     ${isBreakerOpen} as "isBreakerOpen",
     ${ACTIONS.retry.refusalSql(bind, byId, { allow: RISKS })} is null as "canRetry",
     ${JOB_RISKS_SQL} as risks,

@@ -199,7 +199,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     tells: 'canceled',
   },
   retry: {
-    statuses: ['scheduled', 'ready', 'parked', 'failed'],
+    statuses: ['scheduled', 'ready', 'retrying', 'parked', 'failed'],
     refusalSql: retryRefusalSql,
     // A job that has only its `onFailed` left does not need its key.
     assignmentsSql: () => `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL}, cancel_reason = null,
@@ -221,7 +221,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     tells: 'enqueued',
   },
   runNow: {
-    statuses: ['scheduled'],
+    statuses: ['scheduled', 'retrying'],
     refusalSql: () => `case ${HAS_ENDED}
       when status = 'parked' then 'parked'
       when status <> 'scheduled' then 'active'

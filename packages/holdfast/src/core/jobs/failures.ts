@@ -25,6 +25,13 @@ export const HAS_FAILED_SQL: string = `(case
   else status = 'failed'
 end)`
 
+/** True for a run that has ended with an error, unless that was a failure after which nothing had to be undone. */
+export const IS_COMPENSATED_SQL = `(case
+  when status = 'completed' and error is not null
+    then (checkpoint->>'hasUndone' = 'false' and checkpoint->'failure'->>'reason' in ('failed', 'refused')) is not true
+  else false
+end)`
+
 /** The states of work that has an error. Work that is `retrying` has not failed yet. */
 export const ERROR_STATES = ['failed', 'parked', 'retrying'] as const
 
@@ -54,6 +61,9 @@ export const IN_ERROR_INDEX: string = `(case
   when expires_at is not null then status <> 'canceled' and error_code is distinct from '${REJECTED_CODE}'
   else status = 'parked' or retrying_since is not null and (failures > 0 or error_code is not null)
 end)`
+
+/** True for unfinished work whose latest attempt has failed. The index `job_error` finds these rows. */
+export const IS_RETRYING_SQL: string = `(${ERROR_STATE_SQL} = 'retrying' and ${IN_ERROR_INDEX})`
 
 /**
  * True for a row in the index that still needs attention. A failure no longer does when it has expired, was erased or

@@ -15,11 +15,11 @@ import { assert } from '../base/errors/assert.ts'
 import { InvalidTokenError } from '../base/errors/error.ts'
 import { epochMs } from '../db/sql-times.ts'
 import type { Executor } from '../db/connection.ts'
-import { MAY_BE_STUCK_SQL } from '../db/tables/work.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { BATCH_ROWS } from '../queue/poll.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import type { WorkCount, WorkPage } from '../model/jobs/work-filter.ts'
+import { IS_RETRYING_SQL } from './failures.ts'
 import {
   type Bind,
   buildStatement,
@@ -72,9 +72,6 @@ interface Shortcut {
   readonly sql: (bind: Bind) => string
 }
 
-/** A superset of what is stuck. It leaves out the work that only waits for its time. */
-const MAY_NEED_OPERATOR = `(status = 'parked' or status = 'running' or status = 'ready' or ${MAY_BE_STUCK_SQL})`
-
 function findShortcut({ kind, ids, uniqueKey, tenant, statuses }: Selection): Shortcut | undefined {
   if (ids !== undefined)
     return {
@@ -89,9 +86,8 @@ function findShortcut({ kind, ids, uniqueKey, tenant, statuses }: Selection): Sh
     }
   if (tenant)
     return { isPerTenant: true, sql: () => 'name = target.name and tenant = target.tenant' }
-  if (statuses?.join() !== 'stuck') return undefined
-  const condition = kind.isRun ? MAY_NEED_OPERATOR : MAY_BE_STUCK_SQL
-  return { isPerTenant: false, sql: () => `name = target.name and ${condition}` }
+  if (statuses?.join() !== 'retrying') return undefined
+  return { isPerTenant: false, sql: () => `name = target.name and ${IS_RETRYING_SQL}` }
 }
 
 /**

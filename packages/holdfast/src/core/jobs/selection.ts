@@ -26,11 +26,14 @@ export const STORED_STATUSES = {
   finished: ['completed', 'failed', 'canceled'],
 } as const
 
+/** The values of that column in the row of a job. */
+export const STORED_JOB_STATUSES: readonly string[] = Object.values(STORED_STATUSES).flat()
+
 /** The rows that have one status of a filter. */
 export interface StatusRule {
   readonly stored: readonly string[]
   /** A further condition. */
-  readonly sql?: (bind: Bind, selection: Selection) => string
+  readonly sql?: string
 }
 
 /** What differs between jobs and runs. */
@@ -165,12 +168,10 @@ function toInputPattern(value: string): string {
   return start + marked + end
 }
 
-function statusSql(bind: Bind, selection: Selection): string {
-  const { kind, statuses } = selection
+function hasStatusSql({ kind, statuses }: Selection): string {
   const rules = statuses?.flatMap((status) => kind.statuses[status] ?? []) ?? [kind]
   const each = rules.map(
-    (rule: StatusRule) =>
-      `job.status in ('${rule.stored.join("', '")}') and ${rule.sql?.(bind, selection) ?? 'true'}`,
+    (rule: StatusRule) => `job.status in ('${rule.stored.join("', '")}') and ${rule.sql ?? 'true'}`,
   )
   return `(${each.join(' or ') || 'false'})`
 }
@@ -201,7 +202,7 @@ export function matchesSql(bind: Bind, selection: Selection): string {
     error !== undefined && `strpos(error, ${bind(error)}) > 0`,
     errorCode !== undefined && `${kind.errorCodeSql} = ${bind(errorCode)}`,
     uniqueKey !== undefined && hasUniqueKeySql(bind, uniqueKey, 'job'),
-    statusSql(bind, selection),
+    hasStatusSql(selection),
     kind.isRetainedSql,
     selection.bucketSql,
     selection.conditionSql !== undefined && `(${selection.conditionSql(bind)}) is true`,

@@ -3,28 +3,44 @@
  */
 import { toDate } from '../base/world/timestamp.ts'
 import { epochMs } from '../db/sql-times.ts'
-import { isStuckSql } from '../queue/measure.ts'
 import type { Job } from '../model/jobs/job.ts'
-import { JOB_STATUSES, type JobSnapshot } from '../model/jobs/job-client.ts'
+import type { JobSnapshot, JobStatus } from '../model/jobs/job-client.ts'
 import { readStoredJson } from '../model/serialization/stored-json.ts'
 import { toSchemaInput } from '../model/serialization/validate.ts'
+import { IS_RETRYING_SQL } from './failures.ts'
 import { passReceiptsOn, RECEIPTS_SQL } from './receipts.ts'
-import { ENDED_AT_SQL, STARTED_AT_SQL, STORED_STATUSES, type WorkKind } from './selection.ts'
+import {
+  ENDED_AT_SQL,
+  STARTED_AT_SQL,
+  STORED_JOB_STATUSES,
+  STORED_STATUSES,
+  type WorkKind,
+} from './selection.ts'
 import { decodeValue, jobValues } from './values.ts'
+
+/** The SQL for a `JobStatus`. */
+export const JOB_STATUS_SQL: string = `(case
+  when status in ('scheduled', 'ready') and ${IS_RETRYING_SQL} then 'retrying'
+  else status
+end)`
+
+const among = (stored: readonly string[], status: JobStatus) => ({
+  stored,
+  sql: `${JOB_STATUS_SQL} = '${status}'`,
+})
 
 /** The rows that are not runs. */
 export const JOBS: WorkKind = {
   isRun: false,
   statuses: {
-    ...Object.fromEntries(JOB_STATUSES.map((status) => [status, { stored: [status] }])),
+    ...Object.fromEntries(STORED_JOB_STATUSES.map((status) => [status, { stored: [status] }])),
+    scheduled: among(['scheduled'], 'scheduled'),
+    ready: among(['ready'], 'ready'),
+    retrying: among(['scheduled', 'ready'], 'retrying'),
     unfinished: { stored: STORED_STATUSES.unfinished },
     finished: { stored: STORED_STATUSES.finished },
-    stuck: {
-      stored: STORED_STATUSES.unfinished,
-      sql: (bind, { thresholds = '{}' }) => isStuckSql('job', bind(thresholds)),
-    },
   },
-  stored: JOB_STATUSES,
+  stored: STORED_JOB_STATUSES,
   isRetainedSql: '(expires_at <= now()) is not true',
   errorCodeSql: '(case when error is not null then error_code end)',
   hasIdSql: (ids, target) =>
@@ -38,7 +54,7 @@ export const IS_ERASED_SQL = `(context->'isErased' is not null)`
 /** The columns of a `SnapshotRow`. Its `fields` change only if the snapshot does. */
 export const SNAPSHOT_COLUMNS: string = `
   json_strip_nulls(json_build_object(
-    'name', name, 'id', id, 'status', status, 'tenant', nullif(tenant, ''), 'key', nullif(key, ''),
+    'name', name, 'id', id, 'status', ${JOB_STATUS_SQL}, 'tenant', nullif(tenant, ''), 'key', nullif(key, ''),
     'version', version, 'priority', priority, 'enqueuedBy', context->'principal'->'id',
     'createdAt', ${epochMs('enqueued_at')},
     'startedAt', ${epochMs(STARTED_AT_SQL)},

@@ -55,7 +55,7 @@ const WORKFLOW_CHANGES = [
   'started',
   'step-failed',
   'compensating',
-  'stuck',
+  'parked',
   'completed',
   'failed',
   'compensated',

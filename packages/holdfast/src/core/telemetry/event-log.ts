@@ -89,7 +89,7 @@ function repeatKeyOf(event: TelemetryEvent): string | undefined {
 }
 
 const WORKFLOW_LEVELS: Partial<Record<WorkflowChange, LogLevel>> = {
-  stuck: 'error',
+  parked: 'error',
   failed: 'error',
   'step-failed': 'warn',
   'lease-lost': 'warn',

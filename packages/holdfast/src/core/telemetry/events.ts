@@ -32,7 +32,7 @@ export type WorkflowChange =
   | 'compensating'
   | 'compensation-started'
   | 'step-compensated'
-  | 'stuck'
+  | 'parked'
   | 'lease-lost'
   | 'repeated'
   | 'completed'
@@ -221,7 +221,7 @@ export type TelemetryEvent =
       readonly cycle?: number | undefined
       /** The error or reason. It can include the message of an error that a step threw. */
       readonly detail: string | undefined
-      /** True if the run has only recently become stuck, and the other release of a deploy may continue it. */
+      /** True if the run has only recently been parked, and the other release of a deploy may continue it. */
       readonly mayBeDeploying?: boolean | undefined
       /** The code with which an attempt of a step has ended, unless it has succeeded. */
       readonly code?: Code | undefined

@@ -11,10 +11,11 @@ import { epochMs } from '../db/sql-times.ts'
 import { toStoredText } from '../runtime/background/stored-values.ts'
 import type { AttemptRecord } from '../queue/history.ts'
 import { CANCEL_SQL } from '../queue/transitions.ts'
-import type {
-  CancelWorkflowResult,
-  WorkflowFailure,
-  WorkflowStatus,
+import {
+  type CancelWorkflowResult,
+  WORKFLOW_STATUSES,
+  type WorkflowFailure,
+  type WorkflowStatus,
 } from '../model/workflows/workflow-client.ts'
 import type { JobProgress } from '../model/jobs/job-client.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
@@ -36,7 +37,7 @@ import { HAS_CHANGED } from '../jobs/revisions.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
 import { operatorStore, type Store, type StoreTransaction, withJsonRows } from '../jobs/store.ts'
 import { readChildren, type StepChildren } from './child-summaries.ts'
-import { cancelRun, IS_EXPIRED, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
+import { cancelRun, IS_EXPIRED } from './client.ts'
 import type { PendingEvent } from './pending-events.ts'
 import { revisionOf } from './repair-preview.ts'
 import type { RepairReport } from './repair-report.ts'
@@ -54,6 +55,7 @@ import {
 import type { RunTree } from './repair-tree.ts'
 import { assertStepsExist, hasRunEnded, planRepair } from './repair.ts'
 import { type Entry, mayHaveEffect } from './states.ts'
+import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from './status.ts'
 import { selectArchive } from './store.ts'
 import { type Checkpoint, toJournal, toStoredPhase } from './stored-journal.ts'
 import {
@@ -81,7 +83,6 @@ export interface WorkflowSummary extends RunName {
   readonly progress: JobProgress | null
   /** The last error of a step in progress, or why the run is parked or was compensated. */
   readonly error: string | null
-  readonly stuckReason: string | null
   /** Why it has stopped going forward, if it has. */
   readonly failureReason: WorkflowFailure['reason'] | null
   /** The first 200 characters of the input's JSON text. Null if the input is large. */
@@ -99,6 +100,7 @@ export interface WorkflowSummary extends RunName {
 /** Everything that is stored about one run. Values are JSON text, and null if the token may not read them. */
 export interface WorkflowDetails
   extends Found<WorkflowSummary>, Pick<Checkpoint, 'cycle' | 'pivot' | 'failure'> {
+  readonly phase: RunPhase | 'unmatched'
   readonly input: string | null
   readonly result: string | null
   readonly cancelReason: string | null
@@ -121,17 +123,7 @@ export interface WorkflowDetails
 }
 
 /** The values by which a list can be filtered. `unmatched` includes ended runs that hold events. */
-export const RUN_FILTERS = [
-  'running',
-  'compensating',
-  'completed',
-  'failed',
-  'compensated',
-  'abandoned',
-  'unmatched',
-  'unfinished',
-  'stuck',
-] as const
+export const RUN_FILTERS = [...WORKFLOW_STATUSES, 'unmatched', 'unfinished'] as const
 
 /** The run that an action is for. If a `filter` has selected it, the action checks that again under the row's lock. */
 export interface RunTarget extends RunName {
@@ -144,9 +136,8 @@ const NAME_SQL = `substr(name, ${WORKFLOW_JOB_PREFIX.length + 1})`
 const HAS_NAME = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
 
 /** The columns of a `WorkflowSummary`. */
-export const SUMMARY: string = `${NAME_SQL} as name, run_id as id, ${STATUS_SQL} as status,
+export const SUMMARY: string = `${NAME_SQL} as name, run_id as id, ${RUN_STATUS_SQL} as status,
   tenant, key, error, progress,
-  ${STUCK_REASON_SQL} as "stuckReason",
   case when error is not null then checkpoint->'failure'->>'reason' end as "failureReason",
   ${INPUT_PREVIEW_SQL} as "inputPreview",
   case when status <> 'unmatched' then ${epochMs(ENDED_AT_SQL)} end as "endedAtMs",
@@ -176,6 +167,7 @@ const JOURNAL = `checkpoint::text, ${selectArchive('job.id')} as archive`
 const SHOW = `
   select ${SUMMARY}, ${JOURNAL}, input::text, result::text, cancel_reason as "cancelReason",
     ${CURSOR_SQL} as cursor,
+    ${PHASE_SQL} as phase,
     status = 'scheduled' and (wake_at <= now()) is not true as "isAsleep",
     coalesce(attempt_history, '[]') as history,
     case when parent is not null
@@ -231,7 +223,8 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
 
 interface SelectedRun extends StoredRow {
   readonly isMatch: boolean
-  readonly isStuck: boolean
+  /** Its `status` is only the phase. */
+  readonly shownStatus: WorkflowStatus
   readonly isErased: boolean
   readonly isNeeded: boolean
   readonly eventTypes: readonly string[]
@@ -242,7 +235,7 @@ const selectRunSql = (bind: Bind, { name, id, filter }: RunTarget): string => `
   select ${ROW_COLUMNS},
     ${filter === undefined ? 'true' : matchesSql(bind, filter)} as "isMatch",
     array(select distinct type from hf.workflow_event where run = job.id) as "eventTypes",
-    ${STUCK_REASON_SQL} is not null as "isStuck",
+    ${RUN_STATUS_SQL} as "shownStatus",
     ${IS_ERASED_SQL} as "isErased",
     hf.is_job_needed(parent) is true as "isNeeded"
   from hf.job as job
@@ -288,7 +281,7 @@ async function changeRun<T>(
       const row = await read()
       // A run that was erased together with its parent has lost what the filter compares.
       if (!row.isMatch && !row.isErased)
-        throw refuse(run, 'no longer matches the filter', `It is ${row.status}.`)
+        throw refuse(run, 'no longer matches the filter', `It is ${row.shownStatus}.`)
       const [result, action] = await change.apply(query, row, tx)
       if (action === undefined) return result
       await tx.onChange(row.key[0], 'enqueued', [])
@@ -432,7 +425,8 @@ function planAllowing(
 }
 
 /**
- * Continues a run that is failing, stuck or has ended, by the rules of `repair.ts`. A dry run only returns the report.
+ * Continues a run that is retrying, is parked or has ended, by the rules of `repair.ts`. A dry run only returns the
+ * report.
  *
  * @throws HF_USAGE if the run does not exist, has a worker, has nothing to repair, or is not safe to continue.
  */
@@ -460,7 +454,7 @@ export function retryRun(
       const preview = isDryRun && run.isPreview === true && { revision: revisionOf(repairs), risks }
       if (risks.length > 0 && !preview) throw RepairRefused.because(risks)
       const isIdle = report.steps.length === 0 && !['failed', 'compensated'].includes(row.status)
-      if (isIdle && !row.isStuck)
+      if (isIdle && !['retrying', 'parked'].includes(row.shownStatus))
         throw refuse(
           run,
           'has no failing step',
@@ -469,7 +463,7 @@ export function retryRun(
       if (!isDryRun) await saveRepairs(query, repairs, row.nowMs)
       const accepted = preview ? [] : repairs[0].risks
       const notes = [...accepted.map(({ problem }) => `It ${problem}.`), ...report.notes]
-      if (isIdle) notes.push('It becomes stuck again unless the cause has been removed.')
+      if (isIdle) notes.push('Its error returns unless the cause has been removed.')
       if (row.eventTypes.length > 0)
         notes.push(`It holds events that no wait has taken: ${row.eventTypes.join(', ')}.`)
       return [{ ...report, ...preview, notes }, isDryRun ? undefined : describeAction(run, report)]

@@ -5,7 +5,8 @@ import type { Database } from '../db/database.ts'
 import { ATTEMPT_SQL } from '../queue/history.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
-import { STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
+import { JOB_STATUS_SQL } from '../jobs/snapshots.ts'
+import { RUN_STATUS_SQL } from './status.ts'
 import { attemptOf, type Entry, taskOf } from './states.ts'
 import { toJournal } from './stored-journal.ts'
 
@@ -15,7 +16,7 @@ export interface ChildSummary {
   readonly name: string
   readonly tenant: string
   readonly id: string
-  /** The status of the job or the run, or `stuck`. */
+  /** The status of the job or the run. */
   readonly status: string
   /** The unsuccessful attempts of a job, or of a run's step that has had the most. */
   readonly attempts: number
@@ -72,9 +73,7 @@ const SELECT_CHILDREN = `
         from shown, lateral (
           select run_id is not null as "isRun", tenant, coalesce(run_id, id::text) as id, error,
             case when run_id is null then name else substr(name, ${WORKFLOW_JOB_PREFIX.length + 1}) end as name,
-            case when run_id is not null and ${STUCK_REASON_SQL} is not null then 'stuck'
-              else ${STATUS_SQL}
-            end as status,
+            case when run_id is null then ${JOB_STATUS_SQL} else ${RUN_STATUS_SQL} end as status,
             case when run_id is null then ${ATTEMPT_SQL} - 1 else 0 end as attempts,
             case when run_id is not null and error is not null then checkpoint::text end as checkpoint
           from hf.job as job

@@ -26,7 +26,8 @@ import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
 import { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from '../jobs/enqueue.ts'
 import { mayTakeEffectSql } from '../jobs/changes.ts'
-import { insertRuns, STATUS_SQL, toRunRow } from './client.ts'
+import { insertRuns, toRunRow } from './client.ts'
+import { PHASE_SQL } from './status.ts'
 import type { Journal } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import { type InputOf, reviveChildren } from './repaired-children.ts'
@@ -115,7 +116,7 @@ const FIND_FAILED = `
       when run_id is null then case error_code when 'HF_FAIL_REQUESTED' then error else error_code end
       else coalesce(checkpoint->'failure'->>'code', nullif(checkpoint->'failure'->>'reason', 'failed'))
     end as code,
-    ${STATUS_SQL} as status
+    ${PHASE_SQL} as status
   from (${childrenSql('*', `= ${failed}`, '$2')}) as child
   limit 1`
 

@@ -16,16 +16,11 @@ import { IN_CURRENT_BUCKET } from '../db/bucket-fence.ts'
 import { inMs } from '../db/sql-times.ts'
 import { PRODUCER_CONDITION } from '../db/producer.ts'
 import { sqlTag } from '../db/statement-tags.ts'
-import { STUCK_AFTER_SQL } from '../db/tables/work.ts'
 import { qualifyId, unqualifyId } from '../runtime/tenant-id.ts'
 import { toStoredText } from '../runtime/background/stored-values.ts'
 import { fingerprint as fastFingerprint, slowFingerprint } from '../transaction/fingerprint.ts'
 import { assertKnownOptions } from '../model/options.ts'
-import type {
-  CancelWorkflowResult,
-  StartedWorkflow,
-  WorkflowStatus,
-} from '../model/workflows/workflow-client.ts'
+import type { CancelWorkflowResult, StartedWorkflow } from '../model/workflows/workflow-client.ts'
 import type { Principal } from '../model/principal.ts'
 import type { Schema } from '../model/schema.ts'
 import type { StartOptions } from '../model/jobs/job-client.ts'
@@ -47,7 +42,7 @@ import {
   insertKeyedEventSql,
   type SendResult,
 } from './event-keys.ts'
-import { IS_PARKED_SQL } from './parking.ts'
+import { PHASE_SQL, type RunPhase } from './status.ts'
 import type { PivotState } from './states.ts'
 import type { Checkpoint } from './stored-journal.ts'
 import {
@@ -91,30 +86,6 @@ export function keyOf(
   const { name } = workflow.job
   return [name, principal?.tenant ?? '', deriveKey(name, qualifyId(principal?.tenant, id))]
 }
-
-/**
- * The SQL for a `WorkflowStatus`, or for `unmatched`. The first branch also covers ordinary jobs, whose checkpoints
- * hold application data on which JSON operators can fail (stored-json-gets-no-operators in `stored-json.ts`).
- */
-export const STATUS_SQL = `(case
-  when status = 'unmatched' or run_id is null then status
-  when is_canceled then 'abandoned'
-  when status = 'completed' then case
-    when error is null then 'completed'
-    when checkpoint->>'hasUndone' = 'false' and checkpoint->'failure'->>'reason' in ('failed', 'refused') then 'failed'
-    else 'compensated'
-  end
-  when checkpoint->'failure' is null then 'running'
-  else 'compensating'
-end)`
-
-/** The SQL for the `stuckReason` of a run. */
-export const STUCK_REASON_SQL: string = `(case
-  when expires_at is null
-    and not is_canceled
-    and (${IS_PARKED_SQL} or setback_at - retrying_since >= ${STUCK_AFTER_SQL})
-  then error
-end)`
 
 /** The SQL condition for a row `job` that is no longer retained. */
 export const IS_EXPIRED = `coalesce(job.expires_at <= now() and hf.is_job_needed(job.parent) is not true, false)`
@@ -391,8 +362,8 @@ export async function cancelRun(
   if (known.pivot === undefined && !isLeftToWorker) await lockDescendants(query, known)
   const {
     rows: [run],
-  } = await query<{ status: WorkflowStatus; pivot: PivotState | null }>(
-    `select ${STATUS_SQL} as status, checkpoint->>'pivot' as pivot
+  } = await query<{ status: RunPhase; pivot: PivotState | null }>(
+    `select ${PHASE_SQL} as status, checkpoint->>'pivot' as pivot
      from hf.job as job
      where ${HAS_KEY}
        and ${IS_VISIBLE}
@@ -457,7 +428,7 @@ const LOCK_FOR_EVENT = `
       else job.expires_at
     end
   returning json_build_object(
-    'status', ${STATUS_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED}
+    'status', ${PHASE_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED}
   )::text as run`
 
 const EVENTS_MAX = { count: 1_000, bytes: 4 * 1024 * 1024 }

@@ -432,7 +432,7 @@ export async function admitRelease(context: Runtime): Promise<string | undefined
     const detail = CANNOT_CONTINUE + problem
     await database.query(PARK, [verdict.jobName, id, detail])
     const run = { service: work.name, workflow: name, id, step: undefined, traceId: undefined }
-    onTelemetry({ type: 'workflow', ...run, change: 'stuck', detail, mayBeDeploying: true })
+    onTelemetry({ type: 'workflow', ...run, change: 'parked', detail, mayBeDeploying: true })
   }
   return start.id
 }

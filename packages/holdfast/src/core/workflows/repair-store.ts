@@ -17,7 +17,7 @@ import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { JOB_RISKS_SQL } from '../jobs/risks.ts'
 import type { JobParent } from '../jobs/enqueue.ts'
 import { RETRIED_CONTEXT_SQL, REVISION_SQL } from '../jobs/revisions.ts'
-import { STATUS_SQL } from './client.ts'
+import { PHASE_SQL } from './status.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { RepairRefused } from './repair-request.ts'
 import type { EndedJob, RunTree } from './repair-tree.ts'
@@ -51,7 +51,7 @@ export interface StoredRow extends Omit<RunTree, 'journal' | 'children'>, EndedJ
 export const ROW_COLUMNS: string = `json_build_array(name, tenant, id) as key,
   case when run_id is null then name else substr(name, ${WORKFLOW_JOB_PREFIX.length + 1}) end as name,
   coalesce(run_id, id::text) as id,
-  ${STATUS_SQL} as status,
+  ${PHASE_SQL} as status,
   ${REVISION_SQL} as revision,
   status = 'running' as "isHeld",
   is_canceled as "isCanceled",

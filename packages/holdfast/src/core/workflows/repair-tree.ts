@@ -4,7 +4,7 @@
  * An effect stands if it may have happened and was not undone. A journal does not say why the function asked for a
  * step, so any step beside or after a failure is taken for a possible fallback.
  */
-import type { WorkflowStatus } from '../model/workflows/workflow-client.ts'
+import type { RunPhase } from './status.ts'
 import type { FoundRisk } from '../jobs/risks.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Entry, hasEnded, mayHaveEffect } from './states.ts'
@@ -16,7 +16,7 @@ export interface RunTree {
   readonly key: readonly [name: string, tenant: string, id: string]
   /** See `jobs/revisions.ts`. */
   readonly revision: string
-  readonly status: WorkflowStatus
+  readonly status: RunPhase
   readonly cancelReason: string | null
   /** True if it holds an event that no wait has taken. */
   readonly hasEvents: boolean

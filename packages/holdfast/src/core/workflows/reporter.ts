@@ -171,7 +171,7 @@ export class RunReporter {
       const error = new HoldfastError(next.code ?? 'HF_WORKFLOW_INVALID', { detail: next.reason })
       this.reportError(undefined, error, { hasOwnEvent: true })
     }
-    this.report({ change: 'stuck', detail: next.reason, code: next.code })
+    this.report({ change: 'parked', detail: next.reason, code: next.code })
   }
 
   report({ change, entry, detail, code }: Notice): void {
@@ -179,7 +179,7 @@ export class RunReporter {
     const cycle = this.#cycleOf()
     const { statistics, claimed } = this.#options
     if (change === 'step-failed') statistics?.count(claimed.name, 'errors')
-    if (change === 'stuck') statistics?.count(claimed.name, 'failed')
+    if (change === 'parked') statistics?.count(claimed.name, 'failed')
     onTelemetry({
       type: 'workflow',
       service: work.name,
@@ -194,7 +194,7 @@ export class RunReporter {
       cycle: cycle > 0 ? cycle : undefined,
       detail,
       code,
-      ...(change === 'stuck' && isRecentMisfit(detail ?? '') && { mayBeDeploying: true }),
+      ...(change === 'parked' && isRecentMisfit(detail ?? '') && { mayBeDeploying: true }),
       traceId: this.#context.trace.traceId,
     })
   }
@@ -257,7 +257,7 @@ function codeOf(error: unknown): Code {
   return isHoldfastError(error) ? error.code : 'HF_HANDLER_FAILED'
 }
 
-/** It agrees with `STATUS_SQL` in `client.ts`. */
+/** It agrees with `PHASE_SQL` in `status.ts`. */
 function describeEnd({ phase }: Journal): Notice {
   if (phase.state !== 'ended') return { change: 'completed' }
   const { reason, message } = phase.failure

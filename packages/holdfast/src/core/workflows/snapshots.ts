@@ -5,12 +5,18 @@ import { toDate } from '../base/world/timestamp.ts'
 import { epochMs } from '../db/sql-times.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 import { type Job, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
-import { JOB_STATUSES } from '../model/jobs/job-client.ts'
 import type { WorkflowSnapshot, WorkflowStatus } from '../model/workflows/workflow-client.ts'
 import { addParsed, IS_ERASED_SQL, readInput, toOptionalDate } from '../jobs/snapshots.ts'
-import { ENDED_AT_SQL, qualifiedIdSql, STORED_STATUSES, type WorkKind } from '../jobs/selection.ts'
+import {
+  ENDED_AT_SQL,
+  qualifiedIdSql,
+  STORED_JOB_STATUSES,
+  STORED_STATUSES,
+  type WorkKind,
+} from '../jobs/selection.ts'
 import { passReceiptsOn, RECEIPTS_SQL } from '../jobs/receipts.ts'
-import { IS_EXPIRED, STATUS_SQL, STUCK_REASON_SQL } from './client.ts'
+import { IS_EXPIRED } from './client.ts'
+import { RUN_STATUS_SQL } from './status.ts'
 import type { Checkpoint } from './stored-journal.ts'
 import { decodeResult } from './values.ts'
 
@@ -18,14 +24,18 @@ const { unfinished, finished } = STORED_STATUSES
 
 const among = (stored: readonly string[], status: WorkflowStatus) => ({
   stored,
-  sql: () => `${STATUS_SQL} = '${status}'`,
+  sql: `${RUN_STATUS_SQL} = '${status}'`,
 })
 
 /** The runs that have started, by the IDs that their tenants know. */
 export const RUNS: WorkKind = {
   isRun: true,
   statuses: {
-    running: among([...unfinished, 'failed'], 'running'),
+    ready: among(['ready'], 'ready'),
+    running: among(['running', 'failed'], 'running'),
+    waiting: among(['scheduled', 'blocked'], 'waiting'),
+    retrying: among(unfinished, 'retrying'),
+    parked: among(['parked', 'ready', 'running'], 'parked'),
     compensating: among([...unfinished, 'failed'], 'compensating'),
     completed: among(['completed'], 'completed'),
     failed: among(['completed'], 'failed'),
@@ -33,9 +43,8 @@ export const RUNS: WorkKind = {
     abandoned: among(['canceled', 'running'], 'abandoned'),
     unfinished: { stored: unfinished },
     finished: { stored: finished },
-    stuck: { stored: unfinished, sql: () => `${STUCK_REASON_SQL} is not null` },
   },
-  stored: JOB_STATUSES,
+  stored: STORED_JOB_STATUSES,
   isRetainedSql: `not ${IS_EXPIRED}`,
   errorCodeSql: `coalesce(checkpoint->'failure'->>'code', case when error is not null then error_code end)`,
   hasIdSql: (ids, target) => `job.name = ${target}.name and job.run_id = any(array(
@@ -46,7 +55,10 @@ export const RUNS: WorkKind = {
 }
 
 /** Includes the rows that hold the events of a run that has not started, unless the filter has a status. */
-export const RUNS_AND_UNMATCHED: WorkKind = { ...RUNS, stored: [...JOB_STATUSES, 'unmatched'] }
+export const RUNS_AND_UNMATCHED: WorkKind = {
+  ...RUNS,
+  stored: [...STORED_JOB_STATUSES, 'unmatched'],
+}
 
 /** Operators use IDs that include the tenant, and also see the rows that only hold events. */
 export const RUNS_FOR_OPERATORS: WorkKind = {
@@ -55,24 +67,24 @@ export const RUNS_FOR_OPERATORS: WorkKind = {
     ...RUNS.statuses,
     unmatched: {
       stored: [...finished, 'unmatched'],
-      sql: () => 'exists (select from hf.workflow_event where run = job.id)',
+      sql: 'exists (select from hf.workflow_event where run = job.id)',
     },
   },
-  stored: [...JOB_STATUSES, 'unmatched'],
+  stored: [...STORED_JOB_STATUSES, 'unmatched'],
   isRetainedSql: 'true',
   hasIdSql: (ids, target) => `job.name = ${target}.name and job.run_id = any(${ids})`,
   isIdPerTenant: false,
 }
 
 /** The columns of a `RunRow`. */
-export const RUN_COLUMNS: string = `name, tenant, run_id as id, ${STATUS_SQL} as status, key, version, progress,
+export const RUN_COLUMNS: string = `name, tenant, run_id as id, ${RUN_STATUS_SQL} as status, key, version, progress,
   context->'principal'->>'id' as "startedBy",
   ${epochMs('enqueued_at')} as "createdAtMs",
   ${epochMs(ENDED_AT_SQL)} as "endedAtMs",
   checkpoint->'steps' as steps, checkpoint->'failure' as failure, input::text, result::text,
   checkpoint->'failures' as failures, checkpoint->'lastFailedAtMs' as "lastFailedAtMs",
   ${RECEIPTS_SQL} as receipts,
-  ${STUCK_REASON_SQL} as "stuckReason",
+  error,
   ${IS_ERASED_SQL} as "isErased"`
 
 /** Returns the SQL that is true if the run `job` has reached a step in its current cycle. */
@@ -101,7 +113,7 @@ export interface RunRow {
   readonly input: string | null
   readonly result: string | null
   readonly receipts: string | null
-  readonly stuckReason: string | null
+  readonly error: string | null
   readonly isErased: boolean
   readonly hasReachedStep?: boolean
 }
@@ -137,7 +149,7 @@ export async function toRunSnapshot<Result, Input>(
     failure: failure
       ? { ...failure, ...(failure.data !== undefined && { data: decodeResult(failure.data) }) }
       : undefined,
-    stuckReason: row.stuckReason ?? undefined,
+    error: status === 'retrying' || status === 'parked' ? (row.error ?? undefined) : undefined,
     ...(hasReachedStep !== undefined && { hasReachedStep }),
   }
   await addParsed(snapshot, 'input', () => readInput(job, row.input, version))

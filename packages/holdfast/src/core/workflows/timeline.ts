@@ -23,11 +23,16 @@ export interface TimelineStep {
   readonly kind: Entry['kind']
   readonly isCompensation: boolean
   readonly isPivot: boolean
+  /** True while it is in progress. */
+  readonly isOpen: boolean
   /** The operation or the child, or else the kind of the step. */
   readonly action: string
   /** An `unknown` step has no outcome, and may have had an effect. An `interrupted` one has had none. */
   readonly status:
     | 'running'
+    | 'waiting'
+    | 'retrying'
+    | 'parked'
     | 'done'
     | 'failed'
     | 'unknown'
@@ -68,7 +73,7 @@ export function timelineOf(run: WorkflowDetails): readonly TimelineStep[] {
 /** Says what the open steps of a run wait for, unless the run is due, running or parked. The texts have no payloads. */
 export function explainSteps(run: WorkflowDetails): WaitReason[] {
   if (!run.isAsleep) return []
-  const open = timelineOf(run).filter(({ status }) => ['running', 'compensating'].includes(status))
+  const open = timelineOf(run).filter(({ isOpen }) => isOpen)
   const reasons = open.flatMap((step) => explainStep(step) ?? []).slice(0, REASONS_MAX)
   if (reasons.length > 0) return reasons
   const text = 'It is scheduled for a later time.'
@@ -80,7 +85,7 @@ function explainStep(step: TimelineStep): WaitReason | undefined {
   const subject = `The ${step.isCompensation ? 'compensation of' : 'step'} '${step.name}'`
   if (setback?.retryAtMs !== undefined)
     return { kind: 'delay', text: `${subject} waits for a retry.`, untilMs: setback.retryAtMs }
-  if (setback !== undefined) return { kind: 'operator', text: `${subject} needs an operator.` }
+  if (setback !== undefined) return { kind: 'operator', text: `${subject} is parked.` }
   if (kind === 'sleep') return { kind: 'delay', text: `${subject} sleeps.`, untilMs }
   if (kind === 'wait') return { kind: 'event', text: `${subject} waits for an event.`, untilMs }
   if (kind !== 'child' && kind !== 'fanOut') return undefined
@@ -89,16 +94,20 @@ function explainStep(step: TimelineStep): WaitReason | undefined {
 }
 
 function toStep(entry: Entry, run: WorkflowDetails): TimelineStep {
-  const isOpen = run.status === 'running' && needsOutcome(entry)
+  const isOpen = run.phase === 'running' && needsOutcome(entry)
   const { name, kind, target = kind, isPivot = false, startedAtMs, step } = entry
   const setback = isOpen ? step.setback : undefined
+  const waits = step.state === 'sleeping' || entry.children !== undefined
   return {
     name,
     kind,
     isCompensation: false,
     isPivot,
+    isOpen,
     action: target,
-    status: isOpen ? 'running' : statusOf(entry),
+    status: isOpen
+      ? (setbackStatusOf(setback) ?? (waits ? 'waiting' : 'running'))
+      : statusOf(entry),
     startedAtMs,
     endedAtMs: hasEnded(step) ? step.endedAtMs : undefined,
     dueAtMs: isOpen && step.state === 'sleeping' ? step.dueAtMs : undefined,
@@ -108,6 +117,13 @@ function toStep(entry: Entry, run: WorkflowDetails): TimelineStep {
     history: step.history ?? [],
     children: run.children.find((each) => each.step === name),
   }
+}
+
+/** A step in progress has the same words as a run. One that has only postponed itself is not `retrying`. */
+function setbackStatusOf(setback: Setback | undefined): TimelineStep['status'] | undefined {
+  if (setback === undefined) return undefined
+  if (setback.retryAtMs === undefined) return 'parked'
+  return setback.failures > 0 ? 'retrying' : 'waiting'
 }
 
 function resultOf(entry: Entry): Pick<TimelineStep, 'result' | 'event'> {
@@ -140,21 +156,23 @@ function noteOf(
   return step.setback?.error ?? (children && `Children started: ${children.started}`)
 }
 
-function toCompensation(entry: Entry, { status }: WorkflowDetails): TimelineStep {
+function toCompensation(entry: Entry, { phase }: WorkflowDetails): TimelineStep {
   const { name, kind, target = kind, compensation = 'function' } = entry
   const task = taskOf(entry)
-  const unfinished = status === 'abandoned' ? 'unknown' : 'compensating'
+  const unfinished =
+    phase === 'abandoned' ? 'unknown' : (setbackStatusOf(task.setback) ?? 'compensating')
   return {
     name,
     kind,
     history: task.history ?? [],
     isCompensation: true,
     isPivot: false,
+    isOpen: !hasEnded(task) && phase !== 'abandoned',
     action: compensation === 'function' ? target : compensation,
     status: hasEnded(task) ? 'compensated' : unfinished,
     startedAtMs: undefined,
     endedAtMs: hasEnded(task) ? task.endedAtMs : undefined,
-    setback: status === 'abandoned' ? undefined : task.setback,
+    setback: phase === 'abandoned' ? undefined : task.setback,
     note: hasEnded(task) && task.isAssumed ? 'An operator recorded that it was undone' : undefined,
   }
 }

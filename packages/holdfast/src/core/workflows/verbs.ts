@@ -12,6 +12,7 @@ import type {
   WorkflowReader,
   WorkflowReference,
   WorkflowSnapshot,
+  WorkflowStatus,
   WorkflowWaiter,
   WorkflowWriter,
 } from '../model/workflows/workflow-client.ts'
@@ -72,6 +73,8 @@ export type WithWorkflow = <T>(
 
 const { invalidValue } = workflowValues
 
+const ENDED = new Set<WorkflowStatus>(['completed', 'failed', 'compensated', 'abandoned'])
+
 /** Returns the jobs of the workflows that a call names, or none for `'*'`. */
 export function jobsOf(given: unknown): Job[] {
   return listDeclarations<Workflow>(given, workflowValues).map(({ name, job }) => {
@@ -122,8 +125,7 @@ export function createWorkflowWait(
         timeout,
         read: () => withCall(withStore, workflow, (call) => getRun(call, id, options, step)),
         keyOf: ({ tenant = '' }) => toKey(jobs[0]?.name ?? '', tenant, id),
-        isOver: ({ status, hasReachedStep }) =>
-          hasReachedStep === true || (status !== 'running' && status !== 'compensating'),
+        isOver: ({ status, hasReachedStep }) => hasReachedStep === true || ENDED.has(status),
         mayEndEarly: step !== undefined,
       },
     )

@@ -23,7 +23,8 @@ import type { MappedWorkflowWatch, WorkflowWatch } from '../../calls/model/strea
 import type { WorkflowStatus } from '../../core/model/workflows/workflow-client.ts'
 import { currentPrincipal } from '../../core/telemetry/context.ts'
 import { RECEIPTS_SQL } from '../../core/jobs/receipts.ts'
-import { IS_EXPIRED, keyOf, STATUS_SQL } from '../../core/workflows/client.ts'
+import { IS_EXPIRED, keyOf } from '../../core/workflows/client.ts'
+import { PHASE_SQL } from '../../core/workflows/status.ts'
 import { workflowValues } from '../../core/workflows/values.ts'
 import { encodeEvent, formatReceipts, formatRetry, HEARTBEAT, invalidUse } from './values.ts'
 import type { Lookup, Watcher } from './watcher.ts'
@@ -61,7 +62,7 @@ export const WORKFLOW_LOOKUP: Lookup = {
   select: `
     select json_build_object('status', coalesce(status, 'not-found'), 'isKnown', is_known, 'chunks', chunks, 'receipts', receipts) from (select) as one
       left join (
-        select id, ${STATUS_SQL} as status, ${RECEIPTS_SQL} as receipts, (checkpoint->>'cycle') || '.' || coalesce(checkpoint->>'outputEpoch', '0') as epoch
+        select id, ${PHASE_SQL} as status, ${RECEIPTS_SQL} as receipts, (checkpoint->>'cycle') || '.' || coalesce(checkpoint->>'outputEpoch', '0') as epoch
         from hf.job as job where name = wanted.name and tenant = wanted.tenant and id = wanted.id and status <> 'unmatched'
           and (bucket = wanted.bucket or least(bucket, wanted.bucket) < 0) and not ${IS_EXPIRED}
           and wanted.started in ('', ${STARTED}) ${OPTIMIZATION_FENCE}) as found on true,

@@ -41,7 +41,8 @@ export function checkProgress(
     return { check, detail: `is stuck. Step '${step}' fails on every attempt: ${detail}` }
   // A step with one attempt has asked to wait for an operator if a fault interrupts it.
   if (code === 'HF_OUTCOME_UNKNOWN') return undefined
-  if (change !== 'stuck' || (isDeploying && !detail.includes('needs an operator'))) return undefined
+  if (change !== 'parked' || (isDeploying && !detail.includes('needs an operator')))
+    return undefined
   const advice = /^Step .* needs an operator: \S+ refused: /.test(detail)
     ? '. Nothing is compensated after the pivot, so catch the error or move the step before the pivot. If the error cannot occur, list the step in `allow.neverRefused`'
     : ''

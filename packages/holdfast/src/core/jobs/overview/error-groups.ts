@@ -6,7 +6,13 @@ import type { Database } from '../../db/database.ts'
 import { epochMs } from '../../db/sql-times.ts'
 import { isOwnedSql } from '../../db/bucket-fence.ts'
 import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
-import { ERROR_STATES, type ErrorState, IS_UNRESOLVED_SQL, selectErrors } from '../failures.ts'
+import {
+  ERROR_STATES,
+  type ErrorState,
+  IS_COMPENSATED_SQL,
+  IS_UNRESOLVED_SQL,
+  selectErrors,
+} from '../failures.ts'
 import { type Bind, ENDED_AT_SQL } from '../selection.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from './bounded-reads.ts'
 import { groupIdSql, patternSql } from './error-pattern.ts'
@@ -40,7 +46,8 @@ export interface ErrorGroup extends Readonly<Record<ErrorState, number>> {
 /** The work with one name in one state. */
 export interface ErrorCount extends BoundedCount {
   readonly name: string
-  readonly state: ErrorState
+  /** A run that has failed and was then undone has the status `compensated`. */
+  readonly state: ErrorState | 'compensated'
   readonly lastAtMs: number | null
   readonly message: string | null
 }
@@ -69,16 +76,19 @@ export function countErrors(database: Database, name: string | undefined): Promi
   return selectRows(
     database,
     (bind) => `
-      select name, state, counted.*
+      select name, counted.*
       from (${selectLanes(bind, name, BUDGET.counts)}) as lane, lateral (
-        select (count(*) filter (where is_open))::int as count, count(*) = share as "isCapped",
+        select case when is_compensated then 'compensated' else lane.state end as state,
+          (count(*) filter (where is_open))::int as count, sum(count(*)) over () = share as "isCapped",
           ${epochMs('max(error_at) filter (where is_open)')} as "lastAtMs",
           (array_agg(error order by error_at desc) filter (where is_open))[1] as message
         from (
-          select error, ${ERROR_AT_SQL} as error_at, ${NEEDS_ATTENTION} as is_open
+          select error, ${ERROR_AT_SQL} as error_at, ${NEEDS_ATTENTION} as is_open,
+            ${IS_COMPENSATED_SQL} as is_compensated
           from (${selectErrors('lane.name', 'state', 'share')}) as job
           ${OPTIMIZATION_FENCE}
         ) as item
+        group by is_compensated
       ) as counted`,
   )
 }

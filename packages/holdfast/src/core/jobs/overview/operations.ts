@@ -32,7 +32,7 @@ import { type Deploy, listDeploys, listProcesses, type LiveWorker } from './proc
 /** Something that is wrong with the work of one name. A capped count can be 0, if all that was read is in order. */
 export interface WorkProblem extends BoundedCount {
   /** Work is `stuck` after ten minutes of retries, and `orphaned` if it is due and no live worker declares it. */
-  readonly kind: ErrorState | 'stuck' | 'orphaned' | 'schedules'
+  readonly kind: ErrorState | 'compensated' | 'stuck' | 'orphaned' | 'schedules'
   /** The time of the latest error, if that is known. */
   readonly lastAtMs: number | null
   readonly message: string | null

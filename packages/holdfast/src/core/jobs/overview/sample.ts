@@ -6,8 +6,7 @@ import { atMs, epochMs } from '../../db/sql-times.ts'
 import type { Database } from '../../db/database.ts'
 import { RANK_SQL } from '../../db/tables/work.ts'
 import { sqlTag } from '../../db/statement-tags.ts'
-import { JOB_STATUSES } from '../../model/jobs/job-client.ts'
-import type { Bind } from '../selection.ts'
+import { type Bind, STORED_JOB_STATUSES } from '../selection.ts'
 import { IN_CREATED_INDEX } from '../tables.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from './bounded-reads.ts'
 import { type Observation, PERIODS } from './intervals.ts'
@@ -76,7 +75,7 @@ function sampleSql(bind: Bind, { name, fromMs, toMs, budget }: SampleRequest): s
     lane as materialized (
       -- The lanes of the index job_created that have new rows.
       select name, status, ${shareSql(budget)}
-      from (select * from queue, unnest('{${JOB_STATUSES.join()}}'::text[]) as status) as lane,
+      from (select * from queue, unnest('{${STORED_JOB_STATUSES.join()}}'::text[]) as status) as lane,
         lateral (${selectNew('1')}) as head
     ),
     waiting as materialized (

@@ -37,6 +37,7 @@ export const JOB_STATUSES = [
   'scheduled',
   'ready',
   'running',
+  'retrying',
   'blocked',
   'parked',
   'completed',
@@ -45,8 +46,9 @@ export const JOB_STATUSES = [
 ] as const
 
 /**
- * - `scheduled`: it waits for its delay or its next attempt.
+ * - `scheduled`: it waits for its delay, or for the time that it has passed to `retryAfter`.
  * - `ready`: it waits for a worker or a limit.
+ * - `retrying`: an attempt has failed, and it waits for the next one.
  * - `blocked`: it waits for an earlier job with its `uniqueKey`.
  * - `parked`: its stored values cannot be read, its `onFailed` throws, or it keeps crashing its process.
  * - `completed`, `failed` and `canceled` are final, unless a failed job is retried.
@@ -83,7 +85,7 @@ export interface JobSnapshot<Result, Input = unknown> {
   /** The start of the latest attempt. */
   readonly startedAt: Date | undefined
   readonly endedAt: Date | undefined
-  /** When a job that is `scheduled` or `ready` is due. */
+  /** When a job that is `scheduled`, `ready` or `retrying` is due. */
   readonly dueAt: Date | undefined
   /** The `failures`, and the attempt that is running or has completed the job. */
   readonly attempts: number
@@ -288,7 +290,7 @@ export interface JobWriter extends JobReader {
    * has. Unless they are named by ID, it also skips jobs that have never started.
    */
   readonly retry: JobChange<RepairOptions>
-  /** Ends the delay or the backoff of `scheduled` jobs. They keep their count of failures. */
+  /** Ends the delay or the backoff of jobs. They keep their count of failures. */
   readonly runNow: JobChange
   /**
    * Removes the input, result, checkpoint, progress, key and error texts of finished jobs, which then cannot be retried.

@@ -33,13 +33,11 @@ export interface TenantOption {
 export interface WorkFilter<Status, Input = unknown> extends TenantOption {
   /** At most 1,000. */
   readonly id?: string | readonly string[] | undefined
-  /** `stuck` selects unfinished work that has been retrying for 10 minutes, and runs that need an operator. */
   readonly status?:
     | Status
     | 'unfinished'
     | 'finished'
-    | 'stuck'
-    | readonly (Status | 'unfinished' | 'finished' | 'stuck')[]
+    | readonly (Status | 'unfinished' | 'finished')[]
     | undefined
   /** Tells work that waits for a retry from work that waits for its first attempt. */
   readonly hasStarted?: boolean | undefined

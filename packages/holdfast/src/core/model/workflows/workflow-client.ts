@@ -42,7 +42,11 @@ export type WorkflowNames<Input = unknown, Result = unknown> =
 
 /** Every `WorkflowStatus`. */
 export const WORKFLOW_STATUSES = [
+  'ready',
   'running',
+  'waiting',
+  'retrying',
+  'parked',
   'compensating',
   'completed',
   'failed',
@@ -51,9 +55,18 @@ export const WORKFLOW_STATUSES = [
 ] as const
 
 /**
- * The last four mean that the run has ended. It is `failed` if a step has failed and nothing had to be undone. An
- * operator can bring back a `failed` or `compensated` run, and a parent can undo its completed child. Only an operator
- * abandons a run.
+ * An unfinished run has the first of these that applies:
+ *
+ * - `parked`: it cannot continue without an operator or another release.
+ * - `retrying`: a step or a compensation has failed, and has not succeeded since.
+ * - `compensating`: its steps are being undone.
+ * - `running`: a worker is executing it.
+ * - `ready`: it waits for a worker or a limit.
+ * - `waiting`: it waits for a time, an event or a child.
+ *
+ * The last four statuses mean that the run has ended, and its `endedAt` is then set. It is `failed` if a step has
+ * failed and nothing had to be undone. An operator can bring back a `failed` or `compensated` run, and a parent can
+ * undo its completed child. Only an operator abandons a run.
  */
 export type WorkflowStatus = (typeof WORKFLOW_STATUSES)[number]
 
@@ -107,10 +120,10 @@ export interface WorkflowSnapshot<Result, Input = unknown> {
   readonly progress: JobProgress | undefined
   /** What the function has returned, if the status is `completed`. */
   readonly result: Result | undefined
-  /** Set if the status is `compensating`, `compensated` or `failed`. */
+  /** Set once the run has stopped going forward, also while a compensation is `retrying` or `parked`. */
   readonly failure: WorkflowFailure | undefined
-  /** Set if the run needs a fix or an operator, or has been retrying for 10 minutes. */
-  readonly stuckReason: string | undefined
+  /** Why the run is `retrying` or `parked`. It is a description for operators. */
+  readonly error: string | undefined
 }
 
 /** The result of starting a run. */
@@ -236,8 +249,8 @@ export interface WorkflowWriter extends WorkflowReader {
     filter: WorkflowFilter<NoInfer<Input>>,
   ): Promise<ChangeReport>
   /**
-   * Continues runs that are failing or stuck, or have ended with a failure, as `holdfast workflows retry` does. It skips
-   * a run with a `Risk` that `allow` does not name, and one that a worker holds.
+   * Continues runs that are retrying or parked, or have ended with a failure, as `holdfast workflows retry` does. It
+   * skips a run with a `Risk` that `allow` does not name, and one that a worker holds.
    */
   readonly retry: WorkflowChange<RepairOptions>
   /**

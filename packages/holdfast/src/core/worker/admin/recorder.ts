@@ -31,7 +31,7 @@ export interface Records {
   readonly logs: LogRecord
   /** Changes of breakers and leaders. */
   readonly changes: TimedEvent
-  /** Calls with an unknown outcome, stuck runs, and examples of failed jobs and steps. */
+  /** Calls with an unknown outcome, parked runs, and examples of failed jobs and steps. */
   readonly failures: TimedEvent
   readonly counts: CountSlice
 }
@@ -147,6 +147,6 @@ function nameOfFailedWork(event: TelemetryEvent): string | undefined {
 }
 
 function isFailure(event: TelemetryEvent): boolean {
-  if (event.type === 'workflow') return event.change === 'stuck'
+  if (event.type === 'workflow') return event.change === 'parked'
   return event.type === 'call.completed' && event.outcome === 'unknown'
 }
