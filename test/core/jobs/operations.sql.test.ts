@@ -40,8 +40,8 @@ const daysAgo = (days: number) => `now() - interval '${days * 24} hours'`
 const hostOf = (rig: JobRig) => rig.hosts[0] ?? assert.fail()
 
 /** Lists the jobs that the metric `holdfast.jobs.stuck` counts. */
-function listStuck(rig: JobRig, job: Job) {
-  const thresholds = breakerThresholds([job])
+function listStuck(rig: JobRig, declared: Job) {
+  const thresholds = breakerThresholds([declared])
   const conditionSql = (bind: Bind) => isStuckSql('job', bind(thresholds))
   const selection = { kind: JOBS, bucketSql: 'true', thresholds, conditionSql }
   return findJobs(rig.db, selection, { limit: 10 }).then(({ items }) => items)

@@ -123,7 +123,11 @@ export interface WorkflowDetails
 }
 
 /** The values by which a list can be filtered. `unmatched` includes ended runs that hold events. */
-export const RUN_FILTERS = [...WORKFLOW_STATUSES, 'unmatched', 'unfinished'] as const
+export const RUN_FILTERS: readonly (WorkflowStatus | 'unmatched' | 'unfinished')[] = [
+  ...WORKFLOW_STATUSES,
+  'unmatched',
+  'unfinished',
+]
 
 /** The run that an action is for. If a `filter` has selected it, the action checks that again under the row's lock. */
 export interface RunTarget extends RunName {
