@@ -166,11 +166,7 @@ suite('an incident in the payouts example', () => {
   })
 
   ask('Does the first page show failures?', { clicks: 0 }, async () => {
-    for (const text of [
-      'sendMail: 7 jobs failed',
-      'payout: 3 runs failed',
-      'payout: 5 runs are parked',
-    ])
+    for (const text of ['sendMail: 7 jobs failed', /payout: 3 runs .* · 5 runs are parked/])
       await link(text).waitFor()
     await see('.card', /2 live workers.*v2.*v2/)
   })
@@ -247,7 +243,7 @@ suite('an incident in the payouts example', () => {
 
   // This payout has told its owner of the failure, so the retry needs a confirmation beyond these clicks.
   ask('Can a failed workflow run again?', { clicks: 3 }, async () => {
-    await link('payout: 3 runs failed').click()
+    await link(/payout: 3 runs/).click()
     await link('Latest run', group(RUN_BUG)).click()
     await see('.step-row', /Compensated.*reserve/)
     await button('Retry…').click()

@@ -168,6 +168,7 @@ describe('the library on Citus', () => {
     const { id } = await worker.jobs.enqueue(ensure, undefined)
 
     await eventually(async () => (await worker.jobs.get(ensure, id))?.status === 'completed')
+    assert.equal((await worker.jobs.overview(ensure)).counts.completed.count, 1)
     assert.equal(await count(pool, 'next'), 1)
   })
 

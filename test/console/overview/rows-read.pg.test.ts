@@ -92,7 +92,7 @@ type Request = readonly [parameters: object, rowsMax: number, rowsMaxPerName?: n
 const RARE = [94_000, 1_000] as const
 
 const REQUESTS: Record<keyof WorkRoutes & `GET ${string}`, readonly Request[]> = {
-  'GET /api/status': [[{}, 100, 4_000]],
+  'GET /api/status': [[{}, 100]],
   'GET /api/overview': [
     [{}, 60_000, 5_500],
     [JOB, 60_000, 5_500],
@@ -109,10 +109,20 @@ const REQUESTS: Record<keyof WorkRoutes & `GET ${string}`, readonly Request[]> =
     [{}, 500, 300],
     [JOB, 1_000],
     [{ status: 'failed' }, 500, 100],
-    [{ status: 'retrying' }, ...RARE],
+    [{ status: 'retrying' }, 21_000, 100],
     [{ tenant: 'nobody' }, ...RARE],
     [{ error: 'never' }, ...RARE],
   ],
+  'GET /api/jobs/counts': [
+    [{}, 21_000, 300],
+    [JOB, 7_000],
+    [{ createdBefore: '2020-01-01T00:00Z' }, 11_000, 300],
+  ],
+  'GET /api/workflows/counts': [
+    [{}, 21_000, 300],
+    [FLOW, 7_000],
+  ],
+  'GET /api/errors/count': [[{}, 200, 20]],
   'GET /api/job': [
     [{ ...JOB, id: '00000000-0000-0000-0000-000000000004', tenant: 'tenant-4' }, 1_500],
   ],

@@ -173,7 +173,7 @@ const listOverrides = async (): Promise<string> =>
 test('an override from code lasts until it is cleared, and operators see it', async () => {
   const [held, free] = [idle('held'), idle('free')]
   await jobs.override(held, { rate: 2 })
-  assert.match(await listOverrides(), /worker#held.*rate.*until it is cleared/)
+  assert.match(await listOverrides(), /^held.*rate.*until it is cleared/)
   await jobs.override(held, { pause: true }, { reason: 'vendor outage' })
   await using worker = await start(held, free)
 

@@ -148,9 +148,6 @@ describe('starts', () => {
     await rig.begin(withSteps('w'), 'r1')
 
     for (const name of [renamed.name, renamed.storedName])
-      assert.match(
-        (await cli(rig.url, 'workflows', 'show', name, 'r1')).out,
-        /worker:transfer {2}r1/,
-      )
+      assert.match((await cli(rig.url, 'workflows', 'show', name, 'r1')).out, /\btransfer {2}r1/)
   })
 })

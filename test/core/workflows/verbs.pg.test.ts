@@ -130,5 +130,6 @@ test('a wait in the test kit lets simulated time pass', async () => {
   await app.workflows.start(nap, 'n')
 
   assert.equal((await app.workflows.wait(nap, 'n', { timeout: '1s' }))?.status, 'waiting')
+  assert.equal((await app.workflows.overview(nap)).counts.waiting.count, 1)
   assert.equal((await app.workflows.wait(nap, 'n'))?.status, 'completed')
 })

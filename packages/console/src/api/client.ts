@@ -44,7 +44,7 @@ export async function request<Name extends RouteName>(
     })
     // An application redirects to its login when the session has expired.
     if (response.type === 'opaqueredirect') return { status: 401, error: 'You are signed out.' }
-    if (response.ok) return { data: await response.json() }
+    if (response.ok) return { data: JSON.parse(await response.text(), keepDigits) }
     const { error }: Partial<ApiError> = await response.json().catch(() => ({}))
     const { status } = response
     return { status, error: error ?? `The console server responded with status ${status}.` }
@@ -52,6 +52,17 @@ export async function request<Name extends RouteName>(
     const advice = isGet ? '' : ' The change may have been made. Check before you repeat it.'
     return { status: 0, error: `The console server did not respond.${advice}` }
   }
+}
+
+/** Keeps a 64-bit integer in a payload from being rounded, in the browsers that have `JSON.rawJSON`. */
+export function keepDigits(
+  _key: string,
+  value: unknown,
+  { source = '' }: { source?: string } = {},
+) {
+  const { rawJSON }: { rawJSON?: (text: string) => unknown } = Object(JSON)
+  const isRounded = /^-?\d+$/.test(source) && !Number.isSafeInteger(value)
+  return isRounded && rawJSON !== undefined ? rawJSON(source) : value
 }
 
 /** Such as `?a=1`, or an empty string if no parameter has a value. */

@@ -63,6 +63,61 @@ export function SelectFilter(props: {
   )
 }
 
+const RANGES = [
+  ['Last 15 minutes', 900_000],
+  ['Last hour', 3_600_000],
+  ['Last 24 hours', 86_400_000],
+  ['Last 7 days', 604_800_000],
+] as const
+
+/** Edits `createdAfter` and `createdBefore`. A choice sets a fixed start, so a shared address selects the same work. */
+export function TimeRangeFilter() {
+  const { nowAtMs } = useStatus()
+  const { parameters, update } = useAddress()
+  const isSet = (parameters['createdAfter'] ?? parameters['createdBefore']) !== undefined
+  function choose(lengthMs: string): void {
+    const startMs = Math.floor((nowAtMs - Number(lengthMs)) / 60_000) * 60_000
+    const createdAfter = lengthMs === '' ? undefined : new Date(startMs).toISOString()
+    update({ createdAfter, createdBefore: undefined, cursor: undefined })
+  }
+  return (
+    <div class="row wraps">
+      <select
+        aria-label="Time of creation"
+        value={isSet ? 'range' : ''}
+        onChange={(event) => choose(event.currentTarget.value)}
+      >
+        <option value="">Any time</option>
+        {RANGES.map(([label, lengthMs]) => (
+          <option key={label} value={lengthMs}>
+            {label}
+          </option>
+        ))}
+        {isSet && <option value="range">Created</option>}
+      </select>
+      {isSet && <TimeFilter name="createdAfter" label="from" />}
+      {isSet && <TimeFilter name="createdBefore" label="until" />}
+    </div>
+  )
+}
+
+/** The address has the time in UTC, and the field shows it in the browser's zone. */
+function TimeFilter({ name, label }: { name: string; label: string }) {
+  const [value, setValue] = useFilter(name)
+  const time = new Date(value)
+  const local = new Date(time.getTime() - time.getTimezoneOffset() * 60_000)
+  return (
+    <label class="row muted">
+      {label}
+      <input
+        type="datetime-local"
+        value={local.toJSON()?.slice(0, 16) ?? ''}
+        onChange={(event) => setValue(new Date(event.currentTarget.value).toJSON() ?? '')}
+      />
+    </label>
+  )
+}
+
 /** Chooses one of the system's services. */
 export function ServiceFilter() {
   const options = useStatus().services.map((name) => [name, name] as const)

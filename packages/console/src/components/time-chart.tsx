@@ -111,7 +111,8 @@ function AxisLabels({ axis }: { axis: TimeAxis }) {
 
 function Markers({ axis: { markers, startMs, widthMs, length } }: { axis: TimeAxis }) {
   const positionOf = (atMs = -Infinity) => (atMs - startMs) / (widthMs * length)
-  // A label is on the left of its line. Of markers that are close together, the latest has the label.
+  // A label is above the plot, where no line can cross it, and ends at its marker.
+  // Of markers that are close together, the latest has the label.
   return (
     <>
       {markers.map(({ atMs, label }, index) => (

@@ -28,8 +28,20 @@ const CHANGEABLE = {
 export function JobsPage() {
   const { services } = useStatus()
   const only = services.length === 1 ? services[0] : undefined
-  const { service = only, name, status, tenant, error, cursor } = useAddress().parameters
-  const filter = { service, name, status, tenant, error }
+  const { parameters } = useAddress()
+  const {
+    service = only,
+    name,
+    status,
+    tenant,
+    error,
+    createdAfter,
+    createdBefore,
+    cursor,
+  } = parameters
+  const anyStatus = { service, name, tenant, error, createdAfter, createdBefore }
+  const filter = { ...anyStatus, status }
+  const counts = useQuery('GET /api/jobs/counts', anyStatus, LIST_INTERVAL_MS)
   const query = useQuery('GET /api/jobs', { ...filter, cursor }, LIST_INTERVAL_MS)
   const isOneQueue = service !== undefined && name !== undefined
   const actions = (['retry', 'cancel'] as const)
@@ -52,7 +64,7 @@ export function JobsPage() {
   return (
     <Page title="Jobs" description={!isOneQueue && hint} actions={actions}>
       <OverrideNotes kind="job" />
-      <FilteredList query={query} statuses={STATUSES} empty={empty}>
+      <FilteredList query={query} counts={counts} statuses={STATUSES} empty={empty}>
         {(jobs) => <JobRows jobs={jobs} />}
       </FilteredList>
     </Page>

@@ -85,7 +85,7 @@ export function OverridesPage() {
                   label="Target"
                   options={[
                     ['', 'Choose a target'],
-                    ...targets.map(({ name, kind }) => [name, `${name} (${kind})`] as const),
+                    ...targets.map(({ name, label }) => [name, label] as const),
                   ]}
                 />
                 {target && <OverrideForm key={target.name} target={target} />}
@@ -123,7 +123,7 @@ function ClearButton({
 }
 
 function OverrideForm({
-  target: { service, name, kind, limits, filters, effect, warning },
+  target: { service, name, label, kind, limits, filters, effect, warning },
 }: {
   target: OverrideTarget
 }) {
@@ -175,7 +175,7 @@ function OverrideForm({
         isReasonRequired
         send={send}
       >
-        {pause ? action : 'Limit'}: <strong>{name}</strong>,{' '}
+        {pause ? action : 'Limit'}: <strong>{label}</strong>,{' '}
         {given.map((each) => each.join(' ')).join(', ')}.
         {warning !== null && <strong> Warning: {warning}.</strong>}
       </ConfirmButton>

@@ -22,6 +22,7 @@ import {
   summarizeProblems,
 } from './overview/problems.tsx'
 import { formatBounded, QueueLabel } from './overview/queue-name.tsx'
+import { Throughput } from './overview/throughput.tsx'
 import { Workers } from './overview/workers.tsx'
 
 const sum = (values: readonly number[]) => values.reduce((total, each) => total + each, 0)
@@ -47,8 +48,8 @@ const COLUMNS: readonly Column<QueueOverview>[] = [
     cell: ({ lastHour }) => formatCount(sum(lastHour.completed)),
   },
   {
-    title: 'Failed, 1 h',
-    width: 84,
+    title: 'Failed or parked, 1 h',
+    width: 148,
     style: 'number',
     cell: ({ lastHour: { failed } }) => (
       <span class={sum(failed) > 0 ? 'text-bad' : ''}>{formatCount(sum(failed))}</span>
@@ -95,6 +96,7 @@ export function OverviewPage() {
         {(overview) => (
           <>
             <Health overview={overview} isStale={query.error !== undefined} />
+            <Throughput {...overview} />
             <Card
               title="Jobs and workflows"
               actions={<SearchFilter name="filter" label="Filter by name" />}
@@ -157,8 +159,6 @@ function Health({ overview, isStale }: { overview: Overview; isStale: boolean })
   const isUnknown = useStatus().services.length === 0 || isStale || overview.unavailable.length > 0
   const tone = urgent[0]?.tone ?? (isUnknown ? 'warn' : 'good')
   const calm = problems.length === 0 ? 'Nothing is wrong' : 'Nothing is urgent'
-  const total = (key: keyof QueueOverview['lastHour']) =>
-    formatCount(sum(overview.queues.flatMap(({ lastHour }) => lastHour[key])))
   return (
     <Card>
       <div class="health">
@@ -173,8 +173,6 @@ function Health({ overview, isStale }: { overview: Overview; isStale: boolean })
         <Facts
           isInline
           facts={{
-            'Arrived in the last hour': total('arrived'),
-            'Completed in the last hour': total('completed'),
             'Live workers': formatCount(overview.workers.length),
           }}
         />

@@ -26,8 +26,10 @@ const STATUSES = [
 /** All filters are in the address. */
 export function WorkflowsPage() {
   const { parameters } = useAddress()
-  const { service, name, tenant, error, cursor } = parameters
-  const filter = { service, name, tenant, error, status: oneOf(parameters['status'], STATUSES) }
+  const { service, name, tenant, error, createdAfter, createdBefore, cursor } = parameters
+  const anyStatus = { service, name, tenant, error, createdAfter, createdBefore }
+  const filter = { ...anyStatus, status: oneOf(parameters['status'], STATUSES) }
+  const counts = useQuery('GET /api/workflows/counts', anyStatus, LIST_INTERVAL_MS)
   const query = useQuery('GET /api/workflows', { ...filter, cursor }, LIST_INTERVAL_MS)
   const empty = (
     <EmptyState icon="workflow" title="No runs yet">
@@ -43,7 +45,7 @@ export function WorkflowsPage() {
   return (
     <Page title="Workflows" description={description}>
       <OverrideNotes kind="job" ofWorkflows />
-      <FilteredList query={query} statuses={STATUSES} empty={empty}>
+      <FilteredList query={query} counts={counts} statuses={STATUSES} empty={empty}>
         {(runs) => <RunRows runs={runs} />}
       </FilteredList>
     </Page>

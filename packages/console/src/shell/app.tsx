@@ -6,6 +6,7 @@ import { StatusContext, useStatus } from '../api/status.ts'
 import { usesToken } from '../api/token.ts'
 import { useQuery } from '../api/use-query.ts'
 import { EmptyState } from '../components/empty-state.tsx'
+import { DisconnectedContext } from '../components/loaded.tsx'
 import { Page } from '../components/page.tsx'
 import { Toast } from '../components/toast.tsx'
 import { pageUrl, useAddress } from '../router.ts'
@@ -41,7 +42,9 @@ export function App() {
         <main ref={main} tabIndex={-1}>
           <SearchBox />
           <Banners error={error} />
-          <CurrentPage key={page} page={page} />
+          <DisconnectedContext.Provider value={error !== undefined}>
+            <CurrentPage key={page} page={page} />
+          </DisconnectedContext.Provider>
           <Toast />
         </main>
         <Shortcuts />

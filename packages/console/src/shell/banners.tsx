@@ -18,8 +18,11 @@ export function Banners({ error }: { error: string | undefined }) {
     return (
       <div class="banner bad" role="alert">
         <Icon name="bad" />
-        <strong>Disconnected.</strong> {error} This is the data from {formatTime(nowAtMs, nowAtMs)}.
-        Reconnecting…
+        <p>
+          <strong>Disconnected.</strong> This is the data from {formatTime(nowAtMs, nowAtMs)}.
+          Reconnecting…
+          <span class="banner-detail">{error}</span>
+        </p>
       </div>
     )
   }

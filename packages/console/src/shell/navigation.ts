@@ -39,7 +39,7 @@ export interface NavigationItem {
   readonly icon: IconName
   /** Pressing `g` and then this key opens the page. */
   readonly key: string
-  /** The number of things on the page that need attention. */
+  /** While this count is above 0, the page is listed even if the system does not use its feature. */
   readonly count?: keyof Status['counts']
   /** The page that shows one item of this page. */
   readonly detail?: string
@@ -141,7 +141,7 @@ export function isAvailable(page: string, status: ConsoleStatus): boolean {
 }
 
 /** Returns the number of things on an item's page that need attention. */
-export function countFor({ count }: NavigationItem, status: ConsoleStatus): number {
+function countFor({ count }: NavigationItem, status: ConsoleStatus): number {
   const counts: Partial<Status['counts']> = status.counts
   return count === undefined ? 0 : (counts[count] ?? 0)
 }

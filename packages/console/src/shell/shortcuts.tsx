@@ -27,7 +27,7 @@ function find(selector: string): HTMLElement[] {
 }
 
 function moveFocus(offset: number): void {
-  const rows = find('main .row-link')
+  const rows = find('main .row-link, main a.error-text')
   const current = rows.findIndex((row) => row === document.activeElement)
   rows[current === -1 ? 0 : current + offset]?.focus()
 }

@@ -2,12 +2,12 @@
  * The sidebar: the system's name, the links to the pages, and the global controls.
  */
 import { useStatus } from '../api/status.ts'
-import { isPaused } from '../api/use-query.ts'
+import { isPaused, useQuery } from '../api/use-query.ts'
 import { Badge } from '../components/badge.tsx'
 import { Icon, IconButton } from '../components/icon.tsx'
 import { pageUrl, useAddress } from '../router.ts'
 import { useStore } from '../store.ts'
-import { countFor, isListed, type NavigationItem, SECTIONS } from './navigation.ts'
+import { isListed, type NavigationItem, SECTIONS } from './navigation.ts'
 import { isHelpOpen } from './shortcuts.tsx'
 import { toggleTheme } from './theme.ts'
 
@@ -61,15 +61,20 @@ export function Sidebar({ isConnected }: { isConnected: boolean }) {
   )
 }
 
+/** The only badge: the jobs and runs that have failed, are parked or are retrying. */
+function ErrorCount() {
+  const { count = 0 } = useQuery('GET /api/errors/count', {}, 5_000).data ?? {}
+  return count === 0 ? null : <span class="count">{count > 99 ? '99+' : count}</span>
+}
+
 function NavigationLink({ item }: { item: NavigationItem }) {
   const { page } = useAddress()
-  const count = countFor(item, useStatus())
   const isCurrent = page === item.page || page === item.detail
   return (
     <a href={pageUrl(item.page)} aria-current={isCurrent ? 'page' : undefined}>
       <Icon name={item.icon} />
       <span class="truncate">{item.label}</span>
-      {count > 0 && <span class="count">{count > 99 ? '99+' : count}</span>}
+      {item.page === 'errors' && <ErrorCount />}
     </a>
   )
 }

@@ -14,6 +14,13 @@ import { messageOf } from './request-error.ts'
 
 type MaybeUser = ConsoleUser | null | undefined
 
+/**
+ * The request of a `user` function whose parameter has no annotation. The framework is known only where the handler is
+ * mounted, which is too late for inference, and no narrower type accepts the requests of all frameworks.
+ */
+// oxlint-disable-next-line typescript/no-explicit-any
+type UntypedRequest = any
+
 /** Options for `createConsole`. `Incoming` is the request of the framework, or the context of Hono. */
 export interface ConsoleOptions<Incoming> extends DatabaseSource {
   /**
@@ -60,7 +67,7 @@ export interface HoldfastConsole<Incoming> {
  *     staff && { name: staff.email, canView: true, canChange: staff.isOnCall },
  * })
  */
-export function createConsole<Incoming = Request>(
+export function createConsole<Incoming = UntypedRequest>(
   options: ConsoleOptions<Incoming>,
 ): HoldfastConsole<Incoming> {
   if (typeof Object(options).user !== 'function')

@@ -13,6 +13,7 @@
  *     select by a payload.
  *   console-responses-are-locked-down: No response can be framed or cached, or can run an inline script.
  */
+import { hash } from 'node:crypto'
 import { loadConsoleFiles } from './console-files.ts'
 import { isHoldfastError } from '../core/base/errors/error.ts'
 import type { IncomingRequest, WireResponse } from '../core/base/world/network.ts'
@@ -40,10 +41,17 @@ export interface Session {
 
 const BODY_BYTES_MAX = 1_048_576
 
+const POLICY =
+  "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self' data:; " +
+  "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+
+const REFUSAL_STYLE = `
+  html { color-scheme: light dark; font: 15px/1.5 system-ui, sans-serif }
+  main { max-width: 28em; margin: 30vh auto 0; padding: 0 1em; text-align: center }
+  h1 { font-size: 20px }`
+
 const HEADERS = {
-  'content-security-policy':
-    "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self' data:; " +
-    "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+  'content-security-policy': POLICY,
   'cross-origin-opener-policy': 'same-origin',
   'cross-origin-resource-policy': 'same-origin',
   'referrer-policy': 'same-origin',
@@ -71,7 +79,11 @@ export async function handleRequest<Context>(
     const query = new URLSearchParams(request.path.replace(/^[^?]*/, ''))
     if (query.has('api') || !['GET', 'HEAD'].includes(request.method))
       return json(200, await runRoute(backend, request, query, session))
-    if (session.signIn === 'application') admit(session)
+    if (session.signIn === 'application') {
+      // A person who opens the console gets a page, and not the JSON that a script expects.
+      if (!query.has('file')) return await servePage(session)
+      admit(session)
+    }
     return await serveFile(query.get('file') ?? 'index.html', session)
   } catch (error) {
     if (error instanceof RequestError) return json(error.status, { error: error.message })
@@ -158,6 +170,38 @@ async function readValues(request: ConsoleRequest, query: URLSearchParams): Prom
   if (!/^application\/json\s*(?:;|$)/i.test(request.headers['content-type'] ?? ''))
     throw new RequestError(415, 'The content type must be application/json.')
   return parseJson(new TextDecoder().decode(await request.readBody(BODY_BYTES_MAX)))
+}
+
+async function servePage(session: Session): Promise<WireResponse> {
+  try {
+    admit(session)
+  } catch (error) {
+    if (error instanceof RequestError) return refusalPage(error)
+    throw error
+  }
+  return serveFile('index.html', session)
+}
+
+/** It has its own style, because the console's files need a user. The messages of `admit` contain no input. */
+function refusalPage({ status, message }: RequestError): WireResponse {
+  const title = status === 401 ? 'You are not signed in' : 'You cannot open the console'
+  const page = `<!doctype html>
+<html lang="en">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<title>${title} · Holdfast</title>
+<style>${REFUSAL_STYLE}</style>
+<main><h1>${title}</h1><p>${message.replaceAll(/`(.+?)`/g, '<code>$1</code>')}</p></main>
+</html>`
+  const styleHash = hash('sha256', REFUSAL_STYLE, 'base64')
+  const headers = {
+    ...HEADERS,
+    'content-security-policy': POLICY.replace(
+      "style-src 'self'",
+      `style-src 'sha256-${styleHash}'`,
+    ),
+    'content-type': 'text/html; charset=utf-8',
+  }
+  return { status, headers, body: Buffer.from(page) }
 }
 
 async function serveFile(name: string, { signIn }: Session): Promise<WireResponse> {

@@ -19,6 +19,7 @@ import {
 } from '../core/db/framework-schema.ts'
 import { scheduleJobName } from '../core/model/schedules/schedule-job.ts'
 import { type Job, WORKFLOW_JOB_PREFIX } from '../core/model/jobs/job.ts'
+import type { StoredLimits } from '../core/jobs/stored-limits.ts'
 import { resolveQueueRetry } from '../core/model/work-queue.ts'
 import { unchecked } from '../core/model/unchecked.ts'
 import { toHandler } from '../core/model/handler.ts'
@@ -95,13 +96,16 @@ async function readWorkers(tx: Transaction, worker: Work): Promise<Work[]> {
           [jobs.filter((each) => each.startsWith(scheduleJobName('')))],
         )
       : { rows: [] }
+    const limits = (await hasTable('job_worker'))
+      ? await tx.query<DeclaredLimits>(selectLimits(schema))
+      : { rows: [] }
     const schemaName = schema === tx.schema ? worker.db.schemaName : schema.replace(/^hf_/, '')
     const names = jobs.filter((each) => !each.startsWith(URL_SCHEMA_ENTRY))
     works.push({
       ...worker,
       name,
       db: { ...worker.db, ...(schemaName && { schemaName }) },
-      jobs: names.flatMap((each) => toJob(name, each, slots.rows)),
+      jobs: names.flatMap((each) => toJob(name, each, slots.rows, limits.rows)),
     })
   }
   return works
@@ -115,8 +119,27 @@ interface StoredSlots {
 
 const SELECT_SLOTS = 'select name, cron, time_zone as "timeZone"'
 
-/** Returns a job without any declared option. A removed schedule has none. */
-function toJob(owner: string, name: string, slots: readonly StoredSlots[]): Job[] {
+interface DeclaredLimits {
+  readonly name: string
+  readonly limits: StoredLimits
+}
+
+/** Selects the limits of each name, as the worker that has reported last declares them. An old table has none. */
+const selectLimits = (schema: string): string => `
+  select distinct on (key) key as name, value as limits
+  from (select * from "${schema}".job_worker order by seen_at desc limit 20) as worker,
+    jsonb_each(nullif(to_jsonb(worker)->'limits', 'null'))
+  order by key, seen_at desc`
+
+/** Returns a job with only the limits that an override must stay below. A removed schedule has no job. */
+function toJob(
+  owner: string,
+  name: string,
+  slots: readonly StoredSlots[],
+  declared: readonly DeclaredLimits[],
+): Job[] {
+  const limits = declared.find((each) => each.name === name)?.limits
+  const { starts, perMs } = limits ?? {}
   const job: Job = {
     name,
     service: owner,
@@ -126,7 +149,8 @@ function toJob(owner: string, name: string, slots: readonly StoredSlots[]): Job[
     timeoutMs: 0,
     // With a single attempt, no repair assumes that the job is safe to repeat.
     retry: resolveQueueRetry(name, { maxAttempts: 1 }),
-    concurrency: {},
+    concurrency: { perInstance: limits?.slots, max: limits?.running },
+    ...(starts !== undefined && perMs !== undefined && { rate: { max: starts, perMs } }),
     onDuplicate: 'ignore',
     retentionMs: 0,
     version: 1,

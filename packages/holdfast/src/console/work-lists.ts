@@ -1,12 +1,13 @@
 /**
  * Reads one list from several services. Its cursor holds a position for each of them.
  */
-import type { SearchResult } from '../core/jobs/search-operations.ts'
+import { addStatusCounts, type SearchResult, TIME_RANGE } from '../core/jobs/search-operations.ts'
 import type { Parameters } from '../core/operate/parameters.ts'
 import type { Gathered, InService, Page } from './api/conventions.ts'
+import type { JobRoutes } from './api/jobs.ts'
 import { gather, type RouteContext } from './context.ts'
 import { RequestError } from './request-error.ts'
-import { parseJson, readPaging } from './route.ts'
+import { GATHERED, type Handlers, parseJson, readPaging } from './route.ts'
 
 /** Returns the positions in a cursor, by their source. @throws RequestError */
 export function decodeCursor(cursor: string | undefined): Map<string, unknown> {
@@ -29,6 +30,32 @@ export function selectServices(
 ): readonly { readonly name: string }[] {
   const name = given.optionalText('service')
   return name === undefined ? application.works : [{ name }]
+}
+
+/** Returns the handler that counts each status of a list. */
+export function countsRoute(
+  operation: 'jobs.counts' | 'workflows.counts',
+): Handlers<JobRoutes>['GET /api/jobs/counts'] {
+  return {
+    permission: 'view',
+    parameters: ['service', 'name', 'tenant', ...TIME_RANGE],
+    payloadParameters: ['error'],
+    withoutPayloads: { ...GATHERED, counts: { status: 'show' } },
+    async run(context, given) {
+      const { items, unavailable } = await gather(
+        selectServices(context, given),
+        async (service) => [await context.read(service, operation, given.all())],
+      )
+      const counts = Object.entries(addStatusCounts(items)).map(
+        ([status, { count, isCapped }]) => ({
+          status,
+          count,
+          isCapped: isCapped || unavailable.length > 0,
+        }),
+      )
+      return { counts, unavailable }
+    },
+  }
 }
 
 /** Returns a page of jobs or runs, newest first. `search` receives the other parameters of the request. */

@@ -30,10 +30,7 @@ test('the check fails for every name with open runs that the release lacks, unle
     return `${code} ${out}`
   }
 
-  assert.match(
-    await check('parked'),
-    /^1 worker:payout {2}p1\n.*storedName: 'payout'.*--other payout/,
-  )
-  assert.match(await check('payout'), /^1 worker:parked {2}p1\n/)
+  assert.match(await check('parked'), /^1 payout {2}p1\n.*storedName: 'payout'.*--other payout/)
+  assert.match(await check('payout'), /^1 parked {2}p1\n/)
   assert.match(await check('payout', 'parked'), /^0 /)
 })

@@ -142,11 +142,17 @@ describe('a sharded service', () => {
 
     await rig.waitForNotes('b', onA, ['due', 'reserved', 'shipped'])
     await rig.waitForNotes('a', customerIn(2), ['later', 'reserved'])
-    const listed = await runOnHost(host, 'workflows.list')
-    assert.deepEqual(
-      listed.map(({ id, status }) => `${id} ${status}`),
-      ['later running', 'order completed'],
+    await eventually(async () =>
+      assert.deepEqual(
+        (await runOnHost(host, 'workflows.list')).map(({ id, status }) => `${id} ${status}`),
+        ['later waiting', 'order completed'],
+      ),
     )
+    assert.partialDeepStrictEqual(await runOnHost(host, 'workflows.counts'), {
+      all: { count: 2 },
+      waiting: { count: 1 },
+      completed: { count: 1 },
+    })
     await source.query(`delete from hf.job where run_id = 'later'`)
     assert.deepEqual(await readOld(), old)
   })

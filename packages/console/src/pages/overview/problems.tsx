@@ -4,7 +4,7 @@
 import type { QueueOverview } from '../../api/types.ts'
 import { Icon } from '../../components/icon.tsx'
 import { RelativeTime } from '../../components/values.tsx'
-import { formatDuration } from '../../format.ts'
+import { capitalize, formatDuration } from '../../format.ts'
 import { pageUrl } from '../../router.ts'
 import { formatBounded, listUrl, parseName, QueueLabel } from './queue-name.tsx'
 
@@ -36,8 +36,7 @@ function describe(queue: QueueOverview, problem: QueueOverview['problems'][numbe
   // Only a problem with a time knows which of its errors is the latest.
   const detail = message && `${lastAtMs === null ? 'Example' : 'Latest'} error: ${message}`
   const line = { queue, url, tone: 'bad', detail, atMs: lastAtMs } as const
-  if (count === 0)
-    return { ...line, tone: 'neutral', text: `There are too many ${noun}s to check them all` }
+  if (count === 0) return { ...line, tone: 'neutral', text: `too many ${noun}s to check them all` }
   const variants: Record<typeof kind, Pick<Problem, 'text'> & Partial<Problem>> = {
     failed: { text: `${items} failed` },
     compensated: { text: `${items} ${are} compensated after a failure` },
@@ -57,39 +56,39 @@ function describe(queue: QueueOverview, problem: QueueOverview['problems'][numbe
 /** Returns the problems of one queue, most urgent first. */
 export function listProblems(queue: QueueOverview): Problem[] {
   const { service, name, problems, ageMs, backlog, isPaused } = queue
-  const all = problems.map((each) => describe(queue, each))
+  // The order of the response depends on the latest errors.
+  const all = problems
+    .toSorted((one, other) => one.kind.localeCompare(other.kind))
+    .map((each) => describe(queue, each))
   if (ageMs > LATE_MS && !problems.some(({ kind }) => kind === 'orphaned'))
     all.push({
       queue,
       tone: 'warn',
-      text: `${isPaused ? 'It is paused, and work' : 'Work'} has waited for ${formatDuration(ageMs)}`,
+      text: `${isPaused ? 'it is paused, and work' : 'work'} has waited for ${formatDuration(ageMs)}`,
       detail: `The backlog of ${formatBounded(backlog)} is ${backlog.perMinute < 0 ? '' : 'not '}shrinking.`,
       url: pageUrl('queue', { service, name }),
     })
   return sortProblems(all)
 }
 
-const SLOT_ERRORS = new Set<Problem['kind']>(['failed', 'parked', 'retrying', 'stuck'])
+const ON_ERRORS_PAGE = new Set<Problem['kind']>(['failed', 'compensated', 'parked', 'retrying'])
 
 /**
- * Returns the lines of one queue on the first page. A failing schedule and the errors of its work are one problem.
- * Work without a worker leads to the page of its name, which shows the deploy that has dropped it.
+ * Returns the one line of a queue on the first page, if it has a problem. It leads to the queue's errors, or else to
+ * the page of its name, which shows its backlog and the deploy that may have dropped it.
  */
 export function summarizeProblems(queue: QueueOverview): Problem[] {
   const { service, name } = queue
-  const all = listProblems(queue).map((each) =>
-    each.kind === 'orphaned'
-      ? Object.assign(each, { url: pageUrl('queue', { service, name }) })
-      : each,
-  )
-  const schedules = all.find(({ kind }) => kind === 'schedules')
-  const errors = all.filter(({ kind }) => SLOT_ERRORS.has(kind))
-  if (schedules === undefined || errors.length === 0) return all
-  const text = `${schedules.text} (${errors.map((each) => each.text).join(', ')})`
-  return [
-    { ...schedules, ...errors[0], tone: 'bad', text, url: pageUrl('errors', { service, name }) },
-    ...all.filter((each) => each !== schedules && !errors.includes(each)),
-  ]
+  const all = listProblems(queue)
+  const [first] = all
+  if (first === undefined) return []
+  const text = all.map((each) => each.text).join(' · ')
+  const [latest] = all
+    .filter(({ kind }) => ON_ERRORS_PAGE.has(kind))
+    .toSorted((one, other) => (other.atMs ?? 0) - (one.atMs ?? 0))
+  if (latest !== undefined) return [{ ...latest, tone: first.tone, text }]
+  const isSchedule = first.kind === 'schedules'
+  return [{ ...first, text, url: isSchedule ? first.url : pageUrl('queue', { service, name }) }]
 }
 
 /** Puts the names with the most urgent problems first, and otherwise keeps their order. */
@@ -124,7 +123,7 @@ export function ProblemList({
                 <QueueLabel queue={queue} />:{' '}
               </>
             )}
-            {text}
+            {hasNames ? text : capitalize(text)}
           </a>
           <span class="muted truncate">{detail}</span>
           {typeof atMs === 'number' && <RelativeTime atMs={atMs} />}

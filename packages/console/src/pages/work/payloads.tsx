@@ -1,6 +1,7 @@
 /**
  * The stored values of a job, a run or a step.
  */
+import { keepDigits } from '../../api/client.ts'
 import { useStatus } from '../../api/status.ts'
 import { Card } from '../../components/page.tsx'
 import { CopyButton, Json } from '../../components/values.tsx'
@@ -56,7 +57,7 @@ export function StoredValue({ label, text }: { label: string; text: string }) {
 
 function formatJson(text: string) {
   try {
-    return <Json value={JSON.parse(text)} />
+    return <Json value={JSON.parse(text, keepDigits)} />
   } catch {
     // The server has cut it off.
     return (

@@ -3,15 +3,21 @@
  */
 import type { ComponentChildren } from 'preact'
 import { useStatus } from '../../api/status.ts'
-import type { WorkList } from '../../api/types.ts'
+import type { ListCounts, WorkList } from '../../api/types.ts'
 import type { Query } from '../../api/use-query.ts'
 import { EmptyState } from '../../components/empty-state.tsx'
-import { SearchFilter, SelectFilter, ServiceFilter } from '../../components/filters.tsx'
+import {
+  SearchFilter,
+  SelectFilter,
+  ServiceFilter,
+  TimeRangeFilter,
+} from '../../components/filters.tsx'
 import { Loaded } from '../../components/loaded.tsx'
 import { Card } from '../../components/page.tsx'
 import { Pager } from '../../components/pager.tsx'
 import { capitalize } from '../../format.ts'
 import { pageUrl, useAddress } from '../../router.ts'
+import { formatBounded } from '../overview/queue-name.tsx'
 
 /** A filter can read thousands of rows, so lists are polled less often than one item. */
 export const LIST_INTERVAL_MS = 5_000
@@ -19,6 +25,7 @@ export const LIST_INTERVAL_MS = 5_000
 /** `empty` is shown if there is neither an item nor a filter. */
 export function FilteredList<Item>(props: {
   query: Query<WorkList<Item>>
+  counts: Query<ListCounts>
   statuses: readonly string[]
   empty: ComponentChildren
   children: (items: readonly Item[]) => ComponentChildren
@@ -45,7 +52,8 @@ export function FilteredList<Item>(props: {
             href={urlWith({ status, cursor: undefined })}
             aria-current={status === parameters['status']}
           >
-            {capitalize(status ?? 'all')}
+            {capitalize(status ?? 'all')}{' '}
+            <TabCount counts={props.counts.data} status={status ?? 'all'} />
           </a>
         ))}
       </div>
@@ -54,6 +62,7 @@ export function FilteredList<Item>(props: {
         <SelectFilter name="name" label="Name" options={[['', 'All names'], ...options]} />
         <SearchFilter name="tenant" label="Tenant or user" />
         {canReadPayloads && <SearchFilter name="error" label="Error contains" />}
+        <TimeRangeFilter />
       </div>
       <Loaded query={props.query}>
         {({ items, next, stoppedEarly }) => (
@@ -66,5 +75,14 @@ export function FilteredList<Item>(props: {
         )}
       </Loaded>
     </>
+  )
+}
+
+/** A count that has stopped before it found anything says nothing, so it is left out. */
+function TabCount({ counts, status }: { counts: ListCounts | undefined; status: string }) {
+  const found = counts?.counts.find((each) => each.status === status)
+  if (found === undefined || (found.count === 0 && found.isCapped)) return null
+  return (
+    <span class={found.count === 0 ? 'tab-count' : 'tab-count filled'}>{formatBounded(found)}</span>
   )
 }

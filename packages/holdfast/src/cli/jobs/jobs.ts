@@ -6,6 +6,7 @@ import { formatProgress } from '../format-progress.ts'
 import { formatWaits } from '../format-waits.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { usageError } from '../../core/base/errors/error.ts'
+import { toDeclaredName } from '../../core/model/worker-name.ts'
 import { formatTimestamp } from '../../core/base/world/timestamp.ts'
 import type { OperationResults } from '../../serve/extensions.ts'
 import type { System } from '../../services/model/system.ts'
@@ -146,6 +147,6 @@ function formatJob(job: Omit<ListedJob, 'cursor'>): string {
     job.isBreakerOpen && `circuit breaker open${job.key && ` for ${job.key}`}`,
     dueAtMs !== null && `due ${formatTimestamp(dueAtMs)}`,
   ]
-  const line = `${paint('cyan', `${service}#${name}`)}  ${escapeText(parts.filter(Boolean).join('  '))}`
+  const line = `${paint('cyan', toDeclaredName(`${service}#${name}`))}  ${escapeText(parts.filter(Boolean).join('  '))}`
   return error === null ? line : `${line}\n  ${paint('red', escapeText(error))}`
 }

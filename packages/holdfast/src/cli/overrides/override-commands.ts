@@ -48,7 +48,10 @@ export function addOverrideCommands(parent: Command): void {
 function addChange(parent: Command, name: string): Command {
   return parent
     .command(name)
-    .argument('<target>', "in quotes, such as 'orders>payments'; see `holdfast overrides targets`")
+    .argument(
+      '<target>',
+      "the name of a job, a workflow or a schedule, or a target in quotes, such as 'orders>payments'; see `holdfast overrides targets`",
+    )
     .argument(...FOLDER_ARGUMENT)
     .option(
       '--tenant <tenant>',

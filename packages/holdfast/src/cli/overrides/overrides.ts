@@ -1,6 +1,7 @@
 /**
  * The `holdfast overrides` commands.
  */
+import { HoldfastError } from '../../core/base/errors/error.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { formatTimestamp } from '../../core/base/world/timestamp.ts'
 import { listOverrideTargets } from '../../core/operate/overrides/targets.ts'
@@ -8,6 +9,7 @@ import type { OverrideTarget } from '../../core/runtime/override-target.ts'
 import { serviceOfTarget } from '../../services/context/override-targets.ts'
 import { NO_EXPIRY_MS } from '../../core/operate/overrides/store.ts'
 import { jobOperation } from '../../core/model/jobs/job.ts'
+import { WORKER } from '../../core/model/worker-name.ts'
 import type { Service } from '../../services/model/service.ts'
 import type { System } from '../../services/model/system.ts'
 import {
@@ -81,12 +83,13 @@ function describeOptions({ declared, filters }: OverrideTarget): string {
 /** Sets or clears an override. The operation validates the remaining options. */
 export async function runChange(
   action: 'set' | 'clear',
-  target: string,
+  name: string,
   folder: string,
   options: Options,
 ): Promise<void> {
   const { json, by: _by, ...given } = options
   const system = await loadOrReadSystem(folder)
+  const target = findTarget(system, name)
   const parameters = { ...given, target, ...authorOf(options) }
   const result = await runOnService(
     system,
@@ -99,6 +102,22 @@ export async function runChange(
   else print(`${paint('cyan', escapeText(describeSelector(result.override)))}  cleared`)
   for (const note of [...result.notes, 'Instances apply the change within about 4 seconds.'])
     print(escapeText(note))
+}
+
+/** Returns the target that a job, a workflow or a schedule with this name has. Any other name is a target already. */
+function findTarget(system: System, name: string): string {
+  const { services } = system
+  if (services.some((service) => service.name === name && name !== WORKER)) return name
+  const targets = services.flatMap((service) =>
+    workOf(system, service)
+      .jobs.filter((job) => (job.schedule?.name ?? job.workflow ?? job.name) === name)
+      .map((job) => jobOperation(service.name, job)),
+  )
+  if (targets.length <= 1) return targets[0] ?? name
+  throw new HoldfastError('HF_USAGE', {
+    detail: `several jobs, workflows or schedules are named '${name}'`,
+    fix: `Pass one of ${targets.map((each) => `'${each}'`).join(', ')}. # marks a job, : a workflow and @ a schedule.`,
+  })
 }
 
 function printOverride(override: OperatorOverride): void {

@@ -1,6 +1,7 @@
 /**
  * The `holdfast schedules` commands, for declared schedules and those that were created at run time.
  */
+import { toDeclaredName } from '../../core/model/worker-name.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { jobOperation, scheduleOperation } from '../../core/model/jobs/job.ts'
@@ -128,7 +129,10 @@ async function runChange<A extends 'trigger' | 'backfill'>(
     ...authorOf(options),
   })
   if (options.json) printJson({ service: service.name, name, id, tenant, ...result })
-  else print(`${paint('cyan', isDeclared ? operation : `${operation} ${id}`)}  ${describe(result)}`)
+  else
+    print(
+      `${paint('cyan', toDeclaredName(isDeclared ? operation : `${operation} ${id}`))}  ${describe(result)}`,
+    )
 }
 
 function findByName(
@@ -170,7 +174,7 @@ function needsAttention({ status }: ScheduleStatus): boolean {
 
 function printSchedule(schedule: ScheduleStatus): void {
   const { service, name, tenant, id, status, cron, timeZone, declared, lastError } = schedule
-  const title = `${id ? `${name} ${id}` : scheduleOperation(service, name)}${tenant && ` (tenant ${tenant})`}`
+  const title = `${id ? `${name} ${id}` : toDeclaredName(scheduleOperation(service, name))}${tenant && ` (tenant ${tenant})`}`
   const state = needsAttention(schedule) ? paint('red', status) : status
   print(`${paint('cyan', escapeText(title))}  ${escapeText(`'${cron}' ${timeZone}`)}  ${state}`)
   if (status === 'new') return print('    No instance has started with this schedule yet.')

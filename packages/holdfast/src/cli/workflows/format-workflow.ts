@@ -7,6 +7,7 @@ import { formatProgress } from '../format-progress.ts'
 import { formatWaits } from '../format-waits.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { formatTimestamp } from '../../core/base/world/timestamp.ts'
+import { toDeclaredName } from '../../core/model/worker-name.ts'
 import { timelineOf, type TimelineStep } from '../../core/workflows/timeline.ts'
 import type { WorkflowResults } from '../../core/workflows/admin-operations.ts'
 import type { WorkflowSummary } from '../../core/workflows/admin.ts'
@@ -24,7 +25,7 @@ export function formatTitle({
   name,
   id,
 }: InService<{ name: string; id: string }>): string {
-  return `${paint('cyan', escapeText(`${service}:${name}`))}  ${escapeText(id)}`
+  return `${paint('cyan', escapeText(toDeclaredName(`${service}:${name}`)))}  ${escapeText(id)}`
 }
 
 /** Formats one run of a list, with a second line if it has an error. */

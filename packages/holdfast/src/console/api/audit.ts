@@ -1,12 +1,15 @@
 /**
  * The types of the console's routes for the audit log.
  */
-import type { Gathered, NoParameters, Route } from './conventions.ts'
+import type { Gathered, Paging, Route } from './conventions.ts'
 
 /** The parameters and the response of each route. */
 export interface AuditRoutes {
-  /** The changes of the last 90 days, newest first, at most 1,000 for each service. */
-  'GET /api/audit': Route<NoParameters, { entries: AuditRow[] } & Gathered>
+  /** The changes of the last 90 days, newest first. `text` is a part of a name, an ID, an actor or a reason. */
+  'GET /api/audit': Route<
+    Paging & { text?: string },
+    { entries: AuditRow[]; next: string | null } & Gathered
+  >
 }
 
 /** One change by an operator. */

@@ -16,21 +16,36 @@ import type {
 /** The parameters and the response of each route. */
 export interface JobRoutes {
   'GET /api/jobs': Route<Partial<JobSelection> & Paging, WorkList<JobSummary>>
+  'GET /api/jobs/counts': Route<ListFilter, ListCounts>
   /** The job's `tenant` is optional, and makes the lookup cheaper. */
   'GET /api/job': Route<{ service: string; name: string; id: string; tenant?: string }, JobDetails>
   'POST /api/jobs/retry': Route<JobChange & JobRepair & Revised, ChangeResult & Revised>
   'POST /api/jobs/cancel': Route<JobChange & Revised, ChangeResult & Revised>
 }
 
+/** What a list of jobs or runs can be filtered by, apart from a status. */
+export interface ListFilter {
+  readonly service?: string
+  readonly name?: string
+  readonly tenant?: string
+  /** A part of the last error. */
+  readonly error?: string
+  /** A time in ISO 8601, with an offset. */
+  readonly createdAfter?: string
+  readonly createdBefore?: string
+}
+
+/** The length of a list for each status, and under `all` for none. */
+export interface ListCounts extends Gathered {
+  readonly counts: readonly (Results['jobs.counts'][string] & { readonly status: string })[]
+}
+
 /** Selects jobs in one queue. */
-export interface JobSelection {
+export interface JobSelection extends ListFilter {
   readonly service: string
   readonly name: string
   readonly id?: string
   readonly status?: string
-  readonly tenant?: string
-  /** A part of the last error. */
-  readonly error?: string
 }
 
 /** One line of a list of jobs. */

@@ -50,6 +50,8 @@ export interface Override extends Required<OverrideRef> {
 export interface OverrideTarget {
   readonly service: string
   readonly name: string
+  /** The name as it was declared, with what it stands for. */
+  readonly label: string
   readonly kind: string
   readonly filters: readonly string[]
   readonly limits: { readonly field: string; readonly declared: string | null }[]

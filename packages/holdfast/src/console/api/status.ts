@@ -1,11 +1,13 @@
 /**
  * The types of the console's routes for its own state.
  */
-import type { NoParameters, Route } from './conventions.ts'
+import type { Gathered, NoParameters, Route } from './conventions.ts'
 
 /** The parameters and the response of each route. */
 export interface StatusRoutes {
   'GET /api/status': Route<NoParameters, ConsoleStatus>
+  /** The number of jobs and runs on the page of errors. It is exact up to 99. */
+  'GET /api/errors/count': Route<NoParameters, { readonly count: number } & Gathered>
 }
 
 /** What every page needs. */
@@ -23,7 +25,7 @@ export interface ConsoleStatus {
   readonly services: string[]
   /** The pages of the features that the system does not use. */
   readonly unusedPages: string[]
-  /** Numbers for the navigation. They can be a few seconds old. */
+  /** Numbers for the banners and the first page. They can be a few seconds old. */
   readonly counts: {
     readonly deadLetters: number
     readonly overrides: number

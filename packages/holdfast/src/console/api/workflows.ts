@@ -4,11 +4,12 @@
 import type { WorkResults as Results } from '../../core/worker/operations.ts'
 import type { TimelineStep } from '../../core/workflows/timeline.ts'
 import type { Change, ChangeResult, InService, Paging, Revised, Route } from './conventions.ts'
-import type { WorkList } from './jobs.ts'
+import type { ListCounts, ListFilter, WorkList } from './jobs.ts'
 
 /** The parameters and the response of each route. */
 export interface WorkflowRoutes {
   'GET /api/workflows': Route<WorkflowQuery, WorkList<WorkflowSummary>>
+  'GET /api/workflows/counts': Route<ListFilter, ListCounts>
   'GET /api/workflow': Route<WorkflowRef, WorkflowDetails>
   'POST /api/workflow/retry': Route<RunRepair, RepairPlan>
   'POST /api/workflow/abandon': Route<WorkflowRef & Change, ChangeResult>
@@ -45,13 +46,8 @@ export interface RepairPlan extends ChangeResult, Revised {
 export type WorkflowStatus = WorkflowSummary['status']
 
 /** Runs are listed by start time, newest first. */
-export interface WorkflowQuery extends Paging {
-  readonly service?: string
-  readonly name?: string
+export interface WorkflowQuery extends ListFilter, Paging {
   readonly id?: string
-  readonly tenant?: string
-  /** A part of the last error. */
-  readonly error?: string
   readonly status?: WorkflowStatus | 'unfinished'
 }
 

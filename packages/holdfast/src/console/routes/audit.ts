@@ -5,28 +5,53 @@ import { plural } from '../../core/base/errors/plural.ts'
 import type { AuditEntry } from '../../core/db/audit.ts'
 import type { AuditRoutes, AuditRow } from '../api/audit.ts'
 import { gather } from '../context.ts'
-import { GATHERED, type Handlers } from '../route.ts'
+import { GATHERED, type Handlers, PAGING, readPaging } from '../route.ts'
 
 const WINDOW_MS = 90 * 86_400_000
+
+/** A row with its position among those of all services. */
+interface PlacedRow {
+  readonly cursor: string
+  readonly row: AuditRow
+}
 
 /** The handlers by route. */
 export const AUDIT_ROUTES: Handlers<AuditRoutes> = {
   'GET /api/audit': {
     permission: 'view',
-    parameters: [],
-    withoutPayloads: { ...GATHERED, entries: { service: 'show', actor: 'show', message: 'show' } },
-    run: async ({ application, read, clock, user, observed }) => {
+    parameters: [...PAGING, 'text'],
+    withoutPayloads: {
+      ...GATHERED,
+      entries: { service: 'show', actor: 'show', message: 'show' },
+      next: 'show',
+    },
+    run: async ({ application, read, clock, user, observed }, given) => {
       const sinceMs = clock.wallMs() - WINDOW_MS
-      const { items, unavailable } = await gather<AuditRow>(application.works, async (service) =>
-        (await read(service, 'audit.list', { sinceMs })).map((entry) => ({
-          atMs: entry.atMs,
-          service,
-          actor: entry.actor,
-          message: describeChange(user.canReadPayloads ? entry : withoutArguments(entry)),
+      const { cursor: after, limit } = readPaging(given)
+      const text = given.optionalText('text') ?? ''
+      const query = { sinceMs, after, text, limit: limit + 1 }
+      const { items, unavailable } = await gather<PlacedRow>(application.works, async (service) =>
+        (await read(service, 'audit.list', query)).map((entry) => ({
+          cursor: entry.cursor,
+          row: {
+            atMs: entry.atMs,
+            service,
+            actor: entry.actor,
+            message: describeChange(user.canReadPayloads ? entry : withoutArguments(entry)),
+          },
         })),
       )
-      const entries = [...items, ...(observed?.listOwnChanges(sinceMs) ?? [])]
-      return { entries: entries.toSorted((one, other) => other.atMs - one.atMs), unavailable }
+      const own = (observed?.listOwnChanges(sinceMs) ?? [])
+        .filter((row) => `${row.actor} ${row.message}`.toLowerCase().includes(text.toLowerCase()))
+        .map((row) => ({
+          cursor: `${String(Math.floor(row.atMs * 1_000)).padStart(16, '0')}_`,
+          row,
+        }))
+        .filter(({ cursor }) => after === undefined || cursor < after)
+      const all = [...items, ...own].toSorted((one, other) => (one.cursor < other.cursor ? 1 : -1))
+      const shown = all.slice(0, limit)
+      const next = all.length > limit ? (shown.at(-1)?.cursor ?? null) : null
+      return { entries: shown.map(({ row }) => row), next, unavailable }
     },
   },
 }

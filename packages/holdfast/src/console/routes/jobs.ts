@@ -2,12 +2,13 @@
  * The console's routes for jobs.
  */
 import { plural } from '../../core/base/errors/plural.ts'
+import { TIME_RANGE } from '../../core/jobs/search-operations.ts'
 import type { FailedAttempt, JobRoutes, JobSummary, WaitReason } from '../api/jobs.ts'
 import { type FieldMasks, keepCode } from '../redaction.ts'
 import { assertRevision, change, GATHERED, type Handlers, PAGING } from '../route.ts'
-import { listNewest } from '../work-lists.ts'
+import { countsRoute, listNewest } from '../work-lists.ts'
 
-const JOBS = ['service', 'name', 'id', 'status', 'tenant']
+const JOBS = ['service', 'name', 'id', 'status', 'tenant', ...TIME_RANGE]
 
 /** What every user sees of an attempt. */
 export const ATTEMPT: FieldMasks<FailedAttempt> = {
@@ -59,6 +60,7 @@ export const JOB_ROUTES: Handlers<JobRoutes> = {
       ),
     }),
   },
+  'GET /api/jobs/counts': countsRoute('jobs.counts'),
   'GET /api/job': {
     permission: 'view',
     parameters: ['service', 'name', 'id', 'tenant'],

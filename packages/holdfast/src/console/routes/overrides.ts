@@ -3,6 +3,7 @@
  */
 import { listOverrideTargets } from '../../core/operate/overrides/targets.ts'
 import { NO_EXPIRY_MS } from '../../core/operate/overrides/store.ts'
+import { toDeclaredName } from '../../core/model/worker-name.ts'
 import type { WorkerSnapshot } from '../../core/metrics/snapshot.ts'
 import {
   describeLimits,
@@ -41,6 +42,7 @@ export const OVERRIDE_ROUTES: Handlers<OverrideRoutes> = {
       targets: {
         service: 'show',
         name: 'show',
+        label: 'show',
         kind: 'show',
         filters: 'show',
         effect: 'show',
@@ -129,6 +131,12 @@ export function listTargets(application: Application): OverrideTarget[] {
   return targets
 }
 
+/** The sign after the name of the service says what kind of work a target is. */
+function describeJobKind(target: string): string {
+  if (/^[^#@]*:/.test(target)) return 'workflow'
+  return /^[^#]*@/.test(target) ? 'schedule' : 'job'
+}
+
 function buildTargets(application: Application): OverrideTarget[] {
   return application.works.flatMap((work) =>
     listOverrideTargets(work).map(
@@ -153,6 +161,7 @@ function buildTargets(application: Application): OverrideTarget[] {
         return {
           service,
           name,
+          label: `${toDeclaredName(name)} (${kind === 'job' ? describeJobKind(name) : kind})`,
           kind,
           filters,
           limits,

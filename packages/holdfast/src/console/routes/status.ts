@@ -4,7 +4,7 @@
 import { listOverrides } from './overrides.ts'
 import type { StatusRoutes, ConsoleStatus } from '../api/status.ts'
 import { gather, type RouteContext } from '../context.ts'
-import type { Handlers } from '../route.ts'
+import { GATHERED, type Handlers } from '../route.ts'
 
 /** The handlers by route. */
 export const STATUS_ROUTES: Handlers<StatusRoutes> = {
@@ -20,6 +20,17 @@ export const STATUS_ROUTES: Handlers<StatusRoutes> = {
       counts: {},
     },
     run: describeStatus,
+  },
+  'GET /api/errors/count': {
+    permission: 'view',
+    parameters: [],
+    withoutPayloads: GATHERED,
+    async run({ application, read }) {
+      const { items, unavailable } = await gather(application.works, async (service) => [
+        await read(service, 'jobs.errorCount'),
+      ])
+      return { count: items.reduce((sum, each) => sum + each, 0), unavailable }
+    },
   },
 }
 

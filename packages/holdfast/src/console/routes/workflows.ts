@@ -1,6 +1,8 @@
 /**
  * The console's routes for workflows.
  */
+import { parseExactJson } from '../../core/base/exact-json.ts'
+import { TIME_RANGE } from '../../core/jobs/search-operations.ts'
 import type { WorkResults } from '../../core/worker/operations.ts'
 import { describeRepair } from '../../core/workflows/repair-report.ts'
 import { timelineOf } from '../../core/workflows/timeline.ts'
@@ -13,8 +15,8 @@ import type {
 } from '../api/workflows.ts'
 import type { RouteContext } from '../context.ts'
 import { type FieldMasks, keepCode } from '../redaction.ts'
-import { assertRevision, change, GATHERED, type Handlers, PAGING, parseJson } from '../route.ts'
-import { listNewest } from '../work-lists.ts'
+import { assertRevision, change, GATHERED, type Handlers, PAGING } from '../route.ts'
+import { countsRoute, listNewest } from '../work-lists.ts'
 import { ATTEMPT, WAIT_REASON } from './jobs.ts'
 
 /** A page polls the run, and each of its steps can have a result of 1 MiB. */
@@ -68,7 +70,7 @@ const STEP: FieldMasks<WorkflowStep> = {
 export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
   'GET /api/workflows': {
     permission: 'view',
-    parameters: [...PAGING, ...WORKFLOW, 'status', 'tenant'],
+    parameters: [...PAGING, ...WORKFLOW, 'status', 'tenant', ...TIME_RANGE],
     payloadParameters: ['error'],
     withoutPayloads: { ...GATHERED, items: RUN_SUMMARY, next: 'show', names: 'show' },
     run: async (context, given) => ({
@@ -80,6 +82,7 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
       ),
     }),
   },
+  'GET /api/workflows/counts': countsRoute('workflows.counts'),
   'GET /api/workflow': {
     permission: 'view',
     parameters: WORKFLOW,
@@ -189,7 +192,10 @@ async function showWorkflow(
     payloads:
       input === null && !result
         ? null
-        : { input: parseJson(input ?? 'null'), ...(result && { result: parseJson(result) }) },
+        : {
+            input: parseExactJson(input ?? 'null'),
+            ...(result && { result: parseExactJson(result) }),
+          },
     // A span has the ID without its tenant.
     traceIds: observed?.findWorkflowTraceIds(service, name, id.replace(/^@[^/]*\//, '')) ?? [],
   }

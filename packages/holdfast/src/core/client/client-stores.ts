@@ -12,12 +12,16 @@ import { jobValues } from '../jobs/values.ts'
 import { JOBS_CHANNEL } from '../jobs/engine.ts'
 import { listDeclarations } from '../jobs/filter.ts'
 import { overrideWork } from '../jobs/overrides.ts'
+import type { WorkKind } from '../jobs/selection.ts'
+import { JOBS } from '../jobs/snapshots.ts'
+import { readWorkOverview } from '../jobs/work-overview.ts'
+import { RUNS } from '../workflows/snapshots.ts'
 import { createWorkflowWait, jobsOf } from '../workflows/verbs.ts'
 import { workflowValues } from '../workflows/values.ts'
 import type { AnyPrincipal } from '../model/principal.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { JobClient } from '../model/jobs/job-client.ts'
-import type { OverrideOptions, WorkOverride } from '../model/jobs/work-filter.ts'
+import type { OverrideOptions, TenantOption, WorkOverride } from '../model/jobs/work-filter.ts'
 import { WORKER } from '../model/worker-name.ts'
 import type { WorkflowClient } from '../model/workflows/workflow-client.ts'
 import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
@@ -121,11 +125,15 @@ export function createOwnVerbs(
   { application, awaitCommits, onOverride, waits }: Backend,
   run: Run,
 ): {
-  readonly jobs: Pick<JobClient, 'wait' | 'override'>
-  readonly workflows: Pick<WorkflowClient, 'wait' | 'override'>
+  readonly jobs: Pick<JobClient, 'wait' | 'overview' | 'override'>
+  readonly workflows: Pick<WorkflowClient, 'wait' | 'overview' | 'override'>
 } {
   const watchers = new Map<string | undefined, EndWatcher>()
-  const build = (values: StoredValues, toJobs: (given: unknown) => readonly Job[]) => {
+  const build = (
+    kind: WorkKind,
+    values: StoredValues,
+    toJobs: (given: unknown) => readonly Job[],
+  ) => {
     const [toChange, toRead] = openStores(application, run, values, (subject) =>
       awaitCommits?.(subject),
     )
@@ -138,14 +146,23 @@ export function createOwnVerbs(
       watchers.set(subject.service, watcher)
       return watcher
     }
+    const onlyJobOf = (verb: string, reference: unknown): Job => {
+      const [job, other] = toJobs(reference)
+      if (job !== undefined && other === undefined) return job
+      throw values.invalidValue(`\`${verb}\` takes exactly one declaration`)
+    }
+    const overview = async (reference: unknown, options: TenantOption = {}) => {
+      const job = onlyJobOf('overview', reference)
+      const { service } = subjectOf(application, [job], values)
+      const call = { kind, values, service, jobs: [job] }
+      return toRead([job], (store) => readWorkOverview({ ...call, store }, job, options))
+    }
     const override = async (
       reference: unknown,
       given: WorkOverride | null,
       options: OverrideOptions = {},
     ): Promise<void> => {
-      const [job, other] = toJobs(reference)
-      if (job === undefined || other !== undefined)
-        throw values.invalidValue('`override` takes exactly one declaration')
+      const job = onlyJobOf('override', reference)
       const subject = subjectOf(application, [job], values)
       const call = {
         values,
@@ -155,12 +172,20 @@ export function createOwnVerbs(
       await toChange([job], (store) => overrideWork({ ...call, store }, job, given, options))
       await onOverride?.(subject)
     }
-    return { toRead, contextOf, override }
+    return { toRead, contextOf, overview, override }
   }
-  const jobs = build(jobValues, (given) => listDeclarations(given, jobValues))
-  const runs = build(workflowValues, jobsOf)
+  const jobs = build(JOBS, jobValues, (given) => listDeclarations(given, jobValues))
+  const runs = build(RUNS, workflowValues, jobsOf)
   return {
-    jobs: { wait: createJobWait(jobs.toRead, jobs.contextOf), override: jobs.override },
-    workflows: { wait: createWorkflowWait(runs.toRead, runs.contextOf), override: runs.override },
+    jobs: {
+      wait: createJobWait(jobs.toRead, jobs.contextOf),
+      overview: jobs.overview,
+      override: jobs.override,
+    },
+    workflows: {
+      wait: createWorkflowWait(runs.toRead, runs.contextOf),
+      overview: runs.overview,
+      override: runs.override,
+    },
   }
 }

@@ -9,6 +9,7 @@
  *   audit-writes-delete-expired-entries: An entry is kept for at least `AUDIT_RETENTION`. Each write deletes more
  *     expired entries than it adds, so the table is bounded without a background worker.
  */
+import { HoldfastError } from '../base/errors/error.ts'
 import { isOwnedSql } from './bucket-fence.ts'
 import type { Statement } from './connection.ts'
 import type { Database } from './database.ts'
@@ -36,6 +37,8 @@ export interface AuditedChange {
 /** One action of an operator. */
 export interface AuditEntry {
   readonly id: string
+  /** Its position, as text that sorts like the entries: its time in microseconds, and its ID. */
+  readonly cursor: string
   readonly atMs: number
   readonly kind: string
   /** The name, followed by the item if there is one. */
@@ -69,25 +72,55 @@ export function auditStatement(operator: Operator, change: AuditedChange): State
   return { text: WRITE, params: [entryId, kind, name, item, action, count, actor, reason] }
 }
 
+/** Selects a part of the log. */
+export interface AuditFilter {
+  /** Only the entries that are older than the one with this `cursor`. */
+  readonly after?: string | undefined
+  /** A part of the kind, the subject, the action's verb, the actor or the reason, in any case. */
+  readonly text?: string | undefined
+  /** @defaultValue `AUDIT_ENTRIES_MAX` */
+  readonly limit?: number | undefined
+}
+
+/**
+ * $1 is the earliest time in milliseconds, and $2 to $4 are an `AuditFilter`. The rest of an action can quote a
+ * payload, so only its verb is searched.
+ */
 const SELECT = `
-  select id::text, floor(extract(epoch from at) * 1000)::float8 as "atMs", kind,
-    name || coalesce(' ' || item, '') as subject, action, count, actor, reason
-  from hf.audit
-  where at >= to_timestamp($1::float8 / 1000) and ${isOwnedSql()}
-  order by at desc limit ${AUDIT_ENTRIES_MAX}`
+  select id::text, floor(extract(epoch from at) * 1000)::float8 as "atMs", kind, cursor,
+    subject, action, count, actor, reason
+  from (
+    select *, name || coalesce(' ' || item, '') as subject,
+      lpad((extract(epoch from at) * 1000000)::bigint::text, 16, '0') || '_' || id::text as cursor
+    from hf.audit
+    where at >= to_timestamp($1::float8 / 1000)
+      and at <= to_timestamp(0) + split_part($2::text, '_', 1)::bigint * interval '1 microsecond'
+      and ${isOwnedSql()}
+  ) as entry
+  where cursor collate "C" < $2
+    and strpos(lower(concat_ws(' ', kind, subject, substring(action from '^[a-z-]*'), actor, reason)), lower($3)) > 0
+  order by at desc, entry.id desc
+  limit $4::int`
+
+/** A position in the year 2223, which follows every entry. */
+const NEWEST = '8000000000000000_'
 
 /** Returns the latest actions on the databases of one service since a time, newest first. */
 export async function readAudit(
   databases: readonly Database[],
   sinceMs: number,
+  { after = NEWEST, text = '', limit = AUDIT_ENTRIES_MAX }: AuditFilter = {},
 ): Promise<readonly AuditEntry[]> {
+  if (!/^\d{16}_[\da-f-]*$/.test(after))
+    throw new HoldfastError('HF_USAGE', { detail: "'after' must be the cursor of an entry" })
+  const params = [sinceMs, after, text, limit]
   const found = await Promise.all(
-    databases.map(async (database) => (await database.query<AuditEntry>(SELECT, [sinceMs])).rows),
+    databases.map(async (database) => (await database.query<AuditEntry>(SELECT, params)).rows),
   )
-  return [...Map.groupBy(found.flat(), ({ id }) => id).values()]
+  const newestFirst = found.flat().toSorted((one, other) => (one.cursor < other.cursor ? 1 : -1))
+  return [...Map.groupBy(newestFirst, ({ id }) => id).values()]
     .map((parts) => parts.reduce(combine))
-    .toSorted((one, other) => other.atMs - one.atMs)
-    .slice(0, AUDIT_ENTRIES_MAX)
+    .slice(0, limit)
 }
 
 function combine(one: AuditEntry, other: AuditEntry): AuditEntry {

@@ -37,12 +37,20 @@ import {
 } from './changes.ts'
 import { isJobId } from './filter.ts'
 import { type Dismissal, readDismissal } from './overview/dismissal.ts'
+import { countUnresolved } from './overview/error-count.ts'
 import { HAS_CHANGED, readSetRevision, REVISION_SQL, unchangedSince } from './revisions.ts'
 import { readAllowed } from './risks.ts'
-import { searchOperations, type SearchResult } from './search-operations.ts'
+import {
+  countOperation,
+  readTimeRange,
+  searchOperations,
+  type SearchResult,
+  TIME_RANGE,
+} from './search-operations.ts'
 import type { Found } from './search.ts'
 import type { Selection } from './selection.ts'
 import { JOBS } from './snapshots.ts'
+import type { StatusCounts } from './status-counts.ts'
 import { operatorStore } from './store.ts'
 import { readThresholds } from './stored-limits.ts'
 import { findOperation } from './text-search.ts'
@@ -56,6 +64,9 @@ export interface JobResults {
   /** Newest first. */
   'jobs.list': readonly Found<JobSummary>[]
   'jobs.search': SearchResult<Found<JobSummary>>
+  'jobs.counts': StatusCounts
+  /** The jobs and runs with an unresolved error, up to 100 on each shard. */
+  'jobs.errorCount': number
   'jobs.find': SearchResult<Found<JobSummary>>
   'jobs.show': JobSummary &
     Dismissal & {
@@ -76,7 +87,7 @@ export interface ChangedJobs {
   readonly revision?: string
 }
 
-const FILTER = ['name', 'id', 'status', 'tenant', 'error']
+const FILTER = ['name', 'id', 'status', 'tenant', 'error', ...TIME_RANGE]
 
 const CHANGE = [...FILTER, 'all', 'dryRun', 'revision']
 
@@ -100,6 +111,14 @@ const SEARCH = searchOperations(FILTER, async (call, database, request) => {
 export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   'jobs.list': SEARCH.list,
   'jobs.search': SEARCH.search,
+  'jobs.counts': countOperation(readFilter),
+  'jobs.errorCount': {
+    ...read([], async (call) => {
+      const counts = await onEachDatabase(call, countUnresolved)
+      return counts.reduce((sum, each) => sum + each, 0)
+    }),
+    withoutTables: 0,
+  },
   'jobs.find': findOperation<JobSummary>(JOBS, summarySql, redact),
   'jobs.show': read(['name', 'id', 'tenant'], async (call) => {
     const { database, job } = await findOne(call)
@@ -132,6 +151,8 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
     status,
     tenant: selection.account,
     error: selection.error,
+    createdAfter: parameters.optionalText('createdAfter'),
+    createdBefore: parameters.optionalText('createdBefore'),
     assume: parameters.optionalText('assume'),
     allow: options.allow?.join() || undefined,
   }).flatMap(([field, value]) => (value === undefined ? [] : `${field}=${JSON.stringify(value)}`))
@@ -285,6 +306,7 @@ function readFilter({ parameters }: OperationCall): Selection {
     statuses: status && [status],
     account,
     error,
+    ...readTimeRange(parameters),
   }
 }
 

@@ -1,6 +1,7 @@
 /**
  * What operators see of the jobs of all tenants in one database.
  */
+import { parseExactJson } from '../base/exact-json.ts'
 import type { Database } from '../db/database.ts'
 import { epochMs } from '../db/sql-times.ts'
 import type { AttemptRecord } from '../queue/history.ts'
@@ -107,11 +108,17 @@ export async function readPayloads(
   database: Database,
   { name, tenant, id }: JobSummary,
 ): Promise<JobPayloads | null> {
-  const { rows } = await database.query<JobPayloads>(
-    'select input, checkpoint, result from hf.job where name = $1 and tenant = $2 and id = $3',
+  const { rows } = await database.query<Record<keyof JobPayloads, string | null>>(
+    'select input::text, checkpoint::text, result::text from hf.job where name = $1 and tenant = $2 and id = $3',
     [name, tenant, id],
   )
-  return rows[0] ?? null
+  const [row] = rows
+  if (row === undefined) return null
+  return {
+    input: parseExactJson(row.input ?? 'null'),
+    checkpoint: parseExactJson(row.checkpoint ?? 'null'),
+    result: parseExactJson(row.result ?? 'null'),
+  }
 }
 
 /** Returns the first and the latest unsuccessful attempts of a job. */

@@ -34,9 +34,7 @@ export async function overrideWork(
   const reason = values.checkIdentifier(options.reason ?? 'Set from code', '`reason`')
   await store.transact(async (tx) => {
     const executor = withJsonRows(tx.executor)
-    // The target begins with the name of the service that has these tables.
-    const service = job.service ?? call.service ?? (await readOwner(executor)) ?? WORKER
-    const target = overrideTargetOf(service, job)
+    const target = overrideTargetOf(await findService(executor, job, call.service), job)
     const operator = {
       actor: 'the application',
       reason,
@@ -44,6 +42,15 @@ export async function overrideWork(
     }
     await setLastingOverride(executor, target, { tenant: tenant ?? '', given }, operator)
   })
+}
+
+/** Returns the service that has these tables, with which the target of an override begins. */
+export async function findService(
+  executor: Executor,
+  job: Job,
+  known: string | undefined,
+): Promise<string> {
+  return job.service ?? known ?? (await readOwner(executor)) ?? WORKER
 }
 
 /** The test kit's database has no table of owners. */

@@ -1,5 +1,5 @@
 /**
- * Defines the two operator actions that list jobs or runs.
+ * Defines the operator actions that list and count jobs or runs.
  */
 import type { Database } from '../db/database.ts'
 import { BATCH_ROWS } from '../queue/poll.ts'
@@ -10,8 +10,13 @@ import {
   type OperationCall,
   read,
 } from '../operate/operation.ts'
+import type { Parameters } from '../operate/parameters.ts'
 import type { WorkPage } from '../model/jobs/work-filter.ts'
+import { addCounts } from './overview/bounded-reads.ts'
 import { type Found, mergePages } from './search.ts'
+import type { Selection } from './selection.ts'
+import { countStatuses, type StatusCounts } from './status-counts.ts'
+import { operatorStore } from './store.ts'
 
 /** One page, newest first. `next` is the `after` of the following one. */
 export interface SearchResult<Item> {
@@ -19,6 +24,9 @@ export interface SearchResult<Item> {
   readonly next: string | null
   readonly stoppedEarly: boolean
 }
+
+/** The parameters that select by the time of creation. They are in ISO 8601, with an offset. */
+export const TIME_RANGE: readonly string[] = ['createdAfter', 'createdBefore']
 
 /** The longest list. The command line lists up to 100,000 items, and asks for one more to see if others follow. */
 const LIMIT_MAX = 100_001
@@ -62,6 +70,41 @@ export function searchOperations<Row>(
       return items
     }),
   }
+}
+
+/** Returns the operation that counts each status of a list. `select` reads the other filters. */
+export function countOperation(
+  select: (call: OperationCall) => Selection,
+): AdminOperation<StatusCounts> {
+  const operation = read(['name', 'tenant', 'error', ...TIME_RANGE], async (call: OperationCall) =>
+    addStatusCounts(
+      await onEachDatabase(call, (each) =>
+        countStatuses(operatorStore(each).executor, select(call)),
+      ),
+    ),
+  )
+  return { ...operation, withoutTables: {} }
+}
+
+/** Adds the counts of several shards or services. */
+export function addStatusCounts(parts: readonly StatusCounts[]): StatusCounts {
+  const statuses = new Set(parts.flatMap((each) => Object.keys(each)))
+  return Object.fromEntries(
+    Array.from(statuses, (status) => [
+      status,
+      addCounts(parts.flatMap((each) => each[status] ?? [])),
+    ]),
+  )
+}
+
+/** Reads the parameters in `TIME_RANGE`. */
+export function readTimeRange(
+  parameters: Parameters,
+): Pick<Selection, 'createdAfterMs' | 'createdBeforeMs'> {
+  const [createdAfterMs, createdBeforeMs] = TIME_RANGE.map((name) =>
+    parameters.raw(name) === undefined ? undefined : parameters.time(name),
+  )
+  return { createdAfterMs, createdBeforeMs }
 }
 
 function readLimit({ parameters }: OperationCall, max: number): number {

@@ -67,11 +67,12 @@ export interface PageRequest {
 }
 
 /** The rows that another index finds for each row `target`. */
-interface Shortcut {
+export interface Shortcut {
   readonly isPerTenant: boolean
   readonly sql: (bind: Bind) => string
 }
 
+/** Returns the index that may narrow a selection to few rows. */
 function findShortcut({ kind, ids, uniqueKey, tenant, statuses }: Selection): Shortcut | undefined {
   if (ids !== undefined)
     return {
@@ -97,7 +98,11 @@ function findShortcut({ kind, ids, uniqueKey, tenant, statuses }: Selection): Sh
  * than the search, and a search must not turn JIT off in the application's transaction. So each recursion passes its
  * rows through an array, for which the planner assumes 10 rows.
  */
-function targetsSql(bind: Bind, { kind, names, tenant }: Selection, isPerTenant: boolean): string {
+export function targetsSql(
+  bind: Bind,
+  { kind, names, tenant }: Selection,
+  isPerTenant: boolean,
+): string {
   const selected =
     names === undefined
       ? `stored_name(name) as (
@@ -133,12 +138,13 @@ function targetsSql(bind: Bind, { kind, names, tenant }: Selection, isPerTenant:
     )`
 }
 
-async function isShort(
+/** Returns the shortcut of a selection, if it has one that finds few enough rows. */
+export async function chooseShortcut(
   executor: Executor,
   selection: Selection,
-  shortcut: Shortcut,
-): Promise<boolean> {
-  if (selection.ids !== undefined) return true
+): Promise<Shortcut | undefined> {
+  const shortcut = findShortcut(selection)
+  if (shortcut === undefined || selection.ids !== undefined) return shortcut
   const { text, params } = buildStatement(
     (bind) => `
       with recursive ${targetsSql(bind, selection, shortcut.isPerTenant)}
@@ -147,7 +153,7 @@ async function isShort(
       offset ${SORTED_ROWS_MAX}
       limit 1`,
   )
-  return (await executor.query(text, params)).rows.length === 0
+  return (await executor.query(text, params)).rows.length === 0 ? shortcut : undefined
 }
 
 /** One statement of a search. */
@@ -314,9 +320,7 @@ async function search<Row>(
 ): Promise<WorkPage<Found<Row>> & WorkCount> {
   const { limit } = request
   let { after, offset } = parseCursor(request)
-  let shortcut = findShortcut(selection)
-  if (shortcut !== undefined && !(await isShort(executor, selection, shortcut)))
-    shortcut = undefined
+  const shortcut = await chooseShortcut(executor, selection)
   const items: Found<Row>[] = []
   let [count, cost] = [0, 0]
   const end = (next: string | undefined, stoppedEarly = false) => ({

@@ -168,7 +168,8 @@ function toInputPattern(value: string): string {
   return start + marked + end
 }
 
-function hasStatusSql({ kind, statuses }: Selection): string {
+/** Returns the condition that is true if the row `job` has one of the selected statuses. */
+export function hasStatusSql({ kind, statuses }: Pick<Selection, 'kind' | 'statuses'>): string {
   const rules = statuses?.flatMap((status) => kind.statuses[status] ?? []) ?? [kind]
   const each = rules.map(
     (rule: StatusRule) => `job.status in ('${rule.stored.join("', '")}') and ${rule.sql ?? 'true'}`,

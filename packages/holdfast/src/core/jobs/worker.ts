@@ -128,7 +128,7 @@ export function toQueue({ work, settings }: Runtime, job: Job): QueueDefinition 
 }
 
 /** A renamed workflow also obeys the overrides of its stored name, so that the rename does not end a pause. */
-function overrideTargetsOf(service: string, job: Job): string[] {
+export function overrideTargetsOf(service: string, job: Job): string[] {
   const stored =
     job.workflow === undefined
       ? job

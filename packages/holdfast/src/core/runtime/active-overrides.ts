@@ -8,6 +8,7 @@
  *   admitted-traces-borrow-starts: A trace that a rate has admitted can borrow further starts, which later work repays.
  *     The average rate holds, and work that needs several calls can finish under a rate that is below their number.
  */
+import { toDeclaredName } from '../model/worker-name.ts'
 import { findHoldfastError, HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { RateLimiter } from './rate-limit.ts'
 
@@ -217,7 +218,7 @@ export function unwrapOverride(thrown: unknown): unknown {
 
 /** Describes what an override applies to, such as `orders for tenant acme`. */
 export function describeSelector({ target, tenant, caller }: OverrideSelector): string {
-  return `${target}${tenant && ` for tenant ${tenant}`}${caller && ` for caller ${caller}`}`
+  return `${toDeclaredName(target)}${tenant && ` for tenant ${tenant}`}${caller && ` for caller ${caller}`}`
 }
 
 /** Describes the limits of an override, such as `rate 5/s, attempts 1`. */

@@ -10,7 +10,7 @@ import { JOB_OPERATIONS, type JobResults } from '../jobs/admin-operations.ts'
 import { OVERVIEW_OPERATIONS, type OverviewResults } from '../jobs/overview/operations.ts'
 import { SCHEDULE_OPERATIONS, type ScheduleResults } from '../jobs/schedule-operations.ts'
 import { WORKFLOW_OPERATIONS, type WorkflowResults } from '../workflows/admin-operations.ts'
-import { type AuditEntry, readAudit } from '../db/audit.ts'
+import { AUDIT_ENTRIES_MAX, type AuditEntry, readAudit } from '../db/audit.ts'
 import { read } from '../operate/operation.ts'
 import type { TableSet } from '../runtime/table-set.ts'
 import type { OperationGroup } from '../operate/registry.ts'
@@ -26,8 +26,12 @@ export type WorkResults = DeadLetterResults &
   ScheduleResults &
   WorkflowResults & { 'audit.list': readonly AuditEntry[] }
 
-const LIST_AUDIT = read(['sinceMs'], async ({ databases, parameters }) =>
-  readAudit(databases, parameters.number('sinceMs', 0, 1e14) ?? 0),
+const LIST_AUDIT = read(['sinceMs', 'after', 'text', 'limit'], async ({ databases, parameters }) =>
+  readAudit(databases, parameters.number('sinceMs', 0, 1e14) ?? 0, {
+    after: parameters.optionalText('after'),
+    text: parameters.optionalText('text'),
+    limit: Math.floor(parameters.number('limit', 1, AUDIT_ENTRIES_MAX) ?? AUDIT_ENTRIES_MAX),
+  }),
 )
 
 function tablesOf(set: TableSet): NonNullable<OperationGroup['tables']> {

@@ -23,8 +23,15 @@ import { GROUP_PARAMETERS, type GroupRepair } from '../jobs/overview/group-repai
 import { operatorStore } from '../jobs/store.ts'
 import { readAllowed } from '../jobs/risks.ts'
 import { readWaitReasons } from '../jobs/wait-facts.ts'
-import { searchOperations, type SearchResult } from '../jobs/search-operations.ts'
+import {
+  countOperation,
+  readTimeRange,
+  searchOperations,
+  type SearchResult,
+  TIME_RANGE,
+} from '../jobs/search-operations.ts'
 import type { Selection } from '../jobs/selection.ts'
+import type { StatusCounts } from '../jobs/status-counts.ts'
 import type { WaitReason } from '../jobs/wait-reasons.ts'
 import {
   abandonRun,
@@ -57,6 +64,7 @@ export interface WorkflowResults {
   /** Newest first. */
   'workflows.list': readonly Found<WorkflowSummary>[]
   'workflows.search': SearchResult<Found<WorkflowSummary>>
+  'workflows.counts': StatusCounts
   'workflows.find': SearchResult<Found<WorkflowSummary>>
   'workflows.show': WorkflowDetails & Dismissal & { readonly waitsFor: readonly WaitReason[] }
   /** Whether the code of the process that runs the operation can continue the stored runs. */
@@ -83,15 +91,19 @@ const REPAIR = [
   'revision',
 ]
 
-const SEARCH = searchOperations([...TARGET, 'tenant'], async (call, database, request) => {
-  const page = await listRuns(database, readSelection(call), request)
-  return { ...page, items: page.items.map((run) => present(call, run)) }
-})
+const SEARCH = searchOperations(
+  [...TARGET, 'tenant', ...TIME_RANGE],
+  async (call, database, request) => {
+    const page = await listRuns(database, readSelection(call), request)
+    return { ...page, items: page.items.map((run) => present(call, run)) }
+  },
+)
 
 /** The operations by name. */
 export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
   'workflows.list': SEARCH.list,
   'workflows.search': SEARCH.search,
+  'workflows.counts': countOperation(readSelection),
   'workflows.find': findOperation<WorkflowSummary>(RUNS_FOR_OPERATORS, () => SUMMARY, present),
   'workflows.show': read(['name', 'id'], async (call) => {
     const database = await findOwner(call)
@@ -155,6 +167,7 @@ function readSelection({ parameters }: OperationCall): Selection {
     statuses: status && [status],
     account,
     error,
+    ...readTimeRange(parameters),
   }
 }
 

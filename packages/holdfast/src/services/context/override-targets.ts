@@ -27,7 +27,7 @@ export function serviceOfTarget({ services }: System, target: string): Service {
   const service = services.find(({ name }) => name === target.split(/[.<>#:@]/, 1)[0])
   if (service !== undefined) return service
   throw new HoldfastError('HF_USAGE', {
-    detail: `the target '${target}' does not begin with ${services.map(({ name }) => `'${name}'`).join(' or ')}`,
+    detail: `the target '${target}' is not the name of a job, a workflow or a schedule, and does not begin with ${services.map(({ name }) => `'${name}'`).join(' or ')}`,
     fix: 'Run `holdfast overrides targets`. Quote a target in the shell, because it can contain < or >.',
   })
 }

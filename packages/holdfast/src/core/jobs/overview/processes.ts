@@ -5,6 +5,7 @@ import type { Database } from '../../db/database.ts'
 import { epochMs } from '../../db/sql-times.ts'
 import { IS_UNRECORDED_SQL } from '../../db/emptied-schema.ts'
 import { ORPHAN_CUTOFF_SQL } from '../../queue/orphans.ts'
+import type { Bind } from '../selection.ts'
 import { selectRows } from './bounded-reads.ts'
 
 /** A process that runs jobs. Times are milliseconds since the Unix epoch. */
@@ -78,18 +79,17 @@ export const RECORD_PROCESS: string = `
   on conflict (id) do update
   set seen_at = now()`
 
-/** Returns the live workers that run a name, or all of them, newest first. */
+/** Selects the live workers that run a name, or all of them, newest first. */
+export const liveWorkersSql = (bind: Bind, name: string | undefined): string => `
+  select name, release, ${epochMs('started_at')} as "startedAtMs", ${epochMs('seen_at')} as "seenAtMs"
+  from hf.job_process
+  where seen_at > ${ORPHAN_CUTOFF_SQL}
+    and ${name === undefined ? 'true' : `jsonb_exists(names, ${bind(name)})`}
+  order by started_at desc
+  limit ${WORKERS_MAX}`
+
 function listWorkers(database: Database, name: string | undefined): Promise<LiveWorker[]> {
-  return selectRows(
-    database,
-    (bind) => `
-      select name, release, ${epochMs('started_at')} as "startedAtMs", ${epochMs('seen_at')} as "seenAtMs"
-      from hf.job_process
-      where seen_at > ${ORPHAN_CUTOFF_SQL}
-        and ${name === undefined ? 'true' : `jsonb_exists(names, ${bind(name)})`}
-      order by started_at desc
-      limit ${WORKERS_MAX}`,
-  )
+  return selectRows(database, (bind) => liveWorkersSql(bind, name))
 }
 
 /** Returns the retained deploys of a name, or all of them, oldest first. */

@@ -14,6 +14,7 @@ import type {
   WorkCount,
   WorkFilter,
   WorkOverride,
+  WorkOverview,
   WorkPage,
 } from './work-filter.ts'
 
@@ -231,6 +232,13 @@ export interface JobChange<Options = never> {
 
 /** The `jobs` of a client that has no transaction. Each call commits by itself. */
 export interface JobClient extends JobWriter, JobWaiter {
+  /**
+   * Returns what the console shows about a job: its counts, its pause and limits, and its live workers.
+   *
+   * @example
+   * const { counts, isPaused, workers } = await connect().jobs.overview(remind)
+   */
+  overview(job: JobReference, options?: TenantOption): Promise<WorkOverview<JobStatus>>
   /**
    * Pauses, resumes or limits a job, without an expiry. `{ pause: false }` keeps the limits, and `null` clears both the pause
    * and the limits. Workers obey within about 3 seconds, and running jobs continue. Each tenant can have its own pause

@@ -133,6 +133,21 @@ export type WorkOverride =
   | { readonly pause: boolean }
   | { readonly concurrency?: number | null | undefined; readonly rate?: number | null | undefined }
 
+/** What the console shows about one job or workflow. */
+export interface WorkOverview<Status extends string> {
+  /**
+   * The retained work in each status. A count stops after about 1,000 rows. If `isCapped`, there may be more, and
+   * `count` with that status returns the exact number.
+   */
+  readonly counts: Readonly<Record<Status, { readonly count: number; readonly isCapped: boolean }>>
+  /** True if the application or an operator has paused it, for all tenants or for the tenant of the call. */
+  readonly isPaused: boolean
+  /** The lowest limits that such overrides set for each worker, or null. Declared limits are not included. */
+  readonly limits: { readonly concurrency: number | null; readonly rate: number | null }
+  /** The number of live workers that declare it. One that has crashed counts for up to 30 seconds. */
+  readonly workers: number
+}
+
 /** The options of `override`. */
 export interface OverrideOptions extends TenantOption {
   /** Operators see it in `holdfast overrides list`. */

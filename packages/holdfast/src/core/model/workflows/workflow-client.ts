@@ -17,6 +17,7 @@ import type {
   WorkCount,
   WorkFilter,
   WorkOverride,
+  WorkOverview,
   WorkPage,
 } from '../jobs/work-filter.ts'
 
@@ -197,6 +198,11 @@ export interface WorkflowChange<Options = never> {
 
 /** The `workflows` of a client that has no transaction. Each call commits by itself. */
 export interface WorkflowClient extends WorkflowWriter, WorkflowWaiter {
+  /** Returns what the console shows about a workflow: its counts, its pause and limits, and its live workers. */
+  overview(
+    workflow: WorkflowReference,
+    options?: TenantOption,
+  ): Promise<WorkOverview<WorkflowStatus>>
   /** Like `jobs.override`. Steps in progress finish. The runs then wait, but their deadlines keep running. */
   override(
     workflow: WorkflowReference,

@@ -8,6 +8,7 @@ import { auditStatement, type Operator } from '../../db/audit.ts'
 import type { Database } from '../../db/database.ts'
 import type { Executor, Statement } from '../../db/connection.ts'
 import { clientKey, parseAddressRange } from '../../http/client-address.ts'
+import { toDeclaredName } from '../../model/worker-name.ts'
 import {
   describeLimits,
   describeSelector,
@@ -379,7 +380,7 @@ function readLimits(parameters: Parameters, { name, kind, declared }: Target): O
     if (max === undefined) throw usage(`${text} applies only to calls, and not to ${name}`)
     if (value >= max)
       throw usage(
-        `${text} is not below the ${max} that ${name} declares. An override can only tighten`,
+        `${text} is not below the ${max} that ${toDeclaredName(name)} declares. An override can only tighten`,
       )
   }
   return pause ? { pause } : limits

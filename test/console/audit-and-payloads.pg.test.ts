@@ -1,0 +1,58 @@
+/** Small promises of the console: the pages of the audit log, exact numbers, and the page for a visitor. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { job } from 'holdfast'
+import { createConsole } from 'holdfast/console'
+import { callConsole, openRig } from './overview/rig.ts'
+
+const mail = job({ name: 'mail', run() {} })
+
+test('the audit log pages through entries with the same time, and its filter reads no payload', async (t) => {
+  const rig = await openRig(t)
+  await rig.start({ jobs: [mail] })
+  await rig.sql(`
+    insert into hf.audit (id, at, kind, name, action, count, actor, reason)
+    select gen_random_uuid(), now(), 'job', 'mail', 'retry error="secret"', 1, 'operator' || n, ''
+    from generate_series(1, 5) as n`)
+  const read = (query: object) => callConsole(rig.url, 'GET /api/audit', query)
+
+  const first = await read({ limit: 3 })
+  const second = await read({ limit: 3, cursor: first.next })
+  const actors = [...first.entries, ...second.entries].map(({ actor }) => actor)
+  assert.deepEqual([actors.length, new Set(actors).size, second.next], [5, 5, null])
+  assert.equal((await read({ text: 'OPERATOR2' })).entries.length, 1)
+  assert.equal((await read({ text: 'retry' })).entries.length, 5)
+  assert.deepEqual((await read({ text: 'secret' })).entries, [])
+})
+
+test('a 64-bit number in an input is not rounded', async (t) => {
+  const rig = await openRig(t)
+  await (await rig.start({ jobs: [mail] })).drain()
+  const id = crypto.randomUUID()
+  await rig.sql(`
+    insert into hf.job (name, tenant, id, status, wake_at, input)
+    values ('mail', '', '${id}', 'ready', now(), '{"id": 9007199254740993}')`)
+  const mounted = createConsole({
+    environment: { DATABASE_URL: rig.url },
+    user: () => ({ name: 'ada', canView: true, canReadPayloads: true }),
+  })
+  t.after(() => mounted.close())
+
+  const response = await mounted.fetch(
+    new Request(`http://app/?api=job&service=worker&name=mail&id=${id}`),
+  )
+  assert.match(await response.text(), /"input":{"id":9007199254740993}/)
+})
+
+test('a visitor without a session gets a page, and a script gets JSON', async () => {
+  const mounted = createConsole({ user: (request) => request.staff })
+
+  const page = await mounted.fetch(new Request('http://app/'))
+  assert.deepEqual(
+    [page.status, page.headers.get('content-type')],
+    [401, 'text/html; charset=utf-8'],
+  )
+  assert.match(await page.text(), /<h1>You are not signed in/)
+  const api = await mounted.fetch(new Request('http://app/?api=status'))
+  assert.deepEqual([api.status, api.headers.get('content-type')], [401, 'application/json'])
+})
