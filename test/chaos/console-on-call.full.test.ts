@@ -169,11 +169,7 @@ suite('an incident in the payouts example', () => {
   })
 
   ask('Does the first page show failures?', { clicks: 0 }, async () => {
-    for (const text of [
-      'sendMail: 7 jobs failed',
-      'payout: 3 runs failed',
-      'payout: 5 runs are parked',
-    ])
+    for (const text of ['sendMail: 7 jobs failed', /payout: 3 runs .* · 5 runs are parked/])
       await link(text).waitFor()
     await see('.card', /2 live workers.*v2.*v2/)
   })
@@ -181,8 +177,8 @@ suite('an incident in the payouts example', () => {
   ask('What happened to this payout?', { searches: 1, clicks: 1 }, async () => {
     await openRun(201)
     await see('.step-row', /Done.*close-approval.*Result.*"iban":"DE201"/)
-    await see('.step-row', /Stuck.*pay.*3 failed attempts.*transfers with 503/)
-    await see('.wait-reasons', 'Needs repair')
+    await see('.step-row', /Parked.*pay.*3 failed attempts.*transfers with 503/)
+    await see('.wait-reasons', 'Parked')
   })
 
   ask('Which jobs belong to this customer?', { searches: 1, clicks: 0 }, async () => {
@@ -250,7 +246,7 @@ suite('an incident in the payouts example', () => {
 
   // This payout has told its owner of the failure, so the retry needs a confirmation beyond these clicks.
   ask('Can a failed workflow run again?', { clicks: 3 }, async () => {
-    await link('payout: 3 runs failed').click()
+    await link(/payout: 3 runs/).click()
     await link('Latest run', group(RUN_BUG)).click()
     await see('.step-row', /Compensated.*reserve/)
     await button('Retry…').click()

@@ -6,6 +6,7 @@ import { formatProgress } from '../format-progress.ts'
 import { formatWaits } from '../format-waits.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { usageError } from '../../core/base/errors/error.ts'
+import { toDeclaredName } from '../../core/model/worker-name.ts'
 import { formatTimestamp } from '../../core/base/world/timestamp.ts'
 import type { OperationResults } from '../../serve/extensions.ts'
 import type { System } from '../../services/model/system.ts'
@@ -136,16 +137,16 @@ function formatJob(job: Omit<ListedJob, 'cursor'>): string {
   const { service, name, id, status, account, progress, failures, dueAtMs, error } = job
   const parts = [
     id,
-    job.isCanceled && status === 'running' ? 'canceling' : status,
+    status,
+    job.isCanceled && status === 'running' && 'being canceled',
     job.version > 1 && `version ${job.version}`,
     account && `account ${account}`,
     job.key && `key ${job.key}`,
     progress && formatProgress(progress),
     failures > 0 && plural(failures, 'failed attempt'),
-    job.stuckSinceMs !== null && `stuck since ${formatTimestamp(job.stuckSinceMs)}`,
     job.isBreakerOpen && `circuit breaker open${job.key && ` for ${job.key}`}`,
     dueAtMs !== null && `due ${formatTimestamp(dueAtMs)}`,
   ]
-  const line = `${paint('cyan', `${service}#${name}`)}  ${escapeText(parts.filter(Boolean).join('  '))}`
+  const line = `${paint('cyan', toDeclaredName(`${service}#${name}`))}  ${escapeText(parts.filter(Boolean).join('  '))}`
   return error === null ? line : `${line}\n  ${paint('red', escapeText(error))}`
 }

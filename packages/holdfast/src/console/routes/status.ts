@@ -1,13 +1,10 @@
 /**
  * The console's routes for its own state.
  */
-import { WORKFLOW_JOB_PREFIX } from '../../core/model/jobs/job.ts'
 import { listOverrides } from './overrides.ts'
 import type { StatusRoutes, ConsoleStatus } from '../api/status.ts'
 import { gather, type RouteContext } from '../context.ts'
-import type { Handlers } from '../route.ts'
-
-const LATE_MS = 60_000
+import { GATHERED, type Handlers } from '../route.ts'
 
 /** The handlers by route. */
 export const STATUS_ROUTES: Handlers<StatusRoutes> = {
@@ -24,15 +21,23 @@ export const STATUS_ROUTES: Handlers<StatusRoutes> = {
     },
     run: describeStatus,
   },
+  'GET /api/errors/count': {
+    permission: 'view',
+    parameters: [],
+    withoutPayloads: GATHERED,
+    async run({ application, read }) {
+      const { items, unavailable } = await gather(application.works, async (service) => [
+        await read(service, 'jobs.errorCount'),
+        await read(service, 'subscriptions.errorCount'),
+      ])
+      return { count: items.reduce((sum, each) => sum + each, 0), unavailable }
+    },
+  },
 }
 
 async function describeStatus(context: RouteContext): Promise<ConsoleStatus> {
   const { application, user, clock, read } = context
-  const queues = await gather(application.works, (service) => read(service, 'jobs.queues'))
   const letters = await gather(application.works, (service) => read(service, 'deadLetters.count'))
-  const { runs = [], jobs = [] } = Object.groupBy(queues.items, ({ job }) =>
-    job.startsWith(WORKFLOW_JOB_PREFIX) ? 'runs' : 'jobs',
-  )
   return {
     system: application.name,
     mode: 'database',
@@ -44,8 +49,6 @@ async function describeStatus(context: RouteContext): Promise<ConsoleStatus> {
     unusedPages: [],
     counts: {
       deadLetters: letters.items.reduce((sum, { count }) => sum + count, 0),
-      stuckWorkflows: runs.reduce((sum, { stuck, parked }) => sum + stuck + parked, 0),
-      lateQueues: jobs.filter(({ stuck, ageMs }) => stuck > 0 || ageMs > LATE_MS).length,
       overrides: (await listOverrides(context)).items.length,
     },
   }

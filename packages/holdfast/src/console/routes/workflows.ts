@@ -1,6 +1,8 @@
 /**
  * The console's routes for workflows.
  */
+import { parseExactJson } from '../../core/base/exact-json.ts'
+import { TIME_RANGE } from '../../core/jobs/search-operations.ts'
 import type { WorkResults } from '../../core/worker/operations.ts'
 import { describeRepair } from '../../core/workflows/repair-report.ts'
 import { timelineOf } from '../../core/workflows/timeline.ts'
@@ -13,8 +15,8 @@ import type {
 } from '../api/workflows.ts'
 import type { RouteContext } from '../context.ts'
 import { type FieldMasks, keepCode } from '../redaction.ts'
-import { assertRevision, change, GATHERED, type Handlers, PAGING, parseJson } from '../route.ts'
-import { listNewest } from '../work-lists.ts'
+import { assertRevision, change, GATHERED, type Handlers, PAGING } from '../route.ts'
+import { countsRoute, listNewest } from '../work-lists.ts'
 import { ATTEMPT, WAIT_REASON } from './jobs.ts'
 
 /** A page polls the run, and each of its steps can have a result of 1 MiB. */
@@ -40,7 +42,6 @@ export const RUN_SUMMARY: FieldMasks<WorkflowSummary> = {
   steps: 'show',
   progress: 'hide',
   error: keepCode,
-  stuckReason: keepCode,
   failureReason: 'show',
   tenant: 'show',
   traceId: 'show',
@@ -69,7 +70,7 @@ const STEP: FieldMasks<WorkflowStep> = {
 export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
   'GET /api/workflows': {
     permission: 'view',
-    parameters: [...PAGING, ...WORKFLOW, 'status', 'tenant'],
+    parameters: [...PAGING, ...WORKFLOW, 'status', 'tenant', ...TIME_RANGE],
     payloadParameters: ['error'],
     withoutPayloads: { ...GATHERED, items: RUN_SUMMARY, next: 'show', names: 'show' },
     run: async (context, given) => ({
@@ -81,6 +82,7 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
       ),
     }),
   },
+  'GET /api/workflows/counts': countsRoute('workflows.counts'),
   'GET /api/workflow': {
     permission: 'view',
     parameters: WORKFLOW,
@@ -171,6 +173,7 @@ async function showWorkflow(
     entries: _entries,
     children: _children,
     pivot: _pivot,
+    phase,
     ...rest
   } = run
   return {
@@ -185,11 +188,14 @@ async function showWorkflow(
       Object.assign(each, { payload: shorten(each.payload) }),
     ),
     // After its pivot, a run can still be stopped before its next cycle.
-    canCancel: run.status === 'running' && run.cancelReason === null,
+    canCancel: phase === 'running' && run.cancelReason === null,
     payloads:
       input === null && !result
         ? null
-        : { input: parseJson(input ?? 'null'), ...(result && { result: parseJson(result) }) },
+        : {
+            input: parseExactJson(input ?? 'null'),
+            ...(result && { result: parseExactJson(result) }),
+          },
     // A span has the ID without its tenant.
     traceIds: observed?.findWorkflowTraceIds(service, name, id.replace(/^@[^/]*\//, '')) ?? [],
   }
@@ -219,7 +225,8 @@ function explain(run: WorkResults['workflows.show']): string {
   if (status === 'abandoned') return 'An operator has abandoned it. Its effects were not undone.'
   if (status === 'unmatched') return 'Events have arrived for it, but it has not been started.'
   const where = steps.length === 0 ? '' : ` at '${steps.join("', '")}'`
-  if (run.stuckReason !== null) return `It is stuck${where}.`
-  if (run.cancelReason !== null && run.pivot !== 'passed') return 'A cancellation is pending.'
-  return `It is ${run.waitsFor.length === 0 ? 'running' : 'waiting'}${where}.`
+  if (run.phase === 'compensating') return `${cause}, and its compensation is ${status}${where}.`
+  const isCanceling = run.cancelReason !== null && run.pivot !== 'passed'
+  if (isCanceling && status !== 'parked') return 'A cancellation is pending.'
+  return `It is ${status}${where}.`
 }

@@ -48,7 +48,9 @@ export interface Backend {
   readonly withDatabase?: WithDatabase
   /** Makes the workers of this process obey an override that has just committed. */
   readonly onOverride?: (subject: Subject) => Promise<void>
-  /** How `wait` lets time pass. @defaultValue in real time, with one poll for all waits */
+  /** True once the worker of a subject has begun to shut down, which ends its watches. @defaultValue never */
+  readonly isDraining?: (subject: Subject) => boolean
+  /** How `wait` and `watch` let time pass. @defaultValue in real time, with one poll for all waits */
   readonly waits?: WaitContext
   readonly onTelemetry?: ((subject: Subject, event: TelemetryEvent) => void) | undefined
 }

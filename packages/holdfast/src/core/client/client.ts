@@ -56,6 +56,7 @@ import { KeyCleanup } from '../routes/key-cleanup.ts'
 import { createRespondOnce, type RespondOnce } from '../routes/respond-once.ts'
 import { applicationTracer, findCallerTrace } from '../telemetry/process/joining-tracer.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
+import { createWatchVerbs } from './watches.ts'
 
 /** Emits events, for the subscriptions of workers or those of the client's `system`. */
 export interface EventWriter {
@@ -166,10 +167,13 @@ export function createHoldfast(backend: Backend): Holdfast {
   const single = jobsWith(application, committing(autocommit), awaitOwn)
   const own = createOwnVerbs(backend, committing(transact))
   const jobs = jobsWith(application, committing(transact), awaitOwn)
+  const workflows = workflowsWith(application, committing(transact), awaitOwn)
+  const watch = createWatchVerbs(backend, { jobs, workflows })
   return {
     jobs: {
       ...jobs,
       ...own.jobs,
+      watch: watch.jobs,
       enqueue: single.enqueue.bind(single),
       enqueueMany: async (job, entries) =>
         (entries.some?.((each) => each.tenant !== entries[0]?.tenant) ? jobs : single).enqueueMany(
@@ -177,7 +181,7 @@ export function createHoldfast(backend: Backend): Holdfast {
           entries,
         ),
     },
-    workflows: { ...workflowsWith(application, committing(transact), awaitOwn), ...own.workflows },
+    workflows: { ...workflows, ...own.workflows, watch: watch.workflows },
     emit: outboxes.emitWith(committing(transact)),
     respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined))),
     in(transaction, options = {}) {

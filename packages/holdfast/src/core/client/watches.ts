@@ -4,7 +4,7 @@
 
 import { AsyncResource } from 'node:async_hooks'
 import { Wakeup } from '../base/async/wakeup.ts'
-import { isHoldfastError } from '../base/errors/error.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { sleep } from '../base/world/wait.ts'
 import type { Abort } from '../base/world/network.ts'
 import type { World } from '../base/world/world.ts'
@@ -17,19 +17,76 @@ import type { Schema } from '../model/schema.ts'
 import { classifyError } from '../queue/classify-error.ts'
 import { JOB_LOOKUP, type JobState, readJobChanges, type WatchedRow } from '../watch/job-changes.ts'
 import { readRunChanges, RUN_LOOKUP, type RunPage, toPosition } from '../watch/run-changes.ts'
-import { type Lookup, STEP_MS_MIN, type WatchedDatabase, Watcher } from '../watch/watcher.ts'
+import {
+  type FoundRow,
+  type Lookup,
+  STEP_MS_MIN,
+  type WatchedDatabase,
+  Watcher,
+} from '../watch/watcher.ts'
 import type { RowKey } from '../jobs/waits.ts'
+import { toKey } from '../workflows/verbs.ts'
+import type { Workflow } from '../model/workflows/workflow.ts'
+import { producerOf, subjectOf } from './client-stores.ts'
+import type { Backend, Subject } from './client-backend.ts'
+import type { JobClient, JobReader } from '../model/jobs/job-client.ts'
+import type { WorkflowClient, WorkflowReader } from '../model/workflows/workflow-client.ts'
+import { StoredValues } from '../runtime/background/stored-values.ts'
+import { jobValues } from '../jobs/values.ts'
+import { workflowValues } from '../workflows/values.ts'
+import { nodeClock, nodeTimers } from '../base/world/node.ts'
+import { queryByIndexIn } from '../db/planner-settings.ts'
 
 /** How long a poll waits after the database was unavailable. */
 const RETRY_MS = 1_000
 
+/** Creates the member `watch` of `jobs` and of `workflows`. Their `get` finds the work, and checks the arguments. */
+export function createWatchVerbs(
+  backend: Backend,
+  readers: { readonly jobs: JobReader; readonly workflows: WorkflowReader },
+): { readonly jobs: JobClient['watch']; readonly workflows: WorkflowClient['watch'] } {
+  const known = new Map<string, Watches>()
+  // The polls must not keep the async context of the request that happens to watch first.
+  const create = AsyncResource.bind((subject: Subject) => new Watches(backend, subject))
+  const watchesOf = (job: Job, values: StoredValues): Watches => {
+    const subject = subjectOf(backend.application, [job], values)
+    const key = `${subject.service} ${job.workflow === undefined}`
+    const watches = known.get(key) ?? create(subject)
+    known.set(key, watches)
+    return watches
+  }
+  const watchJob = (job: Job, id: string, { after, signal, ...tenant }: WatchOptions = {}) =>
+    toWatch(readers.jobs.get(job, id, tenant), { after, signal }, (found, ended) =>
+      watchesOf(job, jobValues).readJob(job, [job.name, found.tenant ?? '', found.id], ended),
+    )
+  const watchRun = (flow: Workflow, id: string, { after, signal, ...tenant }: WatchOptions = {}) =>
+    toWatch(readers.workflows.get(flow, id, tenant), { after, signal }, (found, ended) => {
+      const key = toKey(flow.job.name, found.tenant ?? '', id)
+      return watchesOf(flow.job, workflowValues).readRun({ output: flow.output, after }, key, ended)
+    })
+  // Only `job` and `workflow` create references, and the declaration determines the types of the events.
+  return { jobs: watchJob as JobClient['watch'], workflows: watchRun as WorkflowClient['watch'] }
+}
+
 /** The watches on one database. They poll only while one of them waits. */
-export class Watches {
+class Watches {
   readonly #jobs: Watcher<JobState>
   readonly #runs: Watcher<RunPage>
 
-  /** Create it outside of any request, because the polls keep the async context of this call. */
-  constructor(world: Pick<World, 'clock' | 'timers'>, query: WatchedDatabase['query']) {
+  constructor({ transact, awaitCommits, isDraining, waits }: Backend, subject: Subject) {
+    const world = waits?.world ?? { clock: nodeClock, timers: nodeTimers }
+    const query: WatchedDatabase['query'] = async (statement) => {
+      if (isDraining?.(subject) === true)
+        throw new HoldfastError('HF_DRAINING', {
+          detail: 'the worker of this client is shutting down',
+          fix: 'Continue the watch in another process, with the last `position` as `after`.',
+        })
+      const { rows } = await transact(subject, (tx) =>
+        queryByIndexIn<FoundRow>(producerOf(tx, subject), statement),
+      )
+      if (rows.length > 0) await awaitCommits?.(subject)
+      return rows
+    }
     this.#jobs = createWatcher(JOB_LOOKUP, world, query)
     this.#runs = createWatcher(RUN_LOOKUP, world, query)
   }
@@ -71,10 +128,10 @@ const NOT_FOUND: WatchEvent = {
  * Returns the events of the work that `found` resolves to. Leaving the iteration ends its wait at once, whereas the
  * `return` of a generator would wait for the next event.
  */
-export function toWatch(
-  found: Promise<RowKey | undefined>,
+function toWatch<Found>(
+  found: Promise<Found | undefined>,
   { after, signal }: WatchOptions,
-  read: (key: RowKey, ended: Abort) => AsyncIterable<WatchEvent>,
+  read: (found: Found, ended: Abort) => AsyncIterable<WatchEvent>,
 ): AsyncIterable<WatchEvent> {
   // This only prevents an unhandled rejection. The iteration throws the error.
   found.catch(() => undefined)
@@ -82,9 +139,9 @@ export function toWatch(
     const abort = (): void => controller.abort()
     signal?.addEventListener('abort', abort)
     try {
-      const key = await found
+      const work = await found
       if (after === END_POSITION || signal?.aborted === true) return
-      for await (const event of key === undefined ? [NOT_FOUND] : read(key, controller.signal)) {
+      for await (const event of work === undefined ? [NOT_FOUND] : read(work, controller.signal)) {
         if (controller.signal.aborted) return
         yield event
       }

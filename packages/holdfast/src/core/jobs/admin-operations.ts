@@ -8,12 +8,10 @@ import { plural } from '../base/errors/plural.ts'
 import { auditStatement } from '../db/audit.ts'
 import type { Database } from '../db/database.ts'
 import { isOwnedSql } from '../db/bucket-fence.ts'
-import { addQueueCounts, measureQueues, type QueueCounts } from '../queue/measure.ts'
 import type { AttemptRecord } from '../queue/history.ts'
 import {
   type AdminOperations,
   change,
-  list,
   onEachDatabase,
   type OperationCall,
   read,
@@ -39,12 +37,20 @@ import {
 } from './changes.ts'
 import { isJobId } from './filter.ts'
 import { type Dismissal, readDismissal } from './overview/dismissal.ts'
+import { countUnresolved } from './overview/error-count.ts'
 import { HAS_CHANGED, readSetRevision, REVISION_SQL, unchangedSince } from './revisions.ts'
 import { readAllowed } from './risks.ts'
-import { searchOperations, type SearchResult } from './search-operations.ts'
+import {
+  countOperation,
+  readTimeRange,
+  searchOperations,
+  type SearchResult,
+  TIME_RANGE,
+} from './search-operations.ts'
 import type { Found } from './search.ts'
 import type { Selection } from './selection.ts'
 import { JOBS } from './snapshots.ts'
+import type { StatusCounts } from './status-counts.ts'
 import { operatorStore } from './store.ts'
 import { readThresholds } from './stored-limits.ts'
 import { findOperation } from './text-search.ts'
@@ -58,6 +64,9 @@ export interface JobResults {
   /** Newest first. */
   'jobs.list': readonly Found<JobSummary>[]
   'jobs.search': SearchResult<Found<JobSummary>>
+  'jobs.counts': StatusCounts
+  /** The jobs and runs with an unresolved error, up to 100 on each shard. */
+  'jobs.errorCount': number
   'jobs.find': SearchResult<Found<JobSummary>>
   'jobs.show': JobSummary &
     Dismissal & {
@@ -67,8 +76,6 @@ export interface JobResults {
     }
   'jobs.retry': ChangedJobs
   'jobs.cancel': ChangedJobs
-  /** The counts of each name, including those of workflows. */
-  'jobs.queues': readonly (QueueCounts & { readonly job: string })[]
 }
 
 /** The result of a change, or of its dry run. */
@@ -80,15 +87,13 @@ export interface ChangedJobs {
   readonly revision?: string
 }
 
-const MEASURE_MS_MAX = 5_000
-
-const FILTER = ['name', 'id', 'status', 'tenant', 'error']
+const FILTER = ['name', 'id', 'status', 'tenant', 'error', ...TIME_RANGE]
 
 const CHANGE = [...FILTER, 'all', 'dryRun', 'revision']
 
 const CHANGEABLE: Readonly<Record<Verb, readonly string[]>> = {
-  retry: ['scheduled', 'ready', 'parked', 'failed', 'stuck'],
-  cancel: ['scheduled', 'ready', 'running', 'blocked', 'parked', 'stuck'],
+  retry: ['scheduled', 'ready', 'retrying', 'parked', 'failed'],
+  cancel: ['scheduled', 'ready', 'running', 'retrying', 'blocked', 'parked'],
 }
 
 const MOVING =
@@ -106,6 +111,14 @@ const SEARCH = searchOperations(FILTER, async (call, database, request) => {
 export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   'jobs.list': SEARCH.list,
   'jobs.search': SEARCH.search,
+  'jobs.counts': countOperation(readFilter),
+  'jobs.errorCount': {
+    ...read([], async (call) => {
+      const counts = await onEachDatabase(call, countUnresolved)
+      return counts.reduce((sum, each) => sum + each, 0)
+    }),
+    withoutTables: 0,
+  },
   'jobs.find': findOperation<JobSummary>(JOBS, summarySql, redact),
   'jobs.show': read(['name', 'id', 'tenant'], async (call) => {
     const { database, job } = await findOne(call)
@@ -122,18 +135,6 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   }),
   'jobs.retry': change([...CHANGE, 'allow', 'assume', 'result'], (call) => apply(call, 'retry')),
   'jobs.cancel': change(CHANGE, (call) => apply(call, 'cancel')),
-  'jobs.queues': list([], async (call) => {
-    const counts = await onEachDatabase(call, (each) =>
-      measureQueues(each, 'job', call.work.jobs, MEASURE_MS_MAX),
-    )
-    return Array.from(
-      Map.groupBy(counts.flat(), ({ name }) => name),
-      ([job, parts]) => ({
-        ...parts.reduce(addQueueCounts),
-        job,
-      }),
-    )
-  }),
 }
 
 async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
@@ -151,6 +152,8 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
     tenant: selection.account,
     // The text can be a payload (decisions-hold-only-ids).
     error: selection.error && '[redacted]',
+    createdAfter: parameters.optionalText('createdAfter'),
+    createdBefore: parameters.optionalText('createdBefore'),
     assume: parameters.optionalText('assume'),
     allow: options.allow?.join() || undefined,
   }).flatMap(([field, value]) => (value === undefined ? [] : `${field}=${JSON.stringify(value)}`))
@@ -295,7 +298,7 @@ function readFilter({ parameters }: OperationCall): Selection {
     parameters.optionalText(each),
   )
   if (id !== undefined && !isJobId(id)) throw usage('the ID of a job must be a UUID')
-  const status = parameters.oneOf('status', [...JOB_STATUSES, 'stuck' as const])
+  const status = parameters.oneOf('status', JOB_STATUSES)
   return {
     kind: JOBS,
     bucketSql: isOwnedSql(),
@@ -304,6 +307,7 @@ function readFilter({ parameters }: OperationCall): Selection {
     statuses: status && [status],
     account,
     error,
+    ...readTimeRange(parameters),
   }
 }
 

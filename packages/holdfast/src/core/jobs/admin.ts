@@ -1,10 +1,11 @@
 /**
  * What operators see of the jobs of all tenants in one database.
  */
+import { parseExactJson } from '../base/exact-json.ts'
 import type { Database } from '../db/database.ts'
 import { epochMs } from '../db/sql-times.ts'
 import type { AttemptRecord } from '../queue/history.ts'
-import { cooldownEndSql, isStuckSql } from '../queue/measure.ts'
+import { cooldownEndSql } from '../queue/measure.ts'
 import type { JobProgress, JobStatus } from '../model/jobs/job-client.ts'
 import { RISKS, type WorkPage } from '../model/jobs/work-filter.ts'
 import { ACTIONS, isBreakerOpenSql } from './changes.ts'
@@ -19,6 +20,7 @@ import {
   type Selection,
   STARTED_AT_SQL,
 } from './selection.ts'
+import { JOB_STATUS_SQL } from './snapshots.ts'
 import { operatorStore } from './store.ts'
 
 /** One line of a list of jobs. Times are milliseconds since the Unix epoch. */
@@ -34,8 +36,6 @@ export interface JobSummary {
   /** A canceled job stays `running` until its attempt has stopped. */
   readonly isCanceled: boolean
   readonly isBreakerOpen: boolean
-  /** When the retries began, if the job keeps failing or postponing itself. */
-  readonly stuckSinceMs: number | null
   readonly failures: number
   readonly progress: JobProgress | null
   readonly error: string | null
@@ -73,8 +73,9 @@ export function summarySql(bind: Bind, selection: Selection): string {
   const thresholds = bind(selection.thresholds ?? '{}')
   const isBreakerOpen = isBreakerOpenSql(thresholds)
   const byId = { ...selection, ids: [] }
-  return `name, id, tenant, account, key, status, is_canceled as "isCanceled", failures, progress, error, parent,
+  return `name, id, tenant, account, key, is_canceled as "isCanceled", failures, progress, error, parent,
     version, priority,
+    ${JOB_STATUS_SQL} as status,
     ${REVISION_SQL} as revision,
     ${selection.kind.errorCodeSql} as "errorCode",
     ${INPUT_PREVIEW_SQL} as "inputPreview",
@@ -86,7 +87,6 @@ export function summarySql(bind: Bind, selection: Selection): string {
     case when status in ('scheduled', 'ready', 'parked')
       then ${epochMs(`greatest(wake_at, case when ${isBreakerOpen} then ${cooldownEndSql('job', thresholds)} end)`)}
     end as "dueAtMs",
-    case when ${isStuckSql('job', thresholds)} then ${epochMs('retrying_since')} end as "stuckSinceMs",
     ${isBreakerOpen} as "isBreakerOpen",
     ${ACTIONS.retry.refusalSql(bind, byId, { allow: RISKS })} is null as "canRetry",
     ${JOB_RISKS_SQL} as risks,
@@ -108,11 +108,17 @@ export async function readPayloads(
   database: Database,
   { name, tenant, id }: JobSummary,
 ): Promise<JobPayloads | null> {
-  const { rows } = await database.query<JobPayloads>(
-    'select input, checkpoint, result from hf.job where name = $1 and tenant = $2 and id = $3',
+  const { rows } = await database.query<Record<keyof JobPayloads, string | null>>(
+    'select input::text, checkpoint::text, result::text from hf.job where name = $1 and tenant = $2 and id = $3',
     [name, tenant, id],
   )
-  return rows[0] ?? null
+  const [row] = rows
+  if (row === undefined) return null
+  return {
+    input: parseExactJson(row.input ?? 'null'),
+    checkpoint: parseExactJson(row.checkpoint ?? 'null'),
+    result: parseExactJson(row.result ?? 'null'),
+  }
 }
 
 /** Returns the first and the latest unsuccessful attempts of a job. */

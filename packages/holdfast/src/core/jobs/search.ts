@@ -15,11 +15,11 @@ import { assert } from '../base/errors/assert.ts'
 import { InvalidTokenError } from '../base/errors/error.ts'
 import { epochMs } from '../db/sql-times.ts'
 import type { Executor } from '../db/connection.ts'
-import { MAY_BE_STUCK_SQL } from '../db/tables/work.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { BATCH_ROWS } from '../queue/poll.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import type { WorkCount, WorkPage } from '../model/jobs/work-filter.ts'
+import { IS_RETRYING_SQL } from './failures.ts'
 import {
   type Bind,
   buildStatement,
@@ -67,14 +67,12 @@ export interface PageRequest {
 }
 
 /** The rows that another index finds for each row `target`. */
-interface Shortcut {
+export interface Shortcut {
   readonly isPerTenant: boolean
   readonly sql: (bind: Bind) => string
 }
 
-/** A superset of what is stuck. It leaves out the work that only waits for its time. */
-const MAY_NEED_OPERATOR = `(status = 'parked' or status = 'running' or status = 'ready' or ${MAY_BE_STUCK_SQL})`
-
+/** Returns the index that may narrow a selection to few rows. */
 function findShortcut({ kind, ids, uniqueKey, tenant, statuses }: Selection): Shortcut | undefined {
   if (ids !== undefined)
     return {
@@ -89,9 +87,8 @@ function findShortcut({ kind, ids, uniqueKey, tenant, statuses }: Selection): Sh
     }
   if (tenant)
     return { isPerTenant: true, sql: () => 'name = target.name and tenant = target.tenant' }
-  if (statuses?.join() !== 'stuck') return undefined
-  const condition = kind.isRun ? MAY_NEED_OPERATOR : MAY_BE_STUCK_SQL
-  return { isPerTenant: false, sql: () => `name = target.name and ${condition}` }
+  if (statuses?.join() !== 'retrying') return undefined
+  return { isPerTenant: false, sql: () => `name = target.name and ${IS_RETRYING_SQL}` }
 }
 
 /**
@@ -101,7 +98,11 @@ function findShortcut({ kind, ids, uniqueKey, tenant, statuses }: Selection): Sh
  * than the search, and a search must not turn JIT off in the application's transaction. So each recursion passes its
  * rows through an array, for which the planner assumes 10 rows.
  */
-function targetsSql(bind: Bind, { kind, names, tenant }: Selection, isPerTenant: boolean): string {
+export function targetsSql(
+  bind: Bind,
+  { kind, names, tenant }: Selection,
+  isPerTenant: boolean,
+): string {
   const selected =
     names === undefined
       ? `stored_name(name) as (
@@ -137,12 +138,13 @@ function targetsSql(bind: Bind, { kind, names, tenant }: Selection, isPerTenant:
     )`
 }
 
-async function isShort(
+/** Returns the shortcut of a selection, if it has one that finds few enough rows. */
+export async function chooseShortcut(
   executor: Executor,
   selection: Selection,
-  shortcut: Shortcut,
-): Promise<boolean> {
-  if (selection.ids !== undefined) return true
+): Promise<Shortcut | undefined> {
+  const shortcut = findShortcut(selection)
+  if (shortcut === undefined || selection.ids !== undefined) return shortcut
   const { text, params } = buildStatement(
     (bind) => `
       with recursive ${targetsSql(bind, selection, shortcut.isPerTenant)}
@@ -151,7 +153,7 @@ async function isShort(
       offset ${SORTED_ROWS_MAX}
       limit 1`,
   )
-  return (await executor.query(text, params)).rows.length === 0
+  return (await executor.query(text, params)).rows.length === 0 ? shortcut : undefined
 }
 
 /** One statement of a search. */
@@ -318,9 +320,7 @@ async function search<Row>(
 ): Promise<WorkPage<Found<Row>> & WorkCount> {
   const { limit } = request
   let { after, offset } = parseCursor(request)
-  let shortcut = findShortcut(selection)
-  if (shortcut !== undefined && !(await isShort(executor, selection, shortcut)))
-    shortcut = undefined
+  const shortcut = await chooseShortcut(executor, selection)
   const items: Found<Row>[] = []
   let [count, cost] = [0, 0]
   const end = (next: string | undefined, stoppedEarly = false) => ({

@@ -16,11 +16,12 @@ import type { JobProgress } from '../model/jobs/job-client.ts'
 import type { Schema } from '../model/schema.ts'
 import { END_POSITION, START_POSITION, type WatchEvent } from '../model/watch.ts'
 import type { WorkflowStatus } from '../model/workflows/workflow-client.ts'
-import { IS_EXPIRED, STATUS_SQL } from '../workflows/client.ts'
+import { IS_EXPIRED } from '../workflows/client.ts'
 import { FAN_OUT_PROGRESS_SQL, RUN_PROGRESS_SQL } from '../workflows/fan-out-progress.ts'
 import { decodeResult, workflowValues } from '../workflows/values.ts'
 import { digestSql, IS_WANTED_SQL, type WatchedRow } from './job-changes.ts'
 import type { Lookup, WaitRequest, Watcher } from './watcher.ts'
+import { RUN_STATUS_SQL } from '../workflows/status.ts'
 
 /** A position that no run has. */
 export const UNKNOWN_POSITION = '-1'
@@ -74,7 +75,8 @@ export const RUN_LOOKUP: Lookup = {
       )
       from (select) as one
       left join (
-        select id, ${STATUS_SQL} as status, expires_at is not null or is_canceled as has_ended, ${DIGEST} as digest,
+        select id, ${RUN_STATUS_SQL} as status,
+          expires_at is not null or is_canceled as has_ended, ${DIGEST} as digest,
           ${RUN_PROGRESS_SQL} as progress, job.progress is null as is_counted,
           result::text, ${RECEIPTS_SQL} as receipts,
           (checkpoint->>'cycle') || '.' || coalesce(checkpoint->>'outputEpoch', '0') as epoch

@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { toServerSentEvents } from './server-sent-events.ts'
+import { HoldfastError } from '../base/errors/error.ts'
 
 async function* generate<Event>(...events: readonly (Event | Promise<never>)[]) {
   for (const event of events) yield await event
@@ -36,4 +37,18 @@ test('an idle stream has a heartbeat', async (t) => {
   await new Promise(setImmediate)
   t.mock.timers.tick(15_000)
   assert.equal(Buffer.from((await reader.read()).value).toString(), ':\n\n')
+})
+
+test('a shutdown or an outage ends the response, so that the browser reconnects', async () => {
+  async function* failAfter(count: number, error: Error) {
+    for (let n = 0; n < count; n += 1) yield { type: 'progress', position: '0' }
+    throw error
+  }
+  for (const count of [0, 1]) {
+    const draining = new HoldfastError('HF_DRAINING', { detail: 'the client has been closed' })
+    const response = await toServerSentEvents(failAfter(count, draining))
+    assert.deepEqual([response.status, (await response.text()).slice(0, 7)], [200, 'retry: '])
+    const failing = toServerSentEvents(failAfter(count, new Error('A bug.')))
+    await assert.rejects(async () => (await failing).text(), /A bug/)
+  }
 })

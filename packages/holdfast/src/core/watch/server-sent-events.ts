@@ -8,13 +8,22 @@ import { Wakeup } from '../base/async/wakeup.ts'
 import { nodeRandom, nodeTimers } from '../base/world/node.ts'
 import { randomInteger } from '../base/world/random.ts'
 import type { Random, Timers } from '../base/world/world.ts'
+import { classifyError } from '../queue/classify-error.ts'
 
 /** A comment, which keeps proxies from closing an idle connection, and reveals a client that has vanished. */
 export const HEARTBEAT = ':\n\n'
 
 const HEARTBEAT_MS = 15_000
 
-const HEADERS = {
+const OUTAGE_RETRY_MS = 3_000
+
+interface SentEvent {
+  readonly type: string
+  readonly position: string
+}
+
+/** The headers of every response with server-sent events. */
+export const EVENT_STREAM_HEADERS: Readonly<Record<string, string>> = {
   'content-type': 'text/event-stream',
   // Compression and the buffers of nginx would hold the events back.
   'cache-control': 'no-store, no-transform',
@@ -30,29 +39,42 @@ const HEADERS = {
  * `Last-Event-ID` as its `after`, so that a browser that reconnects continues where it was. After `end`, such a request
  * gets 204, which stops the browser.
  *
- * @throws the error of the watch, if that fails before its first event. A later error cuts the connection.
+ * If the database is unavailable or the process is shutting down, the response just ends, and the browser reconnects.
+ *
+ * @throws any other error of the watch before its first event. A later one cuts the connection.
  * @example
  * honoApp.get('/answers/:id', (c) => {
  *   const after = c.req.header('last-event-id')
  *   return toServerSentEvents(workflows.watch(answer, c.req.param('id'), { after }))
  * })
  */
-export async function toServerSentEvents(
-  events: AsyncIterable<{ readonly type: string; readonly position: string }>,
-): Promise<Response> {
+export async function toServerSentEvents(events: AsyncIterable<SentEvent>): Promise<Response> {
   const iterator = events[Symbol.asyncIterator]()
-  const first = await iterator.next()
+  let first: IteratorResult<SentEvent>
+  try {
+    first = await iterator.next()
+  } catch (error) {
+    // After an error status, a browser would never reconnect.
+    if (!isTemporary(error)) throw error
+    return new Response(`${formatRetry(nodeRandom, OUTAGE_RETRY_MS)}\n`, {
+      headers: EVENT_STREAM_HEADERS,
+    })
+  }
   if (first.done === true) return new Response(null, { status: 204 })
   async function* format(): AsyncGenerator<string> {
-    for (let next = await iterator.next(); next.done !== true; next = await iterator.next())
-      yield formatEvent(next.value)
+    try {
+      for (let next = await iterator.next(); next.done !== true; next = await iterator.next())
+        yield formatEvent(next.value)
+    } catch (error) {
+      if (!isTemporary(error)) throw error
+    }
   }
+  const opening = formatRetry(nodeRandom) + formatEvent(first.value)
   const texts = withHeartbeats(format(), nodeTimers)
   const encoder = new TextEncoder()
   let isCanceled = false
   const body = new ReadableStream<Uint8Array>({
-    start: (controller) =>
-      controller.enqueue(encoder.encode(formatRetry(nodeRandom) + formatEvent(first.value))),
+    start: (controller) => controller.enqueue(encoder.encode(opening)),
     async pull(controller) {
       const { done, value } = await texts.next()
       if (isCanceled) return
@@ -65,12 +87,12 @@ export async function toServerSentEvents(
       iterator.return?.().catch(() => undefined)
     },
   })
-  return new Response(body, { headers: HEADERS })
+  return new Response(body, { headers: EVENT_STREAM_HEADERS })
 }
 
 /** Tells a client when to reconnect. The delays differ, because a shutdown ends all connections at once. */
-export function formatRetry(random: Random): string {
-  return `retry: ${100 + randomInteger(random, 900)}\n`
+export function formatRetry(random: Random, minMs = 100): string {
+  return `retry: ${minMs + randomInteger(random, 900)}\n`
 }
 
 /** Yields the texts, and a heartbeat whenever there has been none for 15 seconds. */
@@ -90,7 +112,11 @@ export async function* withHeartbeats(
   }
 }
 
-function formatEvent({ type, position, ...fields }: { type: string; position: string }): string {
+function isTemporary(error: unknown): boolean {
+  return classifyError(error, 'write') === 'waiting'
+}
+
+function formatEvent({ type, position, ...fields }: SentEvent): string {
   const data = JSON.stringify(fields, (_key, value: unknown) =>
     typeof value === 'bigint' ? String(value) : value,
   )

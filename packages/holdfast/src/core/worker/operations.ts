@@ -14,7 +14,7 @@ import {
 } from '../jobs/overview/subscriptions.ts'
 import { SCHEDULE_OPERATIONS, type ScheduleResults } from '../jobs/schedule-operations.ts'
 import { WORKFLOW_OPERATIONS, type WorkflowResults } from '../workflows/admin-operations.ts'
-import { type AuditEntry, readAudit } from '../db/audit.ts'
+import { AUDIT_ENTRIES_MAX, type AuditEntry, readAudit } from '../db/audit.ts'
 import { read } from '../operate/operation.ts'
 import type { TableSet } from '../runtime/table-set.ts'
 import type { OperationGroup } from '../operate/registry.ts'
@@ -31,8 +31,12 @@ export type WorkResults = DeadLetterResults &
   SubscriptionResults &
   WorkflowResults & { 'audit.list': readonly AuditEntry[] }
 
-const LIST_AUDIT = read(['sinceMs'], async ({ databases, parameters }) =>
-  readAudit(databases, parameters.number('sinceMs', 0, 1e14) ?? 0),
+const LIST_AUDIT = read(['sinceMs', 'after', 'text', 'limit'], async ({ databases, parameters }) =>
+  readAudit(databases, parameters.number('sinceMs', 0, 1e14) ?? 0, {
+    after: parameters.optionalText('after'),
+    text: parameters.optionalText('text'),
+    limit: Math.floor(parameters.number('limit', 1, AUDIT_ENTRIES_MAX) ?? AUDIT_ENTRIES_MAX),
+  }),
 )
 
 function tablesOf(set: TableSet): NonNullable<OperationGroup['tables']> {

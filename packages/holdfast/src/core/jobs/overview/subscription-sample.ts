@@ -14,6 +14,7 @@ import { WORK_STATES } from '../../queue/measure.ts'
 import { ORPHAN_CUTOFF_SQL, selectStoredNames } from '../../queue/orphans.ts'
 import { PARTITIONS } from '../../transaction/outbox/partition.ts'
 import { type BoundedCount, selectRows } from './bounded-reads.ts'
+import { BADGE_COUNT_MAX } from './error-count.ts'
 
 /** What is counted. An event can count in several states, such as `due` and `retrying`. */
 export type EventState = keyof typeof STATES
@@ -159,15 +160,19 @@ export function countEvents(database: Database): Promise<EventCount[]> {
   return selectRows(database, () => COUNTS)
 }
 
+const SELECT_FAILING = `
+  select *
+  from (${selectWaiting(WORK_STATES.filter((status) => status !== 'blocked'))}) as waiting
+  where (${HAS_ENDED} or ${IS_RETRYING})
+    and subscription is not null`
+
 const ERRORS = `
   with item as materialized (
     -- The dead letters, and the events that are being retried. A crash sets no time of a setback.
     select subscription, event_id, seq, tenant, error, error_code, is_cut, ${PATTERN_SQL} as pattern,
       case when ${HAS_ENDED} then 'failed' else 'retrying' end as state,
       coalesce(retrying_since, enqueued_at) as first_at, coalesce(setback_at, enqueued_at) as error_at
-    from (${selectWaiting(WORK_STATES.filter((status) => status !== 'blocked'))}) as waiting
-    where (${HAS_ENDED} or ${IS_RETRYING})
-      and subscription is not null
+    from (${SELECT_FAILING}) as failing
   )
   select *
   from (
@@ -195,4 +200,10 @@ const ERRORS = `
 /** Groups the failing events of each subscription by their errors. @throws HF_DB_* (effect none) */
 export function groupEventErrors(database: Database): Promise<EventErrors[]> {
   return selectRows(database, () => ERRORS)
+}
+
+/** Counts the dead letters and the retried events, up to 100. @throws HF_DB_* (effect none) */
+export async function countFailingEvents(database: Database): Promise<number> {
+  const text = `select from (${SELECT_FAILING}) as item limit ${BADGE_COUNT_MAX}`
+  return (await selectRows(database, () => text)).length
 }

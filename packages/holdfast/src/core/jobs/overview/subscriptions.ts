@@ -15,7 +15,12 @@ import { listPausedTargets } from '../../operate/overrides/operations.ts'
 import { addCounts } from './bounded-reads.ts'
 import { type ErrorGroup, mergeErrorGroups } from './error-groups.ts'
 import { mergeProblems, type QueueOverview } from './operations.ts'
-import { countEvents, type EventState, groupEventErrors } from './subscription-sample.ts'
+import {
+  countEvents,
+  countFailingEvents,
+  type EventState,
+  groupEventErrors,
+} from './subscription-sample.ts'
 
 /** The result of each operation. A dead letter counts as `failed`. */
 export interface SubscriptionResults {
@@ -23,12 +28,17 @@ export interface SubscriptionResults {
   'subscriptions.overview': readonly QueueOverview[]
   /** Largest first. The ID of a group is that of its oldest event. */
   'subscriptions.errorGroups': readonly ErrorGroup[]
+  /** The events in those groups, up to 100 on each shard. */
+  'subscriptions.errorCount': number
 }
 
 /** The operations by name. */
 export const SUBSCRIPTION_OPERATIONS: AdminOperations<SubscriptionResults> = {
   'subscriptions.overview': read(['queue'], readOverview),
   'subscriptions.errorGroups': read(['queue'], readErrorGroups),
+  'subscriptions.errorCount': read([], async (call) =>
+    (await onEachDatabase(call, countFailingEvents)).reduce((sum, each) => sum + each, 0),
+  ),
 }
 
 /** True for the name of a subscription, and false for that of a job, a workflow or a schedule. */

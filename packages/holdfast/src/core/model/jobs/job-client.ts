@@ -14,6 +14,7 @@ import type {
   WorkCount,
   WorkFilter,
   WorkOverride,
+  WorkOverview,
   WorkPage,
 } from './work-filter.ts'
 import type { WatchEvent, WatchOptions } from '../watch.ts'
@@ -38,6 +39,7 @@ export const JOB_STATUSES = [
   'scheduled',
   'ready',
   'running',
+  'retrying',
   'blocked',
   'parked',
   'completed',
@@ -46,8 +48,9 @@ export const JOB_STATUSES = [
 ] as const
 
 /**
- * - `scheduled`: it waits for its delay or its next attempt.
+ * - `scheduled`: it waits for its delay, or for the time that it has passed to `retryAfter`.
  * - `ready`: it waits for a worker or a limit.
+ * - `retrying`: an attempt has failed, and it waits for the next one.
  * - `blocked`: it waits for an earlier job with its `uniqueKey`.
  * - `parked`: its stored values cannot be read, its `onFailed` throws, or it keeps crashing its process.
  * - `completed`, `failed` and `canceled` are final, unless a failed job is retried.
@@ -84,7 +87,7 @@ export interface JobSnapshot<Result, Input = unknown> {
   /** The start of the latest attempt. */
   readonly startedAt: Date | undefined
   readonly endedAt: Date | undefined
-  /** When a job that is `scheduled` or `ready` is due. */
+  /** When a job that is `scheduled`, `ready` or `retrying` is due. */
   readonly dueAt: Date | undefined
   /** The `failures`, and the attempt that is running or has completed the job. */
   readonly attempts: number
@@ -240,6 +243,13 @@ export interface JobClient extends JobWriter, JobWaiter {
     options?: WatchOptions,
   ): AsyncIterable<WatchEvent<JobStatus, Result, never>>
   /**
+   * Returns what the console shows about a job: its counts, its pause and limits, and its live workers.
+   *
+   * @example
+   * const { counts, isPaused, workers } = await connect().jobs.overview(remind)
+   */
+  overview(job: JobReference, options?: TenantOption): Promise<WorkOverview<JobStatus>>
+  /**
    * Pauses, resumes or limits a job, without an expiry. `{ pause: false }` keeps the limits, and `null` clears both the pause
    * and the limits. Workers obey within about 3 seconds, and running jobs continue. Each tenant can have its own pause
    * and limits as well, which code that runs for the tenant sets.
@@ -298,7 +308,7 @@ export interface JobWriter extends JobReader {
    * has. Unless they are named by ID, it also skips jobs that have never started.
    */
   readonly retry: JobChange<RepairOptions>
-  /** Ends the delay or the backoff of `scheduled` jobs. They keep their count of failures. */
+  /** Ends the delay or the backoff of jobs. They keep their count of failures. */
   readonly runNow: JobChange
   /**
    * Removes the input, result, checkpoint, progress, key and error texts of finished jobs, which then cannot be retried.

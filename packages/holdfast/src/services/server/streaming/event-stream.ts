@@ -15,6 +15,7 @@ import type { Reply } from '../../../core/http/problem-details.ts'
 import { rejectCredential } from '../auth-stages.ts'
 import { operationOf, type RequestContext, type ServerContext } from '../types.ts'
 import { BodyStream } from './body-stream.ts'
+import { EVENT_STREAM_HEADERS } from '../../../core/watch/server-sent-events.ts'
 
 const AGE_MS_MAX = 300_000
 
@@ -23,13 +24,6 @@ const UNKNOWN_EXPIRY_MS = 60_000
 
 /** Spreads the reconnects of clients that have connected together. */
 const JITTER_RATIO = 0.2
-
-/** `no-transform` and the last header keep compression middleware and nginx from buffering. */
-const HEADERS = {
-  'content-type': 'text/event-stream',
-  'cache-control': 'no-store, no-transform',
-  'x-accel-buffering': 'no',
-}
 
 /** Adds the events that the handler has selected to a reply that has its headers and cookies. */
 export async function sendEventStream(
@@ -93,7 +87,11 @@ export async function sendCommandEvents(
 }
 
 function withoutEvents(reply: Reply): Reply {
-  return { ...reply, headers: { ...reply.headers, ...HEADERS }, body: new Uint8Array() }
+  return {
+    ...reply,
+    headers: { ...reply.headers, ...EVENT_STREAM_HEADERS },
+    body: new Uint8Array(),
+  }
 }
 
 function lifetimeMs({ serviceContext }: ServerContext, { credentials }: RequestContext): number {
