@@ -16,7 +16,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Build: inFolder(
     'build',
-    'idempotent-routes services http-api raw-routes files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules manage-work leaders dependencies external-services customer-urls other-languages serialization',
+    'idempotent-routes services http-api raw-routes files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules manage-work watch leaders dependencies external-services customer-urls other-languages serialization',
   ),
   Test: inFolder(
     'test',

@@ -46,7 +46,7 @@ export const agent = workflow({
         return 'Refunded.'
       },
     })
-    const answer = streamText({
+    const reply = streamText({
       model: wrapLanguageModel({ model, middleware: { wrapStream } }),
       prompt,
       tools: { refund },
@@ -54,7 +54,7 @@ export const agent = workflow({
       maxRetries: 0, // The step retries.
     })
     // The SDK reports errors in its stream. Throwing that of a step fails the run.
-    for await (const part of answer.stream) if (part.type === 'error') throw part.error
-    return answer.text
+    for await (const part of reply.stream) if (part.type === 'error') throw part.error
+    return reply.text
   },
 })

@@ -1,4 +1,4 @@
-/** The routes that start the agent, stream its answer and pass on a decision. They can run in any process. */
+/** The routes that start the agent, stream its reply and pass on a decision. They can run in any process. */
 import { type Holdfast, toServerSentEvents } from 'holdfast'
 import { type Context, Hono } from 'hono'
 import { agent } from './agent.ts'

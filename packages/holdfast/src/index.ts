@@ -42,13 +42,13 @@ export type {
   EnqueueOptions,
   JobClient,
   JobFilter,
-  JobProgress,
   JobReader,
   JobSnapshot,
   JobStatus,
   JobWriter,
   ScheduleSnapshot,
 } from './core/model/jobs/job-client.ts'
+export type { JobProgress } from './core/model/jobs/work-filter.ts'
 export type { JobContext } from './core/model/jobs/job-context.ts'
 export { job, type Job, type JobOptions } from './core/model/jobs/job.ts'
 export type { ChangeReport, Risk, WorkCount, WorkPage } from './core/model/jobs/work-filter.ts'

@@ -1,5 +1,5 @@
 /**
- * Streams the answer of the agent recipe to Chromium, and kills its worker.
+ * Streams the reply of the agent recipe to Chromium, and kills its worker.
  */
 
 import assert from 'node:assert/strict'
@@ -13,18 +13,18 @@ import { launchBrowser } from '../../support/browser.ts'
 import { NODE_FLAGS } from '../../support/node-options.ts'
 import { recipe } from '../../support/recipes.ts'
 
-const PAGE = `<p id="answer"></p><script type="module">
+const PAGE = `<p id="reply"></p><script type="module">
 await fetch('/chats/c1', { method: 'PUT', body: 'Hello?' })
 ${recipe('build/watch.md', 'new EventSource')}
 events.addEventListener('end', () => document.title = 'ended')
 </script>`
 
-test('after a killed worker and a reload, the page shows one complete answer', async () => {
+test('after a killed worker and a reload, the page shows one complete reply', async () => {
   await using app = await openApplication()
   await using stack = new AsyncDisposableStack()
-  const startWorker = (answer: string) => {
+  const startWorker = (reply: string) => {
     const options = { execArgv: [...NODE_FLAGS], env: { ...process.env, DATABASE_URL: app.url } }
-    const child = fork(new URL('./agent-worker.ts', import.meta.url), [answer], options)
+    const child = fork(new URL('./agent-worker.ts', import.meta.url), [reply], options)
     stack.defer(() => void child.kill('SIGKILL'))
     return child
   }
@@ -37,22 +37,22 @@ test('after a killed worker and a reload, the page shows one complete answer', a
   const see = (text: string, pages = [reloaded, kept]) =>
     Promise.all(pages.map((page) => page.getByText(text, { exact: true }).waitFor()))
 
-  const first = startWorker('The first answer | never arrives.')
+  const first = startWorker('The first reply | never arrives.')
   for (const page of [reloaded, kept])
     await page.goto(`http://127.0.0.1:${Reflect.get(Object(server.address()), 'port')}/`)
-  await see('The first answer')
+  await see('The first reply')
   first.kill('SIGKILL')
   await once(first, 'exit')
   await reloaded.reload()
-  await see('The first answer')
+  await see('The first reply')
 
   await app.rows(`update hf.job set wake_at = now() where status = 'running'`)
-  const second = startWorker('A second answer | is complete.')
-  await see('A second answer')
+  const second = startWorker('A second reply | is complete.')
+  await see('A second reply')
   await reloaded.reload()
   second.send('continue')
   for (const page of [reloaded, kept]) {
     await page.waitForFunction(`document.title === 'ended'`)
-    assert.equal(await page.textContent('p'), 'A second answer is complete. ')
+    assert.equal(await page.textContent('p'), 'A second reply is complete. ')
   }
 })

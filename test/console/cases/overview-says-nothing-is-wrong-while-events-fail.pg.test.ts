@@ -45,6 +45,7 @@ test('each subscription has its row, its problems and its groups of errors, unti
     { name: 'mailer<payments.settled', backlog: { count: 2 }, scheduled: { count: 0 } },
     { name: 'tax<payments.settled', backlog: { count: 0 }, scheduled: { count: 0 } },
   ])
+  assert.equal((await callConsole(rig.url, 'GET /api/errors/count')).count, 4)
   const name = 'tax<payments.settled'
   const { groups: ofTax } = await callConsole(rig.url, 'GET /api/errors', { name })
   assert.partialDeepStrictEqual(ofTax, [{ name, failed: 2, retrying: 0 }])

@@ -14,7 +14,7 @@ type Rig = Awaited<ReturnType<typeof openWatchRig>>
 
 const SECOND = 1_000
 
-const common = { name: 'answer', input: z.string(), id: (id: string) => id, output: z.string() }
+const common = { name: 'chat', input: z.string(), id: (id: string) => id, output: z.string() }
 
 /** Writes `ab`, then `xy` in an attempt that fails, and then `cd`. */
 const declareRetried = ({ time }: Rig) =>
@@ -37,10 +37,10 @@ const sleeper = workflow({ ...common, run: (w) => w.sleep('idle', '1d') })
 
 test('a retried step resets the output, and a watch resumes from every position', async () => {
   await using rig = await openWatchRig()
-  const answer = declareRetried(rig)
-  await rig.addWorker({ workflows: [answer] })
-  await rig.workflows.start(answer, 'a')
-  const live = collect(rig.client.workflows.watch(answer, 'a'))
+  const chat = declareRetried(rig)
+  await rig.addWorker({ workflows: [chat] })
+  await rig.workflows.start(chat, 'a')
+  const live = collect(rig.client.workflows.watch(chat, 'a'))
   await rig.time.advanceUntil(() => live.text() === 'abxy')
   await rig.time.advanceThrough(live.ended)
 
@@ -52,14 +52,14 @@ test('a retried step resets the output, and a watch resumes from every position'
     position: 'end',
   })
   for (const [index, { position: after }] of live.events.entries()) {
-    const rest = collect(rig.client.workflows.watch(answer, 'a', { after }))
+    const rest = collect(rig.client.workflows.watch(chat, 'a', { after }))
     await rig.time.advanceThrough(rest.ended)
     const all = [...live.events.slice(0, index + 1), ...rest.events]
     assert.equal(textOf(all), 'abcd', `after ${after}`)
     assert.equal(all.filter(({ type }) => type === 'end').length, 1)
   }
   for (const after of ['1.2.3.4', "'", '99999999999999999999.1.1.1']) {
-    const rest = collect(rig.client.workflows.watch(answer, 'a', { after }))
+    const rest = collect(rig.client.workflows.watch(chat, 'a', { after }))
     await rig.time.advanceThrough(rest.ended)
     assert.deepEqual([rest.events[0]?.type, rest.text()], ['reset', 'abcd'])
   }
@@ -102,22 +102,22 @@ test('the work of another tenant, and work that is deleted, is not found', async
     collect(rig.client.jobs.watch(mail, id, { tenant })),
     collect(rig.client.workflows.watch(sleeper, 'a', { tenant })),
   ]
-  const [strangers, owners] = [watchBoth('evil'), watchBoth('acme')]
+  const [others, owners] = [watchBoth('evil'), watchBoth('acme')]
   await rig.time.advanceUntil(() => owners.every(({ events }) => events.length === 1))
   await rig.db.query('delete from hf.job')
   await rig.time.advanceThrough(Promise.all(owners.map(({ ended }) => ended)))
 
   const notFound = { type: 'end', status: 'not-found', result: undefined, position: 'end' }
-  for (const { events } of strangers) assert.deepEqual(events, [notFound])
+  for (const { events } of others) assert.deepEqual(events, [notFound])
   for (const { events } of owners) assert.deepEqual(events.slice(1), [notFound])
 })
 
 test('a watch outlasts an outage of the database', async () => {
   await using rig = await openWatchRig()
-  const answer = declareRetried(rig)
-  await rig.addWorker({ workflows: [answer] })
-  await rig.workflows.start(answer, 'a')
-  const live = collect(rig.client.workflows.watch(answer, 'a'))
+  const chat = declareRetried(rig)
+  await rig.addWorker({ workflows: [chat] })
+  await rig.workflows.start(chat, 'a')
+  const live = collect(rig.client.workflows.watch(chat, 'a'))
   await rig.time.advanceUntil(() => live.text() === 'abx')
   rig.process.outage = new HoldfastError('HF_DB_UNREACHABLE', { detail: 'it is restarting' })
   await rig.time.advance(SECOND, 20)
@@ -155,17 +155,17 @@ test('many idle watchers cause as many statements as 50, and none once they have
 
 test('watch-reads-one-page-ahead: a response reads only as fast as its client, until that leaves', async () => {
   await using rig = await openWatchRig()
-  const answer = workflow({
+  const chat = workflow({
     ...common,
     async run(w) {
       await w.step('model', ({ write }) => range(100).forEach(() => write('x'.repeat(10_000))))
       await w.sleep('idle', '1d')
     },
   })
-  await rig.addWorker({ workflows: [answer] })
-  await rig.workflows.start(answer, 'a')
+  await rig.addWorker({ workflows: [chat] })
+  await rig.workflows.start(chat, 'a')
   await rig.time.advance(SECOND, 2)
-  const open = () => toServerSentEvents(rig.client.workflows.watch(answer, 'a'))
+  const open = () => toServerSentEvents(rig.client.workflows.watch(chat, 'a'))
   const { body } = await rig.time.advanceThrough(open())
   const countStatements = async (): Promise<number> => {
     rig.traffic.statements = 0

@@ -126,16 +126,16 @@ test('the runs that come from the line of a quota share the slots of their workf
 
 test('each retry and each compensation counts, and two quotas do not block each other', async () => {
   await using rig = await openQuotaRig()
+  const work = ({ attempt }: { readonly attempt: number }): void => {
+    rig.call(`a${attempt}`)
+    if (attempt === 1) throw new Error('The provider is down.')
+  }
   const other = quota({ name: 'other', max: 1, per: '10s' })
   const ask = workflow({
     name: 'ask',
     ...byId,
     async run(w, id) {
       if (id !== 'a') return w.step('other', () => rig.call(`other ${id}`), { rate: other })
-      const work = ({ attempt }: { readonly attempt: number }): void => {
-        rig.call(`a${attempt}`)
-        if (attempt === 1) throw new Error('The provider is down.')
-      }
       await w.step('call', work, { rate: onePerMinute, compensate: () => rig.call('a undo') })
       return w.abort('unwanted')
     },
@@ -256,4 +256,27 @@ test('a step refuses a rate that is not a quota', async () => {
 
   const { rows } = await rig.db.query('select error from hf.job')
   assert.match(String(rows[0]?.['error']), /must be a result of `quota/)
+})
+
+test('an erased run leaves its key neither in a line nor among the starts, which still count', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 1, maxPerKey: 1, per: '1h' })
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    key: (id) => `${id}@example.com`,
+    run: (w, id) => w.step('call', () => rig.call(id), { rate }),
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a b')
+  await rig.workflows.cancel(ask, 'b')
+  await rig.time.notify()
+  assert.equal((await rig.workflows.erase(ask, { id: ['a', 'b'] })).changed, 2)
+
+  const { rows } = await rig.db.query(
+    'select job_turn::text as row from hf.job_turn union all select job_start::text from hf.job_start',
+  )
+  assert.doesNotMatch(JSON.stringify(rows), /example/)
+  await startAll(rig, ask, 'c')
+  assert.deepEqual(rig.labels(), ['a'])
 })

@@ -10,7 +10,6 @@ import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
 import { getCallSites } from 'node:util'
 import { currentContext, devHooks, reportUnreplayable, runInContext } from 'holdfast/internal'
-import { warn } from '../sim/node/warn.ts'
 import { findChangedVariable } from './outer-variables.ts'
 
 type Trap = readonly [owner: object, key: string, handler: ProxyHandler<() => unknown>]
@@ -78,7 +77,7 @@ function onUse(source: string): void {
   const message =
     `The package '${dependency}' uses ${source} in a workflow's function, outside a step. A replay gets another ` +
     'value, so if that value reaches a step or decides which steps run, call the package inside a step.'
-  callOutsideWorkflow(warn, undefined, [message])
+  callOutsideWorkflow(() => process.emitWarning(message), undefined, [])
 }
 
 /** Returns the name of the package whose code has called a trap, or `undefined` for the application's own code. */

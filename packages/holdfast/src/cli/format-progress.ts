@@ -1,7 +1,7 @@
 /**
  * Formats the progress of a job or a run.
  */
-import type { JobProgress } from '../core/model/jobs/job-client.ts'
+import type { JobProgress } from '../core/model/jobs/work-filter.ts'
 
 /** Returns text such as `3/10  Encoding`, which the caller must escape. */
 export function formatProgress({ done, total, message }: JobProgress): string {

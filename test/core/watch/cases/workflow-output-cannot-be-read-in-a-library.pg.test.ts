@@ -9,8 +9,8 @@ import { z } from 'zod'
 import { openApplication } from '../../client/rig.ts'
 import { collect } from '../rig.ts'
 
-const answer = workflow({
-  name: 'answer',
+const chat = workflow({
+  name: 'chat',
   input: z.string(),
   id: (id) => id,
   events: { never: z.null() },
@@ -23,12 +23,12 @@ const answer = workflow({
 
 test('a worker and a process without one read the output, until they are closed', async () => {
   await using app = await openApplication()
-  const worker = await app.startWorker({ workflows: [answer] })
+  const worker = await app.startWorker({ workflows: [chat] })
   const client = app.connect()
-  for (const id of ['a', 'endless']) await client.workflows.start(answer, id)
+  for (const id of ['a', 'endless']) await client.workflows.start(chat, id)
 
   for (const { workflows } of [client, worker]) {
-    const { ended, text } = collect(workflows.watch(answer, 'a'))
+    const { ended, text } = collect(workflows.watch(chat, 'a'))
     await ended
     assert.equal(text(), 'alphabetagamma')
   }
@@ -38,7 +38,7 @@ test('a worker and a process without one read the output, until they are closed'
   ] as const)
     await assert.rejects(
       async () => {
-        for await (const _ of workflows.watch(answer, 'endless')) await close()
+        for await (const _ of workflows.watch(chat, 'endless')) await close()
       },
       { code: 'HF_DRAINING' },
     )

@@ -101,7 +101,8 @@ class Watches {
       if (state !== sent) yield { type: 'progress', status, progress, position: START_POSITION }
       sent = state
       if (endedAt === undefined) continue
-      return yield { type: 'end', status, result: snapshot.result, position: END_POSITION }
+      yield { type: 'end', status, result: snapshot.result, position: END_POSITION }
+      return
     }
     yield NOT_FOUND
   }

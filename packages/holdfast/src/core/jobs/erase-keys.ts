@@ -1,6 +1,6 @@
 /**
  * Removes the keys of erased jobs and runs from the queue's other tables. A rate from `setRate` stays, because it is
- * the application's configuration.
+ * the application's configuration. So do the starts under a quota, which have only a hash of the key.
  */
 import { isHeldSql } from '../db/bucket-fence.ts'
 import { SCOPE_SQL } from '../queue/limits.ts'
@@ -22,15 +22,27 @@ const IS_UNUSED = 'scope = any(array(select scope from unused))'
  * `source` follows `from`, and has the `name`, `account`, `tenant` and `key` from before the erasure.
  */
 export const eraseKeysSql = (source: string): string => `
-  with traced as materialized (
+  with recursive erased as materialized (
+    select name, account, tenant, key, ${SCOPE_SQL} as scope from ${source}
+  ),
+  known_line(name, line) as (
+    -- The line of each name, and those in which its runs wait for quotas. Each step is one index lookup.
+    select distinct name, name collate "C"
+    from erased
+    union all
+    select name, (select min(line) from hf.job_turn where line > previous.line and line < name || '!')
+    from known_line as previous
+    where line is not null
+  ),
+  traced as materialized (
     -- The keys that one of the tables has. Without any, no backlog is read.
     select *
-    from (select name, account, tenant, key, ${SCOPE_SQL} as scope from ${source}) as erased
+    from erased join known_line using (name)
     where key <> ''
       and (
         exists (select from hf.job_start where scope = erased.scope)
         or exists (select from hf.job_breaker where scope = erased.scope)
-        or exists (select from hf.job_turn where (line, account, key) = (erased.name, erased.account, erased.key))
+        or exists (select from hf.job_turn where (line, account, key) = (known_line.line, erased.account, erased.key))
       )
   ),
   unused as materialized (
@@ -48,4 +60,4 @@ export const eraseKeysSql = (source: string): string => `
   starts as (${deleteSql('hf.job_start', `${IS_UNUSED} and ${isHeldSql()}`)}),
   breakers as (${deleteSql('hf.job_breaker', IS_UNUSED)})
   -- Work that commits later has its own turns (ready-items-are-reachable in claim.sql).
-  ${deleteSql('hf.job_turn', '(line, account, tenant, key) in (select name, account, tenant, key from unused)')}`
+  ${deleteSql('hf.job_turn', '(line, account, tenant, key) in (select line, account, tenant, key from unused)')}`

@@ -8,7 +8,7 @@ import { HoldfastError } from '../base/errors/error.ts'
 import { StoredValues, toStorableLines } from '../runtime/background/stored-values.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import type { Job } from '../model/jobs/job.ts'
-import type { JobProgress } from '../model/jobs/job-client.ts'
+import type { JobProgress } from '../model/jobs/work-filter.ts'
 
 /** The checks for the values of jobs, which throw HF_JOB_INVALID. */
 export const jobValues: StoredValues = new StoredValues('HF_JOB_INVALID', 1024 * 1024)

@@ -17,7 +17,7 @@ import { findNameProblem, type Quota, type RateOptions, resolveRate } from './wo
  * @example
  * const model = quota({ name: 'model', max: 500, maxPerKey: 20, per: '1m' })
  * const summarize = job({ name: 'summarize', rate: model, run: summarizeText })
- * await w.step('answer', askModel, { rate: model })
+ * await w.step('ask', askModel, { rate: model })
  */
 export function quota(options: RateOptions & { readonly name: string }): Quota {
   const { name, ...rate } = options

@@ -2,8 +2,7 @@
  * The events with which `jobs.watch` and `workflows.watch` report the course of one job or run.
  */
 
-import type { JobProgress } from './jobs/job-client.ts'
-import type { TenantOption } from './jobs/work-filter.ts'
+import type { JobProgress, TenantOption } from './jobs/work-filter.ts'
 
 /** The options of `watch`. */
 export interface WatchOptions extends TenantOption {

@@ -12,7 +12,7 @@
 
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { RECEIPTS_SQL } from '../jobs/receipts.ts'
-import type { JobProgress } from '../model/jobs/job-client.ts'
+import type { JobProgress } from '../model/jobs/work-filter.ts'
 import type { Schema } from '../model/schema.ts'
 import { END_POSITION, START_POSITION, type WatchEvent } from '../model/watch.ts'
 import type { WorkflowStatus } from '../model/workflows/workflow-client.ts'

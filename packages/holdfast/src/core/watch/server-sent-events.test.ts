@@ -11,6 +11,11 @@ async function* generate<Event>(...events: readonly (Event | Promise<never>)[]) 
   for (const event of events) yield await event
 }
 
+async function* failAfter(count: number, error: Error) {
+  for (let n = 0; n < count; n += 1) yield { type: 'progress', position: '0' }
+  throw error
+}
+
 test('each event has its type as the name, and its position as the ID', async () => {
   const response = await toServerSentEvents(
     generate(
@@ -40,10 +45,6 @@ test('an idle stream has a heartbeat', async (t) => {
 })
 
 test('a shutdown or an outage ends the response, so that the browser reconnects', async () => {
-  async function* failAfter(count: number, error: Error) {
-    for (let n = 0; n < count; n += 1) yield { type: 'progress', position: '0' }
-    throw error
-  }
   for (const count of [0, 1]) {
     const draining = new HoldfastError('HF_DRAINING', { detail: 'the client has been closed' })
     const response = await toServerSentEvents(failAfter(count, draining))

@@ -43,9 +43,9 @@ export const EVENT_STREAM_HEADERS: Readonly<Record<string, string>> = {
  *
  * @throws any other error of the watch before its first event. A later one cuts the connection.
  * @example
- * honoApp.get('/answers/:id', (c) => {
+ * honoApp.get('/chats/:id', (c) => {
  *   const after = c.req.header('last-event-id')
- *   return toServerSentEvents(workflows.watch(answer, c.req.param('id'), { after }))
+ *   return toServerSentEvents(workflows.watch(chat, c.req.param('id'), { after }))
  * })
  */
 export async function toServerSentEvents(events: AsyncIterable<SentEvent>): Promise<Response> {
@@ -83,7 +83,7 @@ export async function toServerSentEvents(events: AsyncIterable<SentEvent>): Prom
     },
     cancel() {
       isCanceled = true
-      // The application's own generator can take until its next event to return, and nobody waits for that.
+      // The application's own generator can take until its next event to return, and nothing waits for that.
       iterator.return?.().catch(() => undefined)
     },
   })

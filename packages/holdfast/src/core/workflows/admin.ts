@@ -17,9 +17,8 @@ import {
   type WorkflowFailure,
   type WorkflowStatus,
 } from '../model/workflows/workflow-client.ts'
-import type { JobProgress } from '../model/jobs/job-client.ts'
+import type { JobProgress, WorkPage } from '../model/jobs/work-filter.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
-import type { WorkPage } from '../model/jobs/work-filter.ts'
 import { withoutMarks } from '../model/serialization/stored-json.ts'
 import {
   type Bind,

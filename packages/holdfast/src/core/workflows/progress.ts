@@ -5,7 +5,7 @@
  * plan, and is saved together with the outcome that has led to it. A replay can therefore skip the reports that it
  * repeats, and a transaction that is rolled back publishes none of those that follow it.
  */
-import type { JobProgress } from '../model/jobs/job-client.ts'
+import type { JobProgress } from '../model/jobs/work-filter.ts'
 import { encodeProgress } from '../jobs/values.ts'
 import { workflowValues } from './values.ts'
 

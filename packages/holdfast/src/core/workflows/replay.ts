@@ -21,7 +21,7 @@ import { describeError, toStoredKey, toStoredText } from '../runtime/background/
 import { deepFreeze } from '../model/freeze.ts'
 import type { EdgeOperation } from '../model/service-types.ts'
 import { jobOperation } from '../model/jobs/job.ts'
-import type { JobProgress } from '../model/jobs/job-client.ts'
+import type { JobProgress } from '../model/jobs/work-filter.ts'
 import type { Principal } from '../model/principal.ts'
 import { Refused } from '../model/refused.ts'
 import type { Work } from '../runtime/work.ts'

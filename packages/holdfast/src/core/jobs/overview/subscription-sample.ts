@@ -95,7 +95,7 @@ const scanOutbox = (condition: string, order: string): string => `(
 )`
 
 /** Selects the events before their first attempt. Delayed ones can fill the first scan, so there are two more. */
-const SELECT_UNSENT = `
+const SELECT_IN_OUTBOX = `
   select ${nameSql('stored.name', 'event')} as subscription, due_since, is_cut
   from (${selectStoredNames('outbox', 'edge')}) as stored,
     generate_series(0, ${PARTITIONS - 1}) as part,
@@ -135,7 +135,7 @@ const COUNTS = `
     from (${selectWaiting(WORK_STATES)}) as waiting
     union all
     select subscription, is_cut, null, null, null, due_since, false, false, false
-    from (${SELECT_UNSENT}) as unsent
+    from (${SELECT_IN_OUTBOX}) as in_outbox
   )
   select subscription as name, state, count(*)::int as count, bool_or(is_cut) as "isCapped",
     ${epochMs('now()')} - ${epochMs('min(due_since)')} as "ageMs",

@@ -6,8 +6,9 @@ import type { KeyRate } from '../work-queue.ts'
 import type { TimingOptions } from '../schedules/timing.ts'
 import type {
   ChangeReport,
-  OverrideOptions,
+  JobProgress,
   ListOptions,
+  OverrideOptions,
   RepairOptions,
   TenantOption,
   WaitOptions,
@@ -56,14 +57,6 @@ export const JOB_STATUSES = [
  * - `completed`, `failed` and `canceled` are final, unless a failed job is retried.
  */
 export type JobStatus = (typeof JOB_STATUSES)[number]
-
-/** How far a job or a run has come, in units of its own choice. */
-export interface JobProgress {
-  readonly done: number
-  readonly total?: number | undefined
-  /** At most 500 characters. */
-  readonly message?: string | undefined
-}
 
 /** A job at one moment. */
 export interface JobSnapshot<Result, Input = unknown> {

@@ -6,7 +6,7 @@ import type { Duration } from '../../base/time/duration.ts'
 import type { EventGroup } from '../event.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
 import type { PrincipalContext } from '../principal.ts'
-import type { JobProgress } from './job-client.ts'
+import type { JobProgress } from './work-filter.ts'
 
 /** What the function of a job can return. Without a `result` schema, any other value is discarded. */
 export type JobReturn<Result> =

@@ -12,6 +12,14 @@ export type PartOf<Value> = Value extends Date
       ? { readonly [Field in keyof Value]?: PartOf<Value[Field]> }
       : Value
 
+/** How far a job or a run has come, in units of its own choice. */
+export interface JobProgress {
+  readonly done: number
+  readonly total?: number | undefined
+  /** At most 500 characters. */
+  readonly message?: string | undefined
+}
+
 /** Says whose work a call is about. */
 export interface TenantOption {
   /**

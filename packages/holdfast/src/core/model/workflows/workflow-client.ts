@@ -2,15 +2,10 @@
  * The `workflows` object of a handler's context, which starts, reads, awaits and cancels runs.
  */
 import type {
-  JobProgress,
-  JobReader,
-  JobScheduleOptions,
-  StartOptions,
-} from '../jobs/job-client.ts'
-import type {
   ChangeReport,
-  OverrideOptions,
+  JobProgress,
   ListOptions,
+  OverrideOptions,
   RepairOptions,
   TenantOption,
   WaitOptions,
@@ -20,6 +15,7 @@ import type {
   WorkOverview,
   WorkPage,
 } from '../jobs/work-filter.ts'
+import type { JobReader, JobScheduleOptions, StartOptions } from '../jobs/job-client.ts'
 import type { WatchEvent, WatchOptions } from '../watch.ts'
 
 /** Identifies a declared workflow, and carries the types of its input, result, events and output. */
@@ -208,7 +204,7 @@ export interface WorkflowClient extends WorkflowWriter, WorkflowWaiter {
    *
    * @throws the errors of `get`, and HF_DRAINING after the client has been closed (effect none)
    * @example
-   * for await (const event of workflows.watch(answer, id)) {
+   * for await (const event of workflows.watch(chat, id)) {
    *   if (event.type === 'reset') text = ''
    *   if (event.type === 'output') text += event.value
    * }
