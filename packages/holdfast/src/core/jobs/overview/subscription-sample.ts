@@ -17,7 +17,14 @@ import { type BoundedCount, selectRows } from './bounded-reads.ts'
 import { BADGE_COUNT_MAX } from './error-count.ts'
 
 /** What is counted. An event can count in several states, such as `due` and `retrying`. */
-export type EventState = keyof typeof STATES
+export type EventState =
+  | 'failed'
+  | 'retrying'
+  | 'stuck'
+  | 'orphaned'
+  | 'due'
+  | 'running'
+  | 'scheduled'
 
 /** The events of one subscription in one state. An active subscription also has a row without a state. */
 export interface EventCount extends BoundedCount {
@@ -109,7 +116,7 @@ const SELECT_IN_OUTBOX = `
     ) as item`
 
 /** The condition of each state, on the relation `item` of `COUNTS`. */
-const STATES = {
+const STATES: Readonly<Record<EventState, string>> = {
   failed: 'is_dead',
   retrying: 'is_retrying',
   stuck: `is_retrying and retried_for >= ${STUCK_AFTER_SQL}`,
@@ -117,7 +124,7 @@ const STATES = {
   due: 'due_since <= now()',
   running: 'is_running and due_since > now()',
   scheduled: 'not is_dead and not is_running and (due_since is null or due_since > now())',
-} as const
+}
 
 const COUNTS = `
   with declared as materialized (
