@@ -52,8 +52,8 @@ export const agent = workflow({
       tools: { refund },
       stopWhen: isStepCount(50),
       maxRetries: 0, // The step retries.
+      onError() {}, // The loop below throws the error, which fails the run.
     })
-    // The SDK reports errors in its stream. Throwing that of a step fails the run.
     for await (const part of reply.stream) if (part.type === 'error') throw part.error
     return reply.text
   },

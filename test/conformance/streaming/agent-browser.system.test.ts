@@ -13,11 +13,8 @@ import { launchBrowser } from '../../support/browser.ts'
 import { NODE_FLAGS } from '../../support/node-options.ts'
 import { recipe } from '../../support/recipes.ts'
 
-const PAGE = `<p id="reply"></p><script type="module">
-await fetch('/chats/c1', { method: 'PUT', body: 'Hello?' })
-${recipe('build/watch.md', 'new EventSource')}
-events.addEventListener('end', () => document.title = 'ended')
-</script>`
+const PAGE = `${recipe('build/watch.md', 'new EventSource')}
+<script>events.addEventListener('end', () => document.title = 'ended')</script>`
 
 test('after a killed worker and a reload, the page shows one complete reply', async () => {
   await using app = await openApplication()
@@ -37,6 +34,7 @@ test('after a killed worker and a reload, the page shows one complete reply', as
   const see = (text: string, pages = [reloaded, kept]) =>
     Promise.all(pages.map((page) => page.getByText(text, { exact: true }).waitFor()))
 
+  await routes.request('/chats/c1', { method: 'PUT', body: 'Hello?' })
   const first = startWorker('The first reply | never arrives.')
   for (const page of [reloaded, kept])
     await page.goto(`http://127.0.0.1:${Reflect.get(Object(server.address()), 'port')}/`)

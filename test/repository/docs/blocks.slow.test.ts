@@ -25,8 +25,8 @@ const blocks = pages.flatMap(({ path, text }) =>
 const blocksIn = (language: string) => blocks.filter(({ info }) => info === language)
 
 test('every block is in a language that is checked, or is an excerpt or output', () => {
-  // test/core/metrics/runbooks.system.test.ts checks `promql`.
-  const known = /^(ts|ts fragment|sh|json|yaml|sql|promql|nginx|text)$/
+  // test/core/metrics/runbooks.system.test.ts checks `promql`, and agent-browser.system.test.ts runs `html`.
+  const known = /^(ts|ts fragment|sh|json|yaml|sql|promql|html|nginx|text)$/
   const unchecked = blocks.filter(
     ({ info, comment, place }) =>
       !known.test(info) && !place.startsWith(TUTORIAL) && !comment.startsWith('excerpt '),

@@ -96,6 +96,8 @@ export const account = stream('account', {
   evolve: (state) => state,
 })
 export const remind = holdfast.job({ name: 'remind', input: Order, run() {} })
+export declare const chat: holdfast.Workflow<string, void, unknown, string>
+export declare const workflows: holdfast.Holdfast['workflows']
 export declare const handlers: framework.ServiceOptions<
   typeof orders,
   holdfast.SqlExecutor
@@ -171,4 +173,5 @@ export declare function withCurrency(old: unknown): Order
 export declare function markPaid(tx: holdfast.SqlExecutor, orderId: string): Promise<void>
 export declare function book(...args: unknown[]): Promise<void>
 export declare function writeNextReport(lease: LeaderLease): Promise<void>
+export declare function askModel(): Promise<void>
 export declare function checkPayments(sql: unknown): Promise<boolean>

@@ -34,6 +34,7 @@ const formatSum = (values: readonly number[]) =>
 const COLUMNS: readonly Column<QueueOverview>[] = [
   {
     title: 'Name',
+    style: 'wrap',
     cell: (queue) => (
       <a class="row-link" href={pageUrl('queue', { service: queue.service, name: queue.name })}>
         <QueueLabel queue={queue} />
@@ -42,7 +43,7 @@ const COLUMNS: readonly Column<QueueOverview>[] = [
   },
   {
     title: 'Last hour',
-    width: 140,
+    width: 112,
     cell: ({ lastHour }) => <Sparkline good={lastHour.completed} bad={lastHour.failed} />,
   },
   {
@@ -81,6 +82,7 @@ const COLUMNS: readonly Column<QueueOverview>[] = [
   },
   {
     title: 'Backlog',
+    width: 136,
     style: 'wrap',
     cell: (queue) => (
       <span>

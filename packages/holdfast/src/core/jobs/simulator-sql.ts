@@ -33,13 +33,17 @@ function selectWindowEnd(scope: string, max: number): string {
   )`
 }
 
+function selectKeyScope(quota: Limits['quota']): string {
+  return `hf.rate_scope_of(name, ${quota ? `'${quota}'` : 'null'}, account, tenant, key)`
+}
+
 /** Returns the SQL for the time until which a rate limit or a circuit breaker holds `job` back, or for null. */
 function selectRateEnd(limits: readonly Limits[]): string {
   const ends = limits.map(
     ({ name, quota, starts, startsPerKey, failuresPerKey }) => `case when job.name = '${name}' then
       greatest(
         ${selectWindowEnd(`'${quota ?? name}'`, starts)},
-        ${selectWindowEnd(`hf.rate_scope_of(name, ${quota ? `'${quota}'` : 'null'}, account, tenant, key)`, startsPerKey)},
+        ${selectWindowEnd(selectKeyScope(quota), startsPerKey)},
         (
           select retry_at
           from hf.job_breaker

@@ -16,8 +16,12 @@ import { findNameProblem, type Quota, type RateOptions, resolveRate } from './wo
  * @throws HF_DECLARATION_INVALID if the name or a limit is invalid.
  * @example
  * const model = quota({ name: 'model', max: 500, maxPerKey: 20, per: '1m' })
- * const summarize = job({ name: 'summarize', rate: model, run: summarizeText })
- * await w.step('ask', askModel, { rate: model })
+ * const summarize = job({ name: 'summarize', rate: model, run: askModel })
+ * const reply = workflow({
+ *   name: 'reply',
+ *   id: String,
+ *   run: (w) => w.step('ask', askModel, { rate: model }),
+ * })
  */
 export function quota(options: RateOptions & { readonly name: string }): Quota {
   const { name, ...rate } = options

@@ -6,9 +6,9 @@
  * comes from there brings its permit with it. A backlog therefore costs nothing until the quota has room.
  *
  * Invariants:
- *   each-step-attempt-has-a-permit: Each attempt of a step with a quota was counted, less than a lease before it starts.
- *   unused-permits-are-returned: A claim's permit that no step has used stops counting. Otherwise a backlog of runs that
- *     have passed their deadlines would use up the quota, and new runs would pass theirs behind it.
+ *   each-step-attempt-has-a-permit: Each attempt of a step with a quota was counted less than a lease before it starts.
+ *   unused-permits-are-returned: A claim's permit that no step has used stops counting. Otherwise a backlog of runs
+ *     that have passed their deadlines would use up the quota, and new runs would pass theirs behind it.
  *
  * Rejected alternatives: a timer for each waiting run, which replays the whole backlog in each period; and booking a
  * future start, which gives tenants no turns, and wastes the bookings of canceled runs.

@@ -79,7 +79,7 @@ export const PRETENDED_FAILURE: Error = new Error(
 /** How often an experiment lets the function catch that error and try something else. */
 export const PRETENDED_ROUNDS_MAX = 100
 
-/** After this many ticks without a new step, the function counts as blocked. Without an open step, that is a mistake. */
+/** After this many ticks without a new step, the function counts as blocked. With no open step, that is a mistake. */
 const QUIET_TICKS = { besideSteps: 32, alone: 10_000 }
 
 const GUARD_IT =

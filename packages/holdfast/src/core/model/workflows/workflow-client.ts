@@ -204,6 +204,7 @@ export interface WorkflowClient extends WorkflowWriter, WorkflowWaiter {
    *
    * @throws the errors of `get`, and HF_DRAINING after the client has been closed (effect none)
    * @example
+   * let text = ''
    * for await (const event of workflows.watch(chat, id)) {
    *   if (event.type === 'reset') text = ''
    *   if (event.type === 'output') text += event.value
