@@ -13,18 +13,19 @@ export const agent = workflow({
   events: { decision: z.object({ callId: z.string(), isApproved: z.boolean() }) },
   output: z.object({ text: z.string(), callId: z.string().optional() }),
   async run(w, { prompt }) {
-    let turn = 0
     const wrapStream: LanguageModelMiddleware['wrapStream'] = async ({ params }) => {
       const stored = await w.step(
-        `model:${(turn += 1)}`,
+        `model:${params.prompt.length}`, // Each turn adds to the prompt.
         async ({ write, signal }) => {
-          const parts: StreamPart[] = []
+          const parts: StreamPart[] = [] // Its deltas are joined, which keeps a replay fast.
           const { stream } = await model.doStream({ ...params, abortSignal: signal })
           for await (const part of stream) {
             if (part.type === 'error') throw part.error
             if (part.type === 'text-delta') write({ text: part.delta })
             if (part.type === 'tool-call') write({ text: part.input, callId: part.toolCallId })
-            parts.push(part)
+            const last = 'delta' in part && part.providerMetadata ? undefined : parts.at(-1)
+            if ('delta' in part && last?.type === part.type) last.delta += part.delta
+            else parts.push(part)
           }
           return parts
         },
@@ -51,7 +52,6 @@ export const agent = workflow({
       prompt,
       tools: { refund },
       stopWhen: isStepCount(50),
-      maxRetries: 0, // The step retries.
       onError() {}, // The loop below throws the error, which fails the run.
     })
     for await (const part of reply.stream) if (part.type === 'error') throw part.error

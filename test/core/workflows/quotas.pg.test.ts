@@ -34,29 +34,37 @@ async function startAll(rig: Rig, declared: ReturnType<typeof declareCaller>, id
   }
 }
 
-test('20 workers and three names stay within a quota, use 90% of it, and take turns', async () => {
-  await using rig = await openQuotaRig()
-  const [max, periodMs, periods] = [10, 2 * SECOND, byLevel({ push: 9, full: 60 })]
-  const rate = quota({ name: 'provider', max, per: '2s' })
+/** Lets two jobs and a workflow, each with a backlog, compete for a quota during some of its periods. */
+async function compete(rig: Rig, rate: Quota, workers: number, periods: number): Promise<void> {
   const jobs = ['mail', 'sms'].map((name) => job({ name, rate, run: () => rig.call(name) }))
   const ask = declareCaller(rig, rate)
-  for (const _ of range(20)) await rig.addWorker({ jobs, workflows: [ask] })
-  for (const n of range(max * periods)) {
+  for (const _ of range(workers)) await rig.addWorker({ jobs, workflows: [ask] })
+  for (const n of range((rate.max ?? 1) * periods)) {
     for (const each of jobs) await rig.jobs.enqueue(each, n)
-    await rig.workflows.start(ask, `ask${n}`)
+    await rig.workflows.start(ask, `ask ${n}`)
   }
   await rig.time.notify()
-  await rig.time.advanceUntil(() => rig.time.nowMs >= periods * periodMs)
+  await rig.time.advanceUntil(() => rig.time.nowMs >= periods * rate.perMs)
+}
 
-  assert.equal(rig.peak(periodMs), max)
-  assert.ok(rig.calls.length >= 0.9 * max * periods, `${rig.calls.length} calls`)
-  for (const name of ['mail', 'sms', 'ask'])
-    assert.ok(
-      rig.labels().some((label, index) => index >= max && label.startsWith(name)),
-      `'${name}' has had no turn`,
-    )
+test('20 workers and three names stay within a quota, and use 90% of it', async () => {
+  await using rig = await openQuotaRig()
+  const periods = byLevel({ push: 9, full: 60 })
+  await compete(rig, quota({ name: 'provider', max: 10, per: '2s' }), 20, periods)
+
+  assert.equal(rig.peak(2 * SECOND), 10)
+  assert.ok(rig.calls.length >= 9 * periods, `${rig.calls.length} calls`)
   await assertCovered(rig.db, 'job')
 })
+
+for (const limit of ['max', 'maxPerKey'])
+  test(`no name is starved by the backlog of another behind the same \`${limit}\``, async () => {
+    await using rig = await openQuotaRig()
+    await compete(rig, quota({ name: 'provider', [limit]: 1, per: '2s' }), 1, 50)
+
+    const names = rig.labels().map((label) => label.split(' ')[0])
+    assert.deepEqual(new Set(names.slice(1)), new Set(['mail', 'sms', 'ask']))
+  })
 
 test('a job and a step of one tenant share its part, and hold back no other tenant', async () => {
   await using rig = await openQuotaRig()
@@ -187,6 +195,57 @@ test('a timer fires in time if it is due before the quota has room', async () =>
   await rig.time.advance(SECOND, 7)
 
   assert.equal((await rig.workflows.get(ask, 'b'))?.status, 'completed')
+})
+
+test('the end of a child reaches a waiting run before its turn', async () => {
+  await using rig = await openQuotaRig()
+  const child = workflow({ name: 'child', ...byId, run: (w) => w.sleep('rest', '5s') })
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      const call = w.step('call', () => rig.call(id), { rate: onePerMinute })
+      await Promise.race([call, w.child('child', child, id)])
+    },
+  })
+  await rig.addWorker({ workflows: [ask, child] })
+  await startAll(rig, ask, 'a b')
+  await rig.time.advance(SECOND, 20)
+
+  assert.equal((await rig.workflows.get(ask, 'b'))?.status, 'completed')
+})
+
+test('a run whose deadline comes before the quota has room notices that it was raised', async () => {
+  await using rig = await openQuotaRig()
+  const declare = (max: number) =>
+    declareCaller(rig, quota({ name: 'provider', max, per: '1h' }), { deadline: '90s' })
+  const old = await rig.addWorker({ workflows: [declare(1)] })
+  await startAll(rig, declare(1), 'a b')
+  old.isFrozen = true
+  await rig.addWorker({ workflows: [declare(2)] })
+  await rig.time.advanceUntil(() => rig.time.nowMs >= 80 * SECOND)
+
+  assert.deepEqual(rig.labels(), ['a', 'b'])
+})
+
+test('newer runs that fill `concurrency.max` leave the line of a quota its turns', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 1, per: '2s' })
+  const work = async (id: string): Promise<void> => {
+    rig.call(id)
+    await rig.time.sleep(730)
+  }
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    concurrency: { max: 1 },
+    run: (w, id) => w.step('call', () => work(id), id.startsWith('free') ? {} : { rate }),
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, ['a', 'b', ...range(12).map((n) => `free${n}`)].join(' '))
+  await rig.time.advanceUntil(() => rig.calls.length === 14)
+
+  assert.ok(rig.labels().indexOf('b') < 7, rig.labels().join(' '))
 })
 
 test('unused-permits-are-returned: runs that have passed their deadlines use none of the quota', async () => {

@@ -264,6 +264,25 @@ alter table hf.job_worker add column limits jsonb;
 comment on column hf.job_worker.limits is 'The limits of each name, with which operators are told why a job waits';
 `
 
+const CHILD_WAKE = `
+create or replace function hf.end_child_job() returns trigger language plpgsql set enable_seqscan = off as $$
+begin
+  if new.expires_at is not null
+    and old.expires_at is null
+    and (
+      new.parent->>'wakes' = 'always'
+      or new.parent->>'wakes' = 'on-failure' and (new.status <> 'completed' or new.error is not null)
+    )
+  then
+    update hf.job as job
+    set ${wakeSql()}
+    where (name, tenant, id) = (new.parent->>'name', new.parent->>'tenant', (new.parent->>'id')::uuid)
+      and expires_at is null;
+  end if;
+  return null;
+end $$;
+`
+
 const QUEUE = queueSql('job', readSql(new URL('./functions.sql', import.meta.url)))
 
 /** See `Feature.migrations` for the rules. */
@@ -291,4 +310,5 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 11, name: 'claim_needs_11', sql: QUEUE.claim },
   { number: 12, name: 'backfill', sql: QUEUE.backfill },
   { number: 13, name: 'error_pattern', sql: patternColumnSql('job') },
+  { number: 14, name: 'child_wake', sql: CHILD_WAKE },
 ]

@@ -174,6 +174,8 @@ export class Claimer<Item extends ClaimedItem> {
   /** Frees the slot of an item. Returns false if `complete` has done so already. */
   free(line: Line, item: Item, outcome: Outcome | undefined): boolean {
     if (!line.free(item, outcome)) return false
+    // Otherwise the line of the item would always take the slot again.
+    for (const each of this.#lines) if (each.group === line.group && each.hasBacklog) each.lookIn(0)
     this.#freeSlots += 1
     this.#usedSlots -= 1
     if (this.#suspect?.holder === item) this.#suspect = undefined

@@ -88,7 +88,6 @@ export interface Permits {
 
 /** Says that a quota is used up. */
 export interface QuotaUsedUp {
-  readonly quota: Quota
   /** The time until it may have room again. */
   readonly waitMs: number
 }

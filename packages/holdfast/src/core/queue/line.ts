@@ -2,6 +2,7 @@
  * What one worker knows about one line: which of its items it runs, when to ask for more, and what to ask. It does no
  * I/O.
  */
+import { randomInteger } from '../base/world/random.ts'
 import { type ActiveOverride, NO_OVERRIDES } from '../runtime/active-overrides.ts'
 import type { OperationContext } from '../telemetry/context.ts'
 import { placementOf, type Runtime } from '../runtime/runtime.ts'
@@ -17,6 +18,12 @@ export const RECHECK_MS = 1_000
 
 /** A used-up rate is checked this often, because a restore or a test can remove the starts that it has counted. */
 const RATE_LIMITED_MS_MAX = 10_000
+
+/**
+ * When a quota has room again, the first claim gets it. Each line therefore waits a random time longer, of at most `ms`
+ * and this part of the period. Otherwise the same name would be first every time.
+ */
+const QUOTA_JITTER = { ms: 50, part: 1 / 50 }
 
 /** The attempts with one key that have ended. `failures` counts those after the last success. */
 interface KeyEnds {
@@ -38,6 +45,8 @@ export interface PendingCompletion {
 
 /** The slots of one line, or of several that share them. At most one claim for them is in flight. */
 export interface SlotGroup {
+  /** The name of its first line. */
+  readonly name: string
   readonly running: Set<ClaimedItem>
   isInFlight: boolean
 }
@@ -79,7 +88,7 @@ export class Line {
   constructor(context: Runtime, queue: QueueDefinition, name: string, group?: SlotGroup) {
     this.name = name
     this.queue = queue
-    this.group = group ?? { running: new Set(), isInFlight: false }
+    this.group = group ?? { name, running: new Set(), isInFlight: false }
     this.#context = context
     this.#limits = limitsOf(queue, placementOf(context).databases)
   }
@@ -250,11 +259,13 @@ export class Line {
     this.#fromMs = Math.min(firstMs - 1, nowMs - COMMIT_MARGIN_MS)
     this.hasBacklog = firstMs <= nowMs
     this.hasSuspects = report.hasSuspects
+    const jitterMs = this.#drawJitterMs()
     if (pausedUntilMs !== null)
-      this.#pausedUntilMs = this.#nowMs + Math.min(pausedUntilMs - nowMs, RATE_LIMITED_MS_MAX)
-    if (!this.hasBacklog) this.lookIn(firstMs - nowMs)
+      this.#pausedUntilMs =
+        this.#nowMs + Math.min(pausedUntilMs - nowMs, RATE_LIMITED_MS_MAX) + jitterMs
+    if (!this.hasBacklog) this.lookIn(firstMs - nowMs + jitterMs)
     else if (hasMore || pausedUntilMs !== null) this.lookIn(0)
-    else this.lookIn(Math.min((report.laterMs ?? Infinity) - nowMs, RECHECK_MS))
+    else this.lookIn(Math.min((report.laterMs ?? Infinity) - nowMs + jitterMs, RECHECK_MS))
     // Finding an override marks it as one that has matched work.
     for (const account of report.overridden) this.#findOverrides(account)
   }
@@ -263,6 +274,13 @@ export class Line {
   onFailed(retryInMs: number): void {
     this.claimsAlone = true
     this.lookIn(retryInMs)
+  }
+
+  #drawJitterMs(): number {
+    const { rate = this.#quota } = this.queue
+    if (rate === undefined || this.#limits.quota === undefined) return 0
+    const maxMs = Math.min(QUOTA_JITTER.ms, QUOTA_JITTER.part * rate.perMs)
+    return randomInteger(this.#context.world.random, Math.ceil(maxMs))
   }
 
   #addEnds(ends: KeyEnds): void {
@@ -312,7 +330,7 @@ export class Line {
   }
 
   get #rateKey(): string {
-    return `${placementOf(this.#context).name}/${this.name}`
+    return `${placementOf(this.#context).name}/${this.group.name}`
   }
 
   get #nowMs(): number {

@@ -335,7 +335,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     const request = { owner, leaseMs, limits, perMs: quota.perMs, wanted }
     const { database } = this.#context
     const { granted, waitMs } = await takePermits(database, this.#kind.table, item, request)
-    if (granted === 0) return { quota, waitMs }
+    if (granted === 0) return { waitMs }
     const settle = (used: number): void => {
       const unused = Array.from({ length: granted - used }, () => ({ line, item, quota }))
       this.#loop.spawn(this.#settleStarts(owner, unused))

@@ -33,7 +33,8 @@ export const EVENT_STREAM_HEADERS: Readonly<Record<string, string>> = {
 /**
  * Turns a watch into a response with server-sent events, which `EventSource` reads in a browser. The name of each event
  * is its `type`, its ID is its `position`, and its data is the JSON of its other fields, including the `result` of `end`.
- * A bigint is sent as a string. To send less, pass a generator that leaves it out.
+ * A bigint is sent as a string. To send less, pass a generator that leaves it out. Then give the watch the request's
+ * `signal`, because a generator does not notice that the client has disconnected.
  *
  * The watch is read only as fast as the client receives, and ends when the client disconnects. Pass the request's header
  * `Last-Event-ID` as its `after`, so that a browser that reconnects continues where it was. After `end`, such a request

@@ -415,9 +415,8 @@ export class Replay {
   /** Lets the function run until it ends or waits, and checks that it waits for its steps and nothing else. */
   async #runUntilBlocked(): Promise<void> {
     watchRejections()
-    const known = this.requests.size
     await drainMicrotasks()
-    if (this.ending === undefined && this.requests.size === known) await this.#drainTicks()
+    await this.#drainTicks()
     this.#isRunning = false
     if (this.#againPromise?.uses === 0 && this.ending?.kind !== 'aborted')
       this.reportMistake('`again` is not awaited. Write `return w.again(input)`')
@@ -429,7 +428,7 @@ export class Replay {
   }
 
   /**
-   * Gives a function that has not reacted yet more rounds of `process.nextTick`, which web streams such as those of the
+   * Gives the function more rounds of `process.nextTick`, which web streams such as those of the
    * AI SDK need. Node.js cannot say whether any are pending without letting I/O run, so their number is bounded.
    */
   async #drainTicks(): Promise<void> {

@@ -10,6 +10,8 @@ import type { Permits, Slot } from '../queue/kind.ts'
 import type { Action } from './outcomes.ts'
 import { countUnder, type Next, type Plan } from './plan.ts'
 
+const RECHECK_MS_MIN = 60_000
+
 /** Call `settle` after each plan that was accepted, and when the attempt ends. */
 export class RunPermits {
   /** By the name of the quota. */
@@ -53,14 +55,16 @@ export class RunPermits {
   }
 
   /** Returns what becomes of a run whose plan lacks permits. `sinceMs` is its place if it has to wait in a line. */
-  decideNext({ next, wanted }: Plan, sinceMs: number | undefined): Next {
+  decideNext({ next, wanted }: Plan, sinceMs: number | undefined, nowMs: number): Next {
     const [first] = wanted.toSorted((one, other) => this.#untilMs(one) - this.#untilMs(other))
     if (first === undefined || (next.kind !== 'suspend' && next.kind !== 'continue')) return next
     const untilMs = this.#untilMs(first)
     if (next.kind === 'continue' || untilMs === 0)
       return { kind: 'continue', wakeAtMs: Math.min(next.wakeAtMs, untilMs) }
-    // No timer runs in a line, so a run whose timer comes first waits for that instead.
-    return next.wakeAtMs <= untilMs ? next : { kind: 'queue', quota: first, sinceMs }
+    if (next.wakeAtMs > untilMs) return { kind: 'queue', quota: first, sinceMs }
+    // No timer runs in a line, so the run waits for its own. It asks again halfway, because the quota may be raised.
+    const recheckAtMs = nowMs + Math.max(RECHECK_MS_MIN, Math.ceil((next.wakeAtMs - nowMs) / 2))
+    return { kind: 'suspend', wakeAtMs: Math.min(next.wakeAtMs, recheckAtMs) }
   }
 
   /** Returns 0 for a quota that has not refused the run. */

@@ -422,7 +422,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const next =
       planned.next.kind === 'park'
         ? { ...planned.next, reason: describeParking(planned.next.reason, retryingMs) }
-        : this.#permits.decideNext(planned, placeMs)
+        : this.#permits.decideNext(planned, placeMs, now.latestMs)
     const save = toSave(journal, {
       ...planned,
       next,
