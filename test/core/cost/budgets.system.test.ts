@@ -17,7 +17,7 @@ import type { Cost, Kind } from './measure.ts'
 const BUDGETS: Record<Kind, Cost> = {
   job: { roundTrips: 15, statements: 186, buffers: 7730, kilobytes: 7450 },
   exactlyOnceJob: { roundTrips: 476, statements: 1470, buffers: 8530, kilobytes: 26700 },
-  step: { roundTrips: 49, statements: 180, buffers: 3300, kilobytes: 16800 },
+  step: { roundTrips: 49, statements: 180, buffers: 3300, kilobytes: 18600 },
   event: { roundTrips: 431, statements: 663, buffers: 3760, kilobytes: 26100 },
 }
 

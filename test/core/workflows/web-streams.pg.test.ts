@@ -19,7 +19,7 @@ for (const hasOpenStep of [false, true])
       id: (id) => id,
       async run(w) {
         const beside = hasOpenStep ? w.step('bill', () => {}) : undefined
-        for (let n = 0; n < 5; n += 1) await waitForTick()
+        for (let n = 0; n < 3; n += 1) await waitForTick()
         await Promise.all([beside, w.step('save', () => {})])
       },
     })

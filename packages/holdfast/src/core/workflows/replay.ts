@@ -79,8 +79,11 @@ export const PRETENDED_FAILURE: Error = new Error(
 /** How often an experiment lets the function catch that error and try something else. */
 export const PRETENDED_ROUNDS_MAX = 100
 
-/** After this many ticks without a new step, the function counts as blocked. With no open step, that is a mistake. */
-const QUIET_TICKS = { besideSteps: 32, alone: 10_000 }
+/**
+ * After this many ticks without a new step, the function counts as blocked. With no open step, that is a mistake. Every
+ * outcome costs `besideSteps` ticks, of which the AI SDK needs one.
+ */
+const QUIET_TICKS = { besideSteps: 4, alone: 10_000 }
 
 const GUARD_IT =
   'Guard the change with `w.since`, or keep the old code until its runs have ended. ' +

@@ -10,7 +10,7 @@ import type { Permits, Slot } from '../queue/kind.ts'
 import type { Action } from './outcomes.ts'
 import { countUnder, type Next, type Plan } from './plan.ts'
 
-const RECHECK_MS_MIN = 60_000
+const RECHECK_MS_MIN = 5_000
 
 /** Call `settle` after each plan that was accepted, and when the attempt ends. */
 export class RunPermits {
