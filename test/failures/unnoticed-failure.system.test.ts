@@ -94,7 +94,7 @@ test('V6: the console has a problem and a group of errors for each kind of work'
       'digest schedules',
       'letter failed',
       'notify<claims.filed retrying',
-      'workflow:payout failed',
+      'workflow:payout compensated',
     ],
   )
   assert.deepEqual(groups.map(({ name }) => name).toSorted(), [
