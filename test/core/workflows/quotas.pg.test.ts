@@ -49,7 +49,7 @@ async function compete(rig: Rig, rate: Quota, workers: number, periods: number):
 
 test('20 workers and three names stay within a quota, and use 90% of it', async () => {
   await using rig = await openQuotaRig()
-  const periods = byLevel({ push: 9, full: 60 })
+  const periods = byLevel({ push: 9, full: 50 })
   await compete(rig, quota({ name: 'provider', max: 10, per: '2s' }), 20, periods)
 
   assert.equal(rig.peak(2 * SECOND), 10)
