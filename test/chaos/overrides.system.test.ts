@@ -142,7 +142,7 @@ test('the lists of events, jobs and workflows say what an override holds', async
   await eventually(async () => {
     const { out } = await office.cli('dead-letters', 'list')
     assert.match(out, /\d+ held with/)
-    assert.doesNotMatch(out, /failing/)
+    assert.doesNotMatch(out, /retrying/)
   })
   assert.match((await office.cli('jobs', 'list')).out, /^desk#scan {2}paused/)
   assert.match((await office.cli('workflows', 'list')).out, /^desk:file {2}paused/)

@@ -72,7 +72,7 @@ test('texts that differ only in IDs and numbers have one pattern, and others do 
       "The child 'a' ann of step 'b' ended as failed",
       "The child 'a' bob of step 'b' ended as failed",
     ],
-    ['refused (req_7Hq2)', 'refused (req_jaykaupq)'],
+    ['refused (req_7Hq2)', 'refused (req_jaykaupq)', 'refused (req_jay-kaupq)'],
     ['Request ID: 7hq2, refused', 'Request ID: jaykaupq, refused', 'Request ID: Jay+k/Q=, refused'],
     ['{"requestId":"7hq2"}', '{"requestId":"jayk"}'],
     ['trace id 7hq2 refused', 'trace id jay-kaupq refused'],

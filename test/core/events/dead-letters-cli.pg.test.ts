@@ -141,7 +141,7 @@ describe('holdfast dead-letters', () => {
     const { code, out } = await holdfast('list')
 
     assert.equal(code, 1)
-    assert.match(out, new RegExp(`^${EDGE} {2}orders.paid {2}3 dead with 2 keys, oldest `))
+    assert.match(out, new RegExp(`^${EDGE} {2}orders.paid {2}3 failed with 2 keys, oldest `))
     assert.match(
       out,
       /\n {4}HF_HANDLER_FAILED: RangeError; see the server log for details, under trace …\n {4}holdfast dead-letters show id-1\n/,
@@ -161,8 +161,10 @@ describe('holdfast dead-letters', () => {
     const { code, out } = await holdfast('list')
 
     assert.equal(code, 1)
-    assert.match(out, /3 failing without a key, oldest .+\n {4}HF_HANDLER_FAILED: RangeError/)
-    assert.match(out, /\nno dead letters, but 4 failing events\n$/)
+    assert.match(out, /3 retrying without a key, oldest .+\n {4}HF_HANDLER_FAILED: RangeError/)
+    assert.match(out, /\nno dead letters, but 4 retrying events\n$/)
+    const all = await holdfast('skip', '--all', '--edge', EDGE, '--reason', 'stale', '--yes')
+    assert.match(all.out, /leaves 4 retrying events\. .*\n0 skipped/)
     assert.match((await holdfast('show', 'id-1')).out, /isDead +false\n[^]*"n": 1/)
     const skipped = await holdfast('skip', 'id-1', '--reason', 'stale', '--yes')
     assert.match(skipped.out, /\n1 skipped\n$/)
@@ -195,7 +197,7 @@ describe('holdfast dead-letters', () => {
       `update hf.waiting_event set headers = headers || jsonb_build_object('account', 'tenant-' || ordering_key)`,
     )
 
-    assert.match((await holdfast('list')).out, /3 dead with 2 keys, .*, for tenant-b and 1 more\n/)
+    assert.match((await holdfast('list')).out, /3 failed with 2 keys, .*, for tenant-b and 1 more\n/)
     assert.equal((await holdfast('redrive', '--tenant', 'tenant-b', '--yes')).out, '2 redriven\n')
   })
 
@@ -317,7 +319,7 @@ describe('holdfast dead-letters', () => {
     assert.match(shown.out, /payload +\{\n {2}"n": 1\n\}/)
     assert.deepEqual(
       [unknown.code, unknown.out],
-      [1, 'no dead letter or failing event has the ID missing\n'],
+      [1, 'no dead letter or retrying event has the ID missing\n'],
     )
     assert.equal(wrong.code, 2)
     assert.match(wrong.errors, /unknown event edge 'orders>missing'\. Valid edges: /)

@@ -73,10 +73,12 @@ test('erasing a run removes the payloads of its tree, and keeps its status and i
   assert.partialDeepStrictEqual(await workflows.erase(check, 'u1'), { changed: 0, skipped: 1 })
   assert.partialDeepStrictEqual(await jobs.erase(mail, theirs), { changed: 0, skipped: 1 })
   assert.equal((await workflows.erase(signup, theirs)).changed, 1)
+  const late = { idempotencyKey: user.email }
+  assert.equal(await workflows.send(signup, 'u1', 'note', user.email, late), 'too-late')
 
   const db = new Client(app.url)
   await db.connect()
-  const tables = ['job', 'workflow_step', 'workflow_event'].map(
+  const tables = ['job', 'workflow_step', 'workflow_event', 'workflow_event_key'].map(
     (each) => `select t::text from hf.${each} t`,
   )
   const { rows } = await db.query(tables.join(' union all '))
@@ -93,6 +95,14 @@ test('erasing a run removes the payloads of its tree, and keeps its status and i
   assert.match((await workflows.retry(signup, 'u1')).reasons[0]?.reason ?? '', /was erased/)
   assert.match(await app.cli('workflows restart signup u1 --yes'), /was erased/)
   assert.match(await app.cli('workflows show signup u1'), new RegExp(status))
+})
+
+test('an event for a run that has not started is listed under its tenant', async () => {
+  const signup = workflow({ ...quick, name: 'signup', events: { note: z.string() }, run() {} })
+  await using app = await startRepairs([signup])
+  await app.worker.workflows.send(signup, 'early', 'note', '', { tenant: 'acme' })
+
+  assert.match(await app.cli('workflows list --status unmatched --tenant acme'), /early/)
 })
 
 test("a handler reaches only its tenant's work, and a client that of all tenants", async () => {

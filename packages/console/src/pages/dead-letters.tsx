@@ -44,7 +44,7 @@ export function DeadLettersPage() {
   return (
     <Page
       title="Dead letters"
-      description="Failing events. When its retries end, an event waits as a dead letter until you redrive or skip it."
+      description="Failed and retrying events. A failed event waits as a dead letter until you redrive or skip it."
     >
       {name !== undefined && (
         <div class="row wraps">
@@ -105,7 +105,7 @@ function Group(props: {
   return (
     <Card>
       <div class="letter-group">
-        {dead > 0 && <Badge tone="bad">{countOf(dead, 'dead letter')}</Badge>}
+        {dead > 0 && <Badge tone="bad">{formatCount(dead)} failed</Badge>}
         {count > dead && <Badge tone="warn">{formatCount(count - dead)} retrying</Badge>}
         <div>
           <h2>{hasCause ? (rootCause ?? title) : event}</h2>
@@ -183,7 +183,7 @@ function Letter({ letter, selection }: { letter: DeadLetter; selection: DeadLett
   const facts = {
     'Event ID': <span class="mono">{letter.id}</span>,
     ...(letter.rootCause !== null && { Cause: <span class="text-bad">{letter.rootCause}</span> }),
-    State: letter.isDead ? 'A dead letter, which is no longer retried' : 'Still being retried',
+    State: letter.isDead ? 'Failed, and no longer retried' : 'Retrying',
     'Last error': <span class="text-bad">{letter.lastError}</span>,
     Attempts: letter.attempts,
     Blocking: countOf(letter.blockedCount, 'later event'),

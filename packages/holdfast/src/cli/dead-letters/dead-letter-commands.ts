@@ -20,7 +20,7 @@ const deadLetters = () => import('./dead-letters.ts')
 export function addDeadLetterCommands(parent: Command): void {
   parent
     .command('list')
-    .description('list dead letters and failing events by cause; exit with 1 if there are any')
+    .description('list dead letters and retrying events by cause; exit with 1 if there are any')
     .argument(...FOLDER_ARGUMENT)
     .option(...EDGE_OPTION)
     .option(...CODE_OPTION)
@@ -29,7 +29,7 @@ export function addDeadLetterCommands(parent: Command): void {
     .action(async (folder, options) => (await deadLetters()).runList(folder, options))
   parent
     .command('show')
-    .description('print one dead letter or failing event with its payload')
+    .description('print one dead letter or retrying event with its payload')
     .argument('<id>')
     .argument(...FOLDER_ARGUMENT)
     .option(...JSON_OPTION)
@@ -47,7 +47,7 @@ function addChangeCommands(parent: Command): void {
   parent
     .command('redrive')
     .description(
-      'retry dead letters and failing events now, in order; without --yes, only list them',
+      'retry dead letters and retrying events now, in order; without --yes, only list them',
     )
     .argument(...FOLDER_ARGUMENT)
     .option(...EDGE_OPTION)
@@ -66,7 +66,7 @@ function addChangeCommands(parent: Command): void {
   parent
     .command('skip')
     .description(
-      'permanently discard a dead letter or failing event; without --yes, change nothing',
+      'permanently discard a dead letter or retrying event; without --yes, change nothing',
     )
     .argument('[id]')
     .argument(...FOLDER_ARGUMENT)

@@ -51,7 +51,7 @@ interface SkipOptions extends FilterOptions, AuthorOptions {
 }
 
 /**
- * Prints dead letters, repeatedly failing events, orphaned events and abandoned subscriptions.
+ * Prints dead letters, retrying events, orphaned events and abandoned subscriptions.
  * Exits with 1 if there are any. It also prints the events that an override holds, which are no problem.
  */
 export async function runList(folder: string, options: FilterOptions): Promise<void> {
@@ -60,26 +60,26 @@ export async function runList(folder: string, options: FilterOptions): Promise<v
   const causes = found.flatMap(({ result }) => result.causes)
   const retried = found.flatMap(({ result }) => result.failing)
   const held = retried.filter(({ cause }) => isOverrideText(cause))
-  const failing = retried.filter((each) => !held.includes(each))
+  const retrying = retried.filter((each) => !held.includes(each))
   // Without the declarations, every waiting event would look orphaned.
   const compared = isStoredSystem(system) ? [] : found
   if (compared !== found)
     process.stderr.write("Finding orphaned events needs the application's code.\n")
   const orphaned = compared.flatMap(({ result }) => result.orphaned)
   const abandoned = compared.flatMap(({ result }) => result.abandoned)
-  if ([causes, failing, orphaned, abandoned].some(({ length }) => length > 0)) process.exitCode = 1
+  if ([causes, retrying, orphaned, abandoned].some(({ length }) => length > 0)) process.exitCode = 1
   if (options.json) {
     const dead = found.flatMap(({ result }) => result.dead)
-    return printJson({ causes, failing, held, orphaned, abandoned, dead })
+    return printJson({ causes, retrying, held, orphaned, abandoned, dead })
   }
   for (const each of causes) printDead(each)
-  for (const each of failing) printFailing(each)
+  for (const each of retrying) printRetrying(each)
   for (const each of held) printHeld(each)
   for (const each of orphaned) printOrphaned(each)
   for (const each of abandoned) printAbandoned(each)
   print(
     causes.length === 0
-      ? `no dead letters${failing.length === 0 ? '' : `, but ${plural(countLetters(failing), 'failing event')}`}`
+      ? `no dead letters${retrying.length === 0 ? '' : `, but ${plural(countLetters(retrying), 'retrying event')}`}`
       : `${plural(countLetters(causes), 'dead letter')}. To deliver again, run: holdfast dead-letters redrive --yes`,
   )
 }
@@ -119,7 +119,7 @@ export async function runShow(id: string, folder: string, options: OutputOptions
   const letters = flatten(await runOnEachService(system, 'deadLetters.show', { id }))
   if (letters.length === 0) process.exitCode = 1
   if (options.json) return printJson({ dead: letters[0] ?? null, letters })
-  if (letters.length === 0) return print(`no dead letter or failing event has the ID ${id}`)
+  if (letters.length === 0) return print(`no dead letter or retrying event has the ID ${id}`)
   for (const { payload, history, ...rest } of letters) {
     for (const [name, value] of Object.entries(rest))
       print(`${paint('dim', name.padEnd(12))} ${escapeText(String(value))}`)
@@ -152,7 +152,7 @@ export async function runSkip(operands: readonly string[], options: SkipOptions)
   if (options.json) return printJson({ dryRun: !isConfirmed, letters, skipped })
   if (isConfirmed && skipped < letters.length)
     print(`${id} is being delivered right now. Try again in a few seconds.`)
-  if (letters.length === 0) return print(`no dead letter or failing event has the ID ${id}`)
+  if (letters.length === 0) return print(`no dead letter or retrying event has the ID ${id}`)
   for (const letter of letters) {
     const summary = `${paint('cyan', letter.edge)}  ${escapeText(letter.event)}  key ${escapeText(letter.key) || '(none)'}`
     print(`${summary}  blocks ${plural(letter.blockedCount, 'later event')}`)
@@ -164,22 +164,31 @@ export async function runSkip(operands: readonly string[], options: SkipOptions)
   )
 }
 
-/** Skips the listed dead letters one by one, so the history has each of them. */
+/**
+ * Skips the listed dead letters one by one, so the history has each of them. It only reports retrying events, because a
+ * healthy one can begin to retry between the preview and the confirmation.
+ */
 async function skipAll(system: System, options: SkipOptions): Promise<void> {
   const { edge, yes = false } = options
   if (edge === undefined) throw new HoldfastError('HF_USAGE', { detail: '--all needs --edge' })
   const filter = createFilter(system, options)
-  let [skipped, remaining] = [0, 0]
+  let [skipped, remaining, retrying] = [0, 0, 0]
   for (const service of localServices(system)) {
     await withOperations(system, service, async (run) => {
       for (const { id } of yes ? (await run('deadLetters.list', filter)).dead : []) {
         const counts = await run('deadLetters.skip', { id, edge, ...authorOf(options) })
         skipped += counts.reduce((sum, each) => sum + each, 0)
       }
-      remaining += countLetters((await run('deadLetters.list', filter)).causes)
+      const left = await run('deadLetters.list', filter)
+      remaining += countLetters(left.causes)
+      retrying += countLetters(left.failing)
     })
   }
-  if (options.json) return printJson({ dryRun: !yes, skipped, remaining })
+  if (options.json) return printJson({ dryRun: !yes, skipped, remaining, retrying })
+  if (retrying > 0)
+    print(
+      `--all leaves ${plural(retrying, 'retrying event')}. Skip each by its ID, which \`dead-letters list\` shows.`,
+    )
   if (yes) return print(`${skipped} skipped, ${remaining} remaining`)
   print(
     `Nothing was changed. Pass --yes to discard ${plural(remaining, 'dead letter')} permanently.`,
@@ -254,13 +263,13 @@ function countNothing(system: System): readonly { service: Service; result: read
 }
 
 function printDead(cause: FailureCause): void {
-  printSummary(cause, 'dead')
+  printSummary(cause, 'failed')
   print(paint('dim', `    holdfast dead-letters show ${escapeText(cause.oldestId)}`))
 }
 
 /** These events need no operator action. They are delivered once their consumer is fixed. */
-function printFailing(cause: FailureCause): void {
-  printSummary(cause, 'failing')
+function printRetrying(cause: FailureCause): void {
+  printSummary(cause, 'retrying')
   print(
     paint(
       'dim',
@@ -286,7 +295,7 @@ function printOrphaned({ edge, events, oldestMs }: OrphanedEvents): void {
 
 function printSummary(
   cause: FailureCause,
-  state: 'dead' | 'failing' | 'held' | 'undelivered',
+  state: 'failed' | 'retrying' | 'held' | 'undelivered',
 ): void {
   const { edge, event, count: letters, keys, accounts, account, oldestMs } = cause
   const keySummary = keys === 0 ? 'without a key' : `with ${plural(keys, 'key')}`

@@ -418,8 +418,8 @@ export async function send(
  * - $5: how long an `unmatched` row is kept after its latest event, in milliseconds.
  */
 const LOCK_FOR_EVENT = `
-  insert into hf.job as job (name, tenant, id, run_id, status, wakes, expires_at)
-  select $1::text, $2::text, $3::text::uuid, $4::text, 'unmatched', 1, ${inMs('$5')}
+  insert into hf.job as job (name, tenant, id, run_id, account, status, wakes, expires_at)
+  select $1::text, $2::text, $3::text::uuid, $4::text, $2::text, 'unmatched', 1, ${inMs('$5')}
   where ${PRODUCER_CONDITION}
   on conflict (name, tenant, id) do update
   set ${wakeSql()},
@@ -428,7 +428,8 @@ const LOCK_FOR_EVENT = `
       else job.expires_at
     end
   returning json_build_object(
-    'status', ${PHASE_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED}
+    'status', ${PHASE_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED},
+    'isErased', ${IS_ERASED_SQL}
   )::text as run`
 
 const EVENTS_MAX = { count: 1_000, bytes: 4 * 1024 * 1024 }
@@ -472,6 +473,7 @@ export async function storeEvent(
     number: number
     isHere: boolean
     isExpired: boolean
+    isErased: boolean
   }> => {
     const { rows } = await executor.query<{ run: string }>(LOCK_FOR_EVENT, [
       ...key,
@@ -490,6 +492,8 @@ export async function storeEvent(
     throw invalidValue(
       `the shard key of the event '${type}' differs from that of the run of '${workflow.name}' that it is for`,
     )
+  // No repair can continue an erased run, and a repeated webhook would bring its data back.
+  if (run.isErased) return 'too-late'
   // Refuse an event without a tenant if every run has one. The event would otherwise wait for a run that
   // never starts, while the run that it is meant for times out.
   const mayLackTenant = run.status === 'unmatched' && key[1] === ''

@@ -20,7 +20,7 @@ begin
   -- A list of numbers, none of which is a status.
   pattern := regexp_replace(pattern, '\m[0-9]+(?:, ?[0-9]+){2,}\M', '#', 'g');
   -- A request ID, which may have no digit. It has the prefix "req_", or follows a label such as "Request ID:".
-  pattern := regexp_replace(pattern, '\mreq_\w+', '#', 'g');
+  pattern := regexp_replace(pattern, '\mreq_[\w-]+', '#', 'g');
   pattern := regexp_replace(pattern,
     '((?:request|trace|correlation)[ _-]?id(?:["'']? ?[:=] ?["'']?| ["'']?(?=[\w-]{8})))[\w+/=-]+', '\1#', 'gi');
   -- Words with a digit or an @, and IDs such as "cus_NffrFeUf" or "deadbeef" that happen to have no digit.
