@@ -1,4 +1,3 @@
-/** The AI SDK's own loop, in which each call of the model is a step and a refund needs an approval. */
 import { isStepCount, type LanguageModelMiddleware, streamText, tool, wrapLanguageModel } from 'ai'
 import { quota, workflow } from 'holdfast'
 import { z } from 'zod'
@@ -13,9 +12,10 @@ export const agent = workflow({
   events: { decision: z.object({ callId: z.string(), isApproved: z.boolean() }) },
   output: z.object({ text: z.string(), callId: z.string().optional() }),
   async run(w, { prompt }) {
+    let turn = 0
     const wrapStream: LanguageModelMiddleware['wrapStream'] = async ({ params }) => {
       const stored = await w.step(
-        `model:${params.prompt.length}`, // Each turn adds to the prompt.
+        `model:${(turn += 1)}`, // Each call of the model is a step.
         async ({ write, signal }) => {
           const parts: StreamPart[] = [] // Its deltas are joined, which keeps a replay fast.
           const { stream } = await model.doStream({ ...params, abortSignal: signal })

@@ -197,7 +197,10 @@ describe('holdfast dead-letters', () => {
       `update hf.waiting_event set headers = headers || jsonb_build_object('account', 'tenant-' || ordering_key)`,
     )
 
-    assert.match((await holdfast('list')).out, /3 failed with 2 keys, .*, for tenant-b and 1 more\n/)
+    assert.match(
+      (await holdfast('list')).out,
+      /3 failed with 2 keys, .*, for tenant-b and 1 more\n/,
+    )
     assert.equal((await holdfast('redrive', '--tenant', 'tenant-b', '--yes')).out, '2 redriven\n')
   })
 

@@ -132,6 +132,46 @@ test('the runs that come from the line of a quota share the slots of their workf
   assert.equal(running.peak, 1)
 })
 
+test('a run keeps its place for its next step, so it ends before the runs behind it begin', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 1, per: '5s' })
+  const work = async (id: string): Promise<void> => {
+    rig.call(id)
+    await rig.time.sleep(2 * SECOND)
+  }
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      for (const step of ['first', 'second']) await w.step(step, () => work(id), { rate })
+    },
+  })
+  await rig.addWorker({ workflows: [ask] })
+  for (const id of ['a', 'b', 'c']) {
+    await startAll(rig, ask, id)
+    await rig.time.advance(100)
+  }
+  await rig.time.advanceUntil(() => rig.calls.length === 6)
+
+  assert.equal(rig.labels().join(' '), 'a a b b c c')
+})
+
+test('a run that has only asked for a permit does not give up its slot, however long that took', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 100, per: '1s' })
+  const run = (w: Pick<WorkflowSteps, 'step'>) => w.step('call', () => rig.call(''), { rate })
+  const ask = workflow({ name: 'ask', ...byId, concurrency: 1, run })
+  const worker = await rig.addWorker({ workflows: [ask] })
+  worker.intercept = async (text, send) => {
+    if (text.includes('take_permits')) await rig.time.sleep(2 * SECOND)
+    return send()
+  }
+  await startAll(rig, ask, 'a b c')
+  await rig.time.advance(SECOND, 15)
+
+  assert.equal(rig.calls.length, 3)
+})
+
 test('each retry and each compensation counts, and two quotas do not block each other', async () => {
   await using rig = await openQuotaRig()
   const work = ({ attempt }: { readonly attempt: number }): void => {
@@ -315,6 +355,23 @@ test('a step refuses a rate that is not a quota', async () => {
 
   const { rows } = await rig.db.query('select error from hf.job')
   assert.match(String(rows[0]?.['error']), /must be a result of `quota/)
+})
+
+test('a workflow cannot use two quotas with one name and different limits', async () => {
+  await using rig = await openQuotaRig()
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    run(w, id) {
+      const rate = quota({ name: 'provider', maxPerKey: id === 'free' ? 2 : 100, per: '1h' })
+      return w.step('call', () => rig.call(id), { rate })
+    },
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'pro free pro2')
+
+  assert.deepEqual(rig.labels(), ['pro', 'pro2'])
+  assert.match((await rig.workflows.get(ask, 'free'))?.error ?? '', /two quotas are named/)
 })
 
 test('an erased run leaves its key neither in a line nor among the starts, which still count', async () => {

@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, workflow } from 'holdfast'
+import { job, quota, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { Client } from 'pg'
 import { z } from 'zod'
 import { postgres } from '../../support/databases.ts'
+import { eventually } from '../../support/eventually.ts'
 import { JobRig } from '../jobs/rig.ts'
 import { quick, startRepairs, Vendor } from './repair-rig.ts'
 
@@ -36,6 +37,22 @@ test('a retry by filter continues failed runs, and leaves one that was compensat
     input: 'plain',
   })
   assert.deepEqual(vendor.effects, ['reserve plain', 'ship plain'])
+})
+
+test('a run leaves the line of a quota when an operator records the result of its step', async () => {
+  const rate = quota({ name: 'bank', max: 1, per: '1d' })
+  const pay = workflow({
+    ...quick,
+    name: 'pay',
+    run: (w) => w.step('send', () => Promise.reject(new Error('timeout')), { rate }),
+  })
+  await using app = await startRepairs([pay])
+  await app.worker.workflows.start(pay, 'p')
+  await eventually(async () => assert.match(await app.cli('workflows show pay p'), /under a quota/))
+
+  await app.cli('workflows retry pay p --assume succeeded --result null --reason paid')
+
+  assert.equal((await app.worker.workflows.wait(pay, 'p'))?.status, 'completed')
 })
 
 test('erasing a run removes the payloads of its tree, and keeps its status and its ID', async () => {
@@ -98,7 +115,12 @@ test('erasing a run removes the payloads of its tree, and keeps its status and i
 })
 
 test('an event for a run that has not started is listed under its tenant', async () => {
-  const signup = workflow({ ...quick, name: 'signup', events: { note: z.string() }, run() {} })
+  const signup = workflow({
+    ...quick,
+    name: 'signup',
+    events: { note: z.string() },
+    async run() {},
+  })
   await using app = await startRepairs([signup])
   await app.worker.workflows.send(signup, 'early', 'note', '', { tenant: 'acme' })
 

@@ -79,6 +79,8 @@ export class Line {
   /** Where the scan after that begins at the latest, because a sweep has found a turn there. */
   #sweptMs = Infinity
   readonly #context: Runtime
+  /** True if its queue declares limits that instances have to agree on. A step's quota is enforced by permits. */
+  readonly #hasSharedLimits: boolean
   #limits: Limits
   #quota: Quota | undefined
   readonly #ends = new Map<string, KeyEnds>()
@@ -91,6 +93,7 @@ export class Line {
     this.group = group ?? { name, running: new Set(), isInFlight: false }
     this.#context = context
     this.#limits = limitsOf(queue, placementOf(context).databases)
+    this.#hasSharedLimits = isShared(this.#limits)
   }
 
   /** True if instances have to agree on its claims. */
@@ -171,7 +174,7 @@ export class Line {
   /** True if a rule applies to an item that only a claim enforces. */
   isRestricted({ name, account, crashes }: ClaimedItem, { heldAccounts }: Polled): boolean {
     return (
-      this.isShared ||
+      this.#hasSharedLimits ||
       this.#findOverrides(account).length > 0 ||
       isolationMs(crashes) > 0 ||
       heldAccounts.some((each) => each.name === name && each.account === account)

@@ -56,8 +56,8 @@ export type Next =
   | { readonly kind: 'continue' | 'suspend'; readonly wakeAtMs: number }
   /** The run has work that is due, but returns to the queue first. */
   | { readonly kind: 'yield' }
-  /** The run waits in the line of a quota. `sinceMs` is its place there, if that is not the end. */
-  | { readonly kind: 'queue'; readonly quota: Quota; readonly sinceMs: number | undefined }
+  /** The run waits in the line of a quota. `sinceMs` is its place there. */
+  | { readonly kind: 'queue'; readonly quota: Quota; readonly sinceMs: number }
   /** The run cannot continue. Unless it needs an operator, workers try it again, because a deploy can repair it. */
   | {
       readonly kind: 'park'

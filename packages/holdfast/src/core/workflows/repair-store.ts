@@ -11,6 +11,7 @@
  *     for it and is not canceled.
  */
 import { epochMs } from '../db/sql-times.ts'
+import { leaveQuotaSql } from '../queue/quotas.ts'
 import { RETRY_SQL } from '../queue/transitions.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
@@ -133,10 +134,11 @@ const REVIVE = `
   from given
   where (name, tenant, id) = (given.key->>0, given.key->>1, (given.key->>2)::uuid)`
 
-/** Makes an unfinished run due now, with the checkpoint $4. */
+/** Makes an unfinished run due now, with the checkpoint $4. It may no longer need the quota that it waits for. */
 const CONTINUE = `
   update hf.job
-  set checkpoint = $4::text::json, error = null, context = ${RETRIED_CONTEXT_SQL}, ${RETRY_SQL}
+  set checkpoint = $4::text::json, error = null, context = ${RETRIED_CONTEXT_SQL}, ${RETRY_SQL},
+    priority = ${leaveQuotaSql('priority')}
   where ${HAS_KEY}`
 
 /**

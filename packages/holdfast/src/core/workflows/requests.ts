@@ -2,6 +2,7 @@
  * Checks the arguments with which a workflow's function asks for a step. Nothing here runs one.
  */
 import { AsyncResource } from 'node:async_hooks'
+import { isDeepStrictEqual } from 'node:util'
 import type { Delay } from '../base/time/delay.ts'
 import type { Duration } from '../base/time/duration.ts'
 import { captureTransaction } from '../db/transaction-context.ts'
@@ -100,6 +101,9 @@ const STEP_MS = 3_600_000
 const PIVOT_KEY_RETENTION = '24h'
 
 const { invalidValue } = workflowValues
+
+/** The quotas that the steps of each workflow have named. Runs wait in one line for each name, which has one limit. */
+const usedQuotas = new WeakMap<Workflow, Map<string, Quota>>()
 
 /**
  * Calls the application's code for a step with the stores of every `AsyncLocalStorage` as they were when the function
@@ -231,6 +235,12 @@ export class RequestBuilder {
       throw invalidValue(
         'a step of a sharded workflow cannot use a quota with `maxPerKey`. Make the call in a child job',
       )
+    const used = usedQuotas.get(this.#workflow) ?? new Map<string, Quota>()
+    if (!isDeepStrictEqual(used.get(rate.quota) ?? rate, rate))
+      throw invalidValue(
+        `two quotas are named '${rate.quota}', but have different limits. Give each its own name`,
+      )
+    usedQuotas.set(this.#workflow, used.set(rate.quota, rate))
     return rate
   }
 

@@ -55,7 +55,7 @@ export class RunPermits {
   }
 
   /** Returns what becomes of a run whose plan lacks permits. `sinceMs` is its place if it has to wait in a line. */
-  decideNext({ next, wanted }: Plan, sinceMs: number | undefined, nowMs: number): Next {
+  decideNext({ next, wanted }: Plan, sinceMs: number, nowMs: number): Next {
     const [first] = wanted.toSorted((one, other) => this.#untilMs(one) - this.#untilMs(other))
     if (first === undefined || (next.kind !== 'suspend' && next.kind !== 'continue')) return next
     const untilMs = this.#untilMs(first)

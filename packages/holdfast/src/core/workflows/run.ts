@@ -131,7 +131,6 @@ export class WorkflowAttempt implements WorkAttempt {
   /** What `recordInterruptions` has changed, until that has been saved. */
   #unreported: readonly Notice[] = []
   #hasActed = false
-  #hasLaunched = false
   #isUnconfirmed = false
   #hasAbandonedStep = false
   #lastResult: 'advanced' | 'failed' | undefined
@@ -259,7 +258,8 @@ export class WorkflowAttempt implements WorkAttempt {
       for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
       this.#permits.settle(saved.actions)
       this.#interruptUnneeded()
-      this.#hasActed = true
+      // A run that gave up its slot after only asking for a permit might never start its step.
+      this.#hasActed ||= saved.actions.length > 0 || saved.proposal !== undefined
       this.#start.resolve()
       const transaction = saved.actions.find(isTransactional)
       // Each transaction plans the next one, so a series of them has to be interrupted for the run to see an event.
@@ -417,8 +417,9 @@ export class WorkflowAttempt implements WorkAttempt {
     })
     const retryingMs = (this.#lastResult === undefined ? claimed.retryingMs : null) ?? 0
     const parkMs = planned.next.kind === 'park' ? this.#parkMs(planned.replay, retryingMs) : 0
-    // A run that has got nowhere keeps its place in the queue.
-    const placeMs = this.#hasLaunched ? undefined : claimed.nowMs - claimed.waitedMs
+    // A run keeps its place for its next step. Otherwise a backlog would spend the quota on the first steps of all its
+    // runs, and finish none.
+    const placeMs = claimed.nowMs - claimed.waitedMs
     const next =
       planned.next.kind === 'park'
         ? { ...planned.next, reason: describeParking(planned.next.reason, retryingMs) }
@@ -539,7 +540,6 @@ export class WorkflowAttempt implements WorkAttempt {
 
   #launch(action: Action): void {
     const step = new StepAttempt(action, this.#environment)
-    this.#hasLaunched = true
     const startedMs = this.#nowMs
     const run = async (): Promise<void> => {
       const { outcome, traceId } = await this.#reporter.inStep(action, (scope) => step.run(scope))
