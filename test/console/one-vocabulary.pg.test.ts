@@ -79,14 +79,14 @@ test('work in every status has the same word everywhere, and each count is the l
   })
   await untilReached(jobStatuses)
   await untilReached(runStatuses)
-  // Parked work would be offered to the worker again.
-  await eventually(async () => {
-    const parked = await rig.sql(
-      `update hf.job set wake_at = now() + interval '1 hour' where status = 'parked' returning id`,
-    )
-    assert.equal(parked.length, 2)
-  })
   await jobs.enqueue(task, 'blocked', { uniqueKey: 'one' })
+  // Parked and blocked work would be offered to the worker again.
+  await eventually(async () => {
+    const postponed = await rig.sql(
+      `update hf.job set wake_at = now() + interval '1 hour' where status in ('parked', 'blocked') returning id`,
+    )
+    assert.equal(postponed.length, 3)
+  })
   // No worker takes work whose version is newer than its own.
   await jobs.enqueue(task, 'ready', { delay: '1h' })
   await workflows.start(flow, 'ready', { delay: '1h' })
