@@ -55,7 +55,10 @@ export interface Driver {
   /** Its table in Holdfast's schema. */
   readonly table: string
   readonly overrideTarget: string
-  /** False without unique keys, checkpoints, `retryAfter`, a priority that outlasts a failure, and a retry after the end. */
+  /**
+   * False without unique keys, checkpoints, `retryAfter`, a rate of its own, a priority that outlasts a failure, and a
+   * retry after the end.
+   */
   readonly hasJobFeatures: boolean
   /** Selects the `status`, `failures` and `error` of an item. */
   readonly columnsSql: string

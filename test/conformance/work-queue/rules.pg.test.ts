@@ -76,7 +76,7 @@ function states(open: Open, { hasJobFeatures }: Driver): void {
     })
 }
 
-function turns(open: Open, { table }: Driver): void {
+function turns(open: Open, { table, hasJobFeatures }: Driver): void {
   test('tenants, users without one, and items without a user take turns', async () => {
     await using rig = await open({ ...ONE_SLOT, run }, 0)
     await rig.enqueue('t1 t2', tenant('t', 'ada'))
@@ -168,7 +168,8 @@ function turns(open: Open, { table }: Driver): void {
   for (const [held, next] of [
     [1, 'low'],
     [1_000, 'b2'],
-  ] as const)
+  ] as const) {
+    if (!hasJobFeatures) continue
     test(`a free slot waits while an account's held keys are set aside, but not for long: ${held}`, async () => {
       const options = {
         concurrency: { perInstance: 1 },
@@ -185,6 +186,7 @@ function turns(open: Open, { table }: Driver): void {
       await rig.end('b1', 'done')
       rig.assertStarted(`b1 ${next}`)
     })
+  }
 
   for (const [concurrency, workers, user] of [
     [{ perInstance: 8 }, 1, tenant('evil')],
@@ -204,7 +206,7 @@ function turns(open: Open, { table }: Driver): void {
     })
 }
 
-function limits(open: Open): void {
+function limits(open: Open, { hasJobFeatures }: Driver): void {
   test('concurrency holds across instances, and a canceled item counts until it has stopped', async () => {
     await using rig = await open({ concurrency: { max: 3, maxPerKey: 2 } }, 2)
     await rig.enqueue(keyed('a1 a2 a3'))
@@ -226,12 +228,18 @@ function limits(open: Open): void {
       await rig.time.advance(30 * SECOND)
       await rig.enqueue(keyed('a2 a3 a4'))
       await rig.time.advance(29 * SECOND)
-      rig.assertStarted('a1 a2')
+      const started = rig.takeStarted()
+      assert.equal(started.length, 2)
       await rig.time.advance(5 * SECOND)
-      rig.assertStarted('a3')
-      await rig.assertItem('a4', 'ready', { failures: 0 })
+      started.push(...rig.takeStarted())
+      assert.equal(started.length, 3)
+      // Steps on two workers race for a permit, so any run can be the last.
+      const last = hasJobFeatures
+        ? 'a4'
+        : ['a2', 'a3', 'a4'].find((each) => !started.includes(each))
+      await rig.assertItem(last ?? assert.fail(), 'ready', { failures: 0 })
       await rig.time.advance(30 * SECOND)
-      rig.assertStarted('a4')
+      assert.deepEqual(rig.takeStarted(), [last])
     })
 
   test('each tenant has its own keys, and without a key the limit applies to each account', async () => {
