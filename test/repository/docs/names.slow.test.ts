@@ -19,7 +19,7 @@ const FOREIGN = new Set(
   DescribeConfigs subPath enableOpenTelemetrySetup skipOpenTelemetrySetup inboxPrefix RateLimit PayPal withSchema
   serverExternalPackages parseBody lazyAsync discriminatedUnion findOrCreate findCreateFind skipLibCheck
   addJob addJobs startAfter retryLimit expireInSeconds singletonKey jobKey jobKeyMode localConcurrency deadLetter
-  lockDuration removeOnComplete removeOnFail failedReason
+  lockDuration removeOnComplete removeOnFail failedReason smoothStream
 `
     .trim()
     .split(/\s+/),
