@@ -7,7 +7,9 @@
 import { fileURLToPath } from 'node:url'
 import {
   createSweeper,
+  formatProgress,
   formatSweep,
+  type SweepProgress,
   runSweep,
   type Scenario,
   type SweepResult,
@@ -69,7 +71,7 @@ export type {
 export interface SweepOptions {
   /** Also fails if something was not checked, such as an operation that has never succeeded. @defaultValue false */
   readonly strict?: boolean
-  /** Goes on after the first finding. @defaultValue false */
+  /** If false, the sweep ends with its first finding. @defaultValue true */
   readonly keepGoing?: boolean
   /** Sweeps only the flows whose names contain this text. @defaultValue all flows */
   readonly flow?: string
@@ -81,7 +83,8 @@ export interface SweepOptions {
 
 /**
  * Repeats each flow of a scenario with one disturbance at a time: a crash, a lost response and an outage at each commit
- * and vendor call, each request twice and while other work is held, each step failing or canceled, and a deploy.
+ * and vendor call, with and without a retry by the client, each request twice and while other work is held, each
+ * webhook late and overtaken, each step failing or canceled, and a deploy.
  * After the last timer, the rows and the effects at vendors must be those of an undisturbed run, as in Line-Up
  * (Burckhardt et al., PLDI 2010). It prints what it has checked (docs/test/sweep.md).
  *
@@ -115,12 +118,13 @@ export async function sweep(
 
 const PROGRESS_MS = 15_000
 
-function createProgressPrinter(): (status: string) => void {
-  let printedMs = nodeClock.monotonicMs()
-  return (status) => {
+function createProgressPrinter(): (progress: SweepProgress) => void {
+  const startedMs = nodeClock.monotonicMs()
+  let printedMs = startedMs
+  return (progress) => {
     if (nodeClock.monotonicMs() - printedMs < PROGRESS_MS) return
     printedMs = nodeClock.monotonicMs()
-    print(`Sweeping the ${status}.`)
+    print(formatProgress(progress, printedMs - startedMs))
   }
 }
 

@@ -188,7 +188,7 @@ function addSimCommand(cli: Command): void {
       '--database <engine>',
       'pglite, or postgres for a temporary real server (default: postgres if it is installed)',
     )
-    .option('--keep-going', 'go on after the first failure')
+    .option('--keep-going', 'go on after the first seed that fails')
     .option(
       '--strict',
       'also fail if the sweep has not checked something, such as an operation that never succeeded',

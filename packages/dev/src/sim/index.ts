@@ -42,12 +42,13 @@ export { simulate, simulateEach } from './run/simulate.ts'
 export { mergeSummaries, summarize, VIOLATIONS_MAX } from './run/summary.ts'
 export type { Vendor } from './cluster/vendors.ts'
 export type { Flow, FlowContext, FlowRequestInit } from './run/sweep/flow.ts'
-export { countDisturbances, formatSweep } from './run/sweep/report.ts'
+export { countDisturbances, formatProgress, formatSweep } from './run/sweep/report.ts'
 export {
   type Finding,
   isSweepToken,
   runSweep,
   type SweepControl,
+  type SweepProgress,
   type SweepResult,
 } from './run/sweep/sweep.ts'
 export { createSweeper, type Sweeper } from './run/sweep/sweeper.ts'

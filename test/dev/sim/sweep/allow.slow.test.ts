@@ -24,7 +24,7 @@ const CASES: readonly Case[] = [
     },
     wanted: /2\) arrives while .* before `update shows/,
     detail: /theater\.shows.* every serial order/,
-    allowed: ['races', 'theater.book'],
+    allowed: ['data', 'theater.shows.seats'],
   },
   {
     bug: 'repeated-charge',
@@ -38,14 +38,14 @@ const CASES: readonly Case[] = [
     flow: (app) => app.client(theater).sponsor(SEAT),
     wanted: /'charge' of sponsoring is refused/,
     detail: /theater\.shows\.seats is still off by -1/,
-    allowed: ['compensations', 'sponsoring'],
+    allowed: ['leftovers', 'theater.shows.seats'],
   },
   {
     bug: 'expired-hold',
     flow: (app) => app.client(theater).reserve({ id: 'h1', show: 'faust' }),
     wanted: /gets a 503 for 120 s/,
     detail: /the rows of theater\.shows differ/,
-    allowed: ['effects', 'theater.reserve'],
+    allowed: ['data', 'theater.shows.seats'],
   },
 ]
 

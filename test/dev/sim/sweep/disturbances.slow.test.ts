@@ -73,7 +73,8 @@ for (const [bug, flow, disturbance, detail] of byLevel({
     assert.ok(finding, formatSweep(result, String))
     assert.match(finding.disturbance, disturbance)
     assert.match(finding.detail, detail)
-    assert.match(finding.line ?? '', /^shop\/server\.ts:\d+/)
+    // A restart happens at no line, and no other line may stand in for it.
+    assert.match(finding.line ?? 'none', bug === 'memory' ? /^none$/ : /^shop\/server\.ts:\d+/)
   })
 }
 
@@ -96,5 +97,6 @@ test('the correct application passes, with its random codes, uploads under new n
   })
   const result = await sweepSome({ scenario: createShop(flows) }, wanted)
   assert.deepEqual([result.findings, result.unchecked], [[], []], formatSweep(result, String))
-  for (const [kind, { run }] of Object.entries(result.disturbances)) assert.ok(run > 0, kind)
+  const { webhook: _, ...kinds } = result.disturbances
+  for (const [kind, { run }] of Object.entries(kinds)) assert.ok(run > 0, kind)
 })

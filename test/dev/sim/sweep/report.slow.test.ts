@@ -70,7 +70,7 @@ test('a lost call is reported with the line that allows it', async () => {
     strict.findings[0]?.evidence.at(-1) ?? '',
     /allow: \{ calls: \['stats.example POST \/events'\] \}/,
   )
-  assert.deepEqual([lenient.findings, lenient.disturbances.fault], [[], { possible: 1, run: 0 }])
+  assert.deepEqual([lenient.findings, lenient.disturbances.fault], [[], { possible: 1, run: 1 }])
 })
 
 test('a scenario without a flow, and a token of another flow, are refused', async () => {
@@ -99,7 +99,7 @@ test('a finding is kept if the time runs out while PostgreSQL confirms it', asyn
     async run({ engine }) {
       if (engine === 'postgres') stop.abort()
       stop.signal.throwIfAborted()
-      return { status: 'failed', disturbance: 'A crash', detail: 'it pays twice', evidence: [] }
+      return { status: 'failed', disturbance: 'A crash', detail: 'it pays twice', cause: '', evidence: [] }
     },
   }
 

@@ -2,15 +2,17 @@
  * Sweeps the flows of a scenario file in worker processes.
  */
 import { availableParallelism } from 'node:os'
-import { afterUnref, print } from 'holdfast/internal'
+import { afterUnref, nodeClock, print } from 'holdfast/internal'
 import { openPgliteMemory } from '../../pglite/index.ts'
 import {
   countDisturbances,
   createSweeper,
+  formatProgress,
   formatSweep,
   runSweep,
   type SweepControl,
   type Sweeper,
+  type SweepProgress,
   type SweepResult,
 } from '../../sim/index.ts'
 import { formatReplayCommand, type SimTarget } from './failure-report.ts'
@@ -47,7 +49,7 @@ export async function sweepInWorkers(
 }
 
 /** The flags of `holdfast sim` and `holdfast replay` that apply to a sweep. */
-export interface SweepFlags extends Pick<SweepControl, 'keepGoing' | 'flow' | 'replay'> {
+export interface SweepFlags extends Pick<SweepControl, 'flow' | 'replay'> {
   readonly workers: number
   readonly strict?: boolean | undefined
   readonly durationMs?: number | undefined
@@ -58,13 +60,14 @@ export interface SweepFlags extends Pick<SweepControl, 'keepGoing' | 'flow' | 'r
 /** Sweeps for a command, and prints the report unless JSON is wanted. The exit code is 1 after a finding. */
 export async function sweepForCommand(target: SimTarget, flags: SweepFlags): Promise<SweepResult> {
   const { durationMs, progress, workers } = flags
-  const onProgress = (status: string): void => {
-    if (progress) progress.status = status
+  const startedMs = nodeClock.monotonicMs()
+  const onProgress = (state: SweepProgress): void => {
+    if (progress) progress.status = formatProgress(state, nodeClock.monotonicMs() - startedMs)
   }
   let signal: AbortSignal | undefined
   const result = await runInterruptibly(async (stop) => {
     signal = stop.signal
-    const control = { ...flags, onProgress, signal }
+    const control = { flow: flags.flow, replay: flags.replay, workers, onProgress, signal }
     if (durationMs !== undefined) afterUnref(durationMs, () => stop.abort())
     if (workers > 1) return sweepInWorkers(target, control)
     const options = { ...target.scenario, postgres: openPgliteMemory }

@@ -1,14 +1,24 @@
 /** Captures stacks, and finds the user's line in them. */
+import { promiseHooks } from 'node:v8'
 import { findUserLocation } from 'holdfast/internal'
 
 /** A query builder can put many frames between the handler and the executor. */
 const FRAMES_MAX = 40
 
+/** Separates the frames that `findOwnLines` returns. */
+export const CALLED_FROM = ', called from '
+
+/** The name of a frame's function, without the class that V8 gives to a plain object. */
+const FUNCTION_NAME = /^\s*at (?:async )?(?:Object\.|Module\.)?([\w$#.]+) [([]/
+
+/** During `withLongStacks`, the stack that has created the promise whose reaction is running. */
+let runningCause: Error | undefined
+
 /** Captures the current stack. V8 formats it only if `stack` is read. */
 export function captureStack(): Error {
   const limit = Error.stackTraceLimit
   Error.stackTraceLimit = FRAMES_MAX
-  const captured = new Error('captured stack')
+  const captured = new Error('captured stack', runningCause && { cause: runningCause })
   Error.stackTraceLimit = limit
   return captured
 }
@@ -19,11 +29,43 @@ export function findOwnLine(errors: readonly Error[]): string | undefined {
   return findUserLocation(frames.filter((frame) => !frame.includes('/node_modules/')).join('\n'))
 }
 
-/** Adds the line that has called the user's first line, which is often in a helper that all calls share. */
+/** Returns all frames of the user's code, innermost first, as in `src/bank.ts:3 in post, called from src/pay.ts:9`. */
 export function findOwnLines(errors: readonly Error[]): string | undefined {
-  const frames = errors.flatMap(({ stack = '' }) => stack.split('\n'))
-  const lines = frames
-    .filter((frame) => !frame.includes('/node_modules/'))
-    .flatMap((frame) => findUserLocation(frame) ?? [])
-  return [...new Set(lines)].slice(0, 2).join(', called from ') || undefined
+  for (let stacks = errors; stacks.length > 0; stacks = stacks.flatMap(listCauses)) {
+    const frames = stacks.flatMap(({ stack = '' }) => stack.split('\n')).flatMap(formatOwnFrame)
+    if (frames.length > 0) return [...new Set(frames)].join(CALLED_FROM)
+  }
+  return undefined
+}
+
+function listCauses({ cause }: Error): readonly Error[] {
+  return cause instanceof Error ? [cause] : []
+}
+
+function formatOwnFrame(frame: string): readonly string[] {
+  const location = frame.includes('/node_modules/') ? undefined : findUserLocation(frame)
+  const name = FUNCTION_NAME.exec(frame)?.[1]
+  if (location === undefined) return []
+  return [name === undefined ? location : `${location} in ${name}`]
+}
+
+/**
+ * Runs `work` while each captured stack has, as its `cause`, the stack that has created the running promise.
+ *
+ * An SDK or an ORM often does its I/O in a later tick, from which V8 finds no way back to the caller. This captures a
+ * stack for every promise, so use it only to explain a run.
+ */
+export async function withLongStacks<T>(work: () => Promise<T>): Promise<T> {
+  const creators = new WeakMap<Promise<unknown>, Error>()
+  const stop = promiseHooks.createHook({
+    init: (promise) => void creators.set(promise, captureStack()),
+    before: (promise) => void (runningCause = creators.get(promise)),
+    after: () => void (runningCause = undefined),
+  })
+  try {
+    return await work()
+  } finally {
+    stop()
+    runningCause = undefined
+  }
 }

@@ -14,6 +14,8 @@ import { type RowChange, type Snapshot, subtract, type Table } from './snapshot.
 
 /** The rows of a table that only one of two runs has. */
 export interface Difference {
+  /** The columns that differ, if both runs have the same number of rows. */
+  readonly columns?: readonly string[]
   /** True if the only difference is that a generated number occurs twice. */
   readonly repeatsNumber?: boolean
   readonly table: string
@@ -76,7 +78,14 @@ export function compareData(
       JSON.stringify(normalize(Object.fromEntries(Object.entries(row).filter(isCompared))))
     const [ours, theirs] = removeEqualRows(actual.get(table), expected.get(table))
     const [extra, missing] = [subtract(ours, theirs, keyOf), subtract(theirs, ours, keyOf)]
-    if (extra.length + missing.length > 0) return [{ table, actual: extra, expected: missing }]
+    if (extra.length !== missing.length) return [{ table, actual: extra, expected: missing }]
+    if (extra.length > 0) {
+      const columns = Object.entries({ ...extra[0], ...missing[0] })
+        .filter(isCompared)
+        .map(([column]) => column)
+        .filter((each) => subtract(extra, missing, (row) => formatNormalized(row[each])).length > 0)
+      return [{ table, actual: extra, expected: missing, columns }]
+    }
     // Generated numbers may differ, but they must not start to repeat.
     const repeats = serial.some(
       (column) => isUnique(expected.get(table), column) && !isUnique(actual.get(table), column),

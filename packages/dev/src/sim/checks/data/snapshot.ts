@@ -20,6 +20,16 @@ export type Snapshot = ReadonlyMap<string, Table>
 /** A table with more rows is left out, because it is read after every request. */
 export const ROWS_MAX = 2_000
 
+/** Lists the schemas of pg-boss and Graphile Worker by their tables, because an application can rename a schema. */
+export const JOB_QUEUES_SQL = `
+  select relnamespace as oid, relnamespace::regnamespace::text as schema,
+    case relname when 'job' then 'pg-boss' else 'graphile-worker' end as library
+  from pg_class
+  where relname = '_private_jobs'
+    or (relname = 'job' and exists (
+      select from pg_attribute where attrelid = pg_class.oid and attname = 'singleton_on'))`
+
+/** The tables of Holdfast and of other job queues are left out, because they rightly record each attempt. */
 const TABLES_SQL = `
   with serial as (
     select attrelid, attnum from pg_attrdef join pg_attribute on (attrelid, attnum) = (adrelid, adnum)
@@ -36,6 +46,7 @@ const TABLES_SQL = `
   from pg_class c join pg_namespace n on n.oid = relnamespace
   where c.oid >= 16384 and relkind in ('r', 'p') and not relispartition and relpersistence <> 't'
     and (nspname !~ '^hf(_|$)' or c.oid = to_regclass('${STORED_EVENTS.table}'))
+    and n.oid not in (select oid from (${JOB_QUEUES_SQL}) queues)
   order by 1`
 
 interface Layout extends Omit<Table, 'rows'> {

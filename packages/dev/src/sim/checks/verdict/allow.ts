@@ -18,7 +18,7 @@ export interface AllowedError {
 }
 
 /**
- * Exceptions to the checks that every simulation makes.
+ * Exceptions to the checks that every simulation makes. In a sweep, an entry hides a difference, and skips no run.
  *
  * @example
  * const allow: Allow = { errors: [{ operation: 'shipping<orders.paid', error: /no address yet/ }] }
@@ -47,10 +47,13 @@ export interface Allow {
    * @defaultValue none
    */
   readonly neverRefused?: readonly string[]
-  /** Operations whose concurrent requests need not match a serial order. @defaultValue none */
-  readonly races?: readonly string[]
-  /** Operations whose effects a fault may repeat or lose. @defaultValue none */
-  readonly effects?: readonly string[]
+  /**
+   * Requests, such as `'POST /orders'`, whose responses in a race need not be those of a serial order. The rows and the
+   * effects are still compared.
+   *
+   * @defaultValue none
+   */
+  readonly responses?: readonly string[]
   /**
    * Calls that are best effort, so that they may be lost, repeated or left in place. Name a vendor, as in
    * `'mail.example'`, or one of its calls, as in `'mail.example POST /send'` or `'mailer.send'`.
@@ -58,11 +61,15 @@ export interface Allow {
    * @defaultValue none
    */
   readonly calls?: readonly string[]
-  /** Workflows and operations that may leave something behind when compensated or refused. @defaultValue none */
-  readonly compensations?: readonly string[]
+  /**
+   * Tables, columns and calls, named as in `data` and `calls`, in which a request or a workflow that has failed may leave
+   * something behind. They are still compared after every other disturbance.
+   *
+   * @defaultValue none
+   */
+  readonly leftovers?: readonly string[]
   /**
    * Tables and columns that no comparison looks at, as `database.table` or `database.table.column`.
-   * The commands that a provider has accepted are the table `provider.requests`.
    *
    * @defaultValue none
    */
@@ -80,10 +87,9 @@ const KEYS: readonly string[] = [
   'noResult',
   'emptyWorkload',
   'neverRefused',
-  'races',
-  'effects',
+  'responses',
   'calls',
-  'compensations',
+  'leftovers',
   'data',
 ] satisfies (keyof Allow)[]
 
@@ -102,9 +108,19 @@ export function isCallAllowed(allow: Allow | undefined, call: string): boolean {
   return (allow?.calls ?? []).some((each) => (call + separator).startsWith(each + separator))
 }
 
+/** Returns `allow` as it applies to what failed work has left behind. */
+export function withLeftovers({ data = [], calls = [], leftovers = [] }: Allow = {}): Allow {
+  return { data: [...data, ...leftovers], calls: [...calls, ...leftovers] }
+}
+
 /** Returns the line that tells the user how to allow a finding. */
-export function formatAllowLine(option: keyof Allow, name: string): string {
-  return `If this is intended, add to the scenario: allow: { ${option}: ['${name}'] }`
+export function formatAllowLine(names: {
+  readonly [Option in keyof Allow]?: readonly string[]
+}): string {
+  const options = Object.entries(names)
+    .filter(([, own]) => own.length > 0)
+    .map(([option, own]) => `${option}: ['${[...new Set(own)].join("', '")}']`)
+  return `If this is intended, add to the scenario: allow: { ${options.join(', ')} }`
 }
 
 /** Rejects an `allow` option that could never match. @throws HF_CONFIG_INVALID (effect none) */

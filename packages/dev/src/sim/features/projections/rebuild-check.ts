@@ -82,7 +82,7 @@ export class RebuildCheck implements SimulatedFeature {
           evidence: [
             'Rebuilt as usual (-), and with the streams in reverse and one event at a time (+):',
             ...formatDifferences(differences),
-            formatAllowLine('data', first.table),
+            formatAllowLine({ data: [first.table] }),
           ],
         }
       }

@@ -14,11 +14,22 @@ import { Incarnation } from '../../kernel/process.ts'
  */
 export type LoopKey = number | 'housekeeping'
 
-/** A loop with a fixed delay may be a retry, which ends. */
-const ROUNDS_MIN = { fixedDelay: 60, housekeeping: 2 }
+/** A loop with a fixed delay may be a retry, which ends. A cron library waits for each full minute. */
+const ROUNDS_MIN = { shortDelay: 60, longDelay: 4, housekeeping: 2 }
+
+const LONG_DELAY_MS = 30_000
 
 /** The time that a program may spend between two timeouts, for example on a query. */
 const GAP_MS_MAX = 1_000
+
+/** A poller often subtracts the duration of its query from its delay, so longer delays are rounded. */
+const DELAY_MS = { exactBelow: 400, step: 100 }
+
+/** Returns the key of a loop with this delay. */
+export function toLoopKey(delayMs: number): LoopKey {
+  const { exactBelow, step } = DELAY_MS
+  return delayMs < exactBelow ? delayMs : Math.round(delayMs / step) * step
+}
 
 interface Round {
   readonly number: number
@@ -42,7 +53,8 @@ export function countEarlierRounds(actor: ExecutionContext, key: LoopKey): numbe
 
 /** True if a loop counts as an interval after this many rounds. */
 export function isEndless(key: LoopKey, rounds: number): boolean {
-  return rounds >= ROUNDS_MIN[key === 'housekeeping' ? key : 'fixedDelay']
+  if (key === 'housekeeping') return rounds >= ROUNDS_MIN.housekeeping
+  return rounds >= ROUNDS_MIN[key < LONG_DELAY_MS ? 'shortDelay' : 'longDelay']
 }
 
 /** Runs the callback of a timeout. Only in a program can the loop continue after that callback has returned. */

@@ -11,7 +11,7 @@ import {
   never,
 } from '../../kernel/current-process.ts'
 import type { Patch } from './patch.ts'
-import { countEarlierRounds, isEndless, type LoopKey, runRound } from './timeout-loops.ts'
+import { countEarlierRounds, isEndless, type LoopKey, runRound, toLoopKey } from './timeout-loops.ts'
 
 type Callback = (...args: unknown[]) => void
 type Clear = (timer: unknown) => void
@@ -97,7 +97,7 @@ class SimulatedTimer {
     this.#delayMs = delayMs >= 1 && delayMs <= DELAY_MS_MAX ? delayMs : 1
     this.#isRepeated = isRepeated
     this.#run = run
-    this.#loop = this.#delayMs
+    this.#loop = toLoopKey(this.#delayMs)
     this.#arm()
   }
 

@@ -24,7 +24,7 @@ export function agentPatches(): readonly Patch[] {
   return [
     patchInProcess(Agent.prototype, 'addRequest', (owner, agent, args, real) => {
       // A pooled socket is written to later, when the stack no longer shows the caller.
-      if (args[0] instanceof ClientRequest) reportNetworkAccess(owner, args[0].host)
+      if (args[0] instanceof ClientRequest) reportNetworkAccess(owner, args[0].host, args[0].path)
       if (!partitionedAgents.has(agent)) partition(agent)
       return Reflect.apply(real, agent, args)
     }),

@@ -64,7 +64,7 @@ export function fetchPatches(): readonly Patch[] {
     patchInProcess(globalThis, 'fetch', (owner, _, [input, init], real) => {
       if (owner.isDead) return never()
       const url = URL.parse(input instanceof Request ? input.url : String(input))
-      if (url?.host) reportNetworkAccess(owner, url.href)
+      if (url?.host) reportNetworkAccess(owner, url.href, url.pathname + url.search)
       performance.setResourceTimingBufferSize(TIMING_ENTRIES_MAX)
       performance.clearResourceTimings()
       const dispatcher =

@@ -154,7 +154,7 @@ for (const [name, client, expected] of [
   [
     'an unknown host',
     () => https.get('https://a.com/'),
-    /host a\.com .*hosts: { 'a\.com': 'NAME' }/,
+    /host a\.com .*a fake for 'a\.com' to the scenario's `vendors`/,
   ],
   ['an unknown host in `fetch`', () => fetch('http://a.com:81/'), /unknown host a\.com:81 /],
   ['Redis', () => net.connect(7000).write('*1\r\n$4\r\nPING\r\n'), /Redis.*'localhost:7000': null/],

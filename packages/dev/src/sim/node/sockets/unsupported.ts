@@ -70,5 +70,5 @@ export function describeUnknownHost(destination: Address): string {
   const address = formatAddress(destination)
   if (destination.port === 0)
     return `sent a request to the Unix socket ${address}, which is not simulated (use a host and a port)`
-  return `sent a request to the unknown host ${address} (name the program or stub that answers there with \`hosts: { '${address}': 'NAME' }\`, or use null to refuse the connection)`
+  return `sent a request to the unknown host ${address} (add a fake for '${address}' to the scenario's \`vendors\`, or refuse the connection with \`hosts: { '${address}': null }\`)`
 }

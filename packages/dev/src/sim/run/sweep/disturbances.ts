@@ -7,12 +7,16 @@ import { namesId, namesState } from '../../checks/data/names.ts'
 import { fieldOf, listLeaves } from './json-leaves.ts'
 import { OUTAGE_US } from './observer.ts'
 import type { Place, PlaceFault } from './place.ts'
+import { isAcknowledged, lastReply } from './reply.ts'
 import type { Action, Plan, Played, Sent } from './play.ts'
 
 /** The kinds of disturbance, in the order in which they are tried. */
-export const DISTURBANCE_KINDS = ['repeat', 'fault', 'ending', 'deploy', 'race', 'timeout'] as const
+export const DISTURBANCE_KINDS = ['repeat', 'webhook', 'fault', 'abandon', 'ending', 'deploy', 'race', 'timeout'] as const
 
-/** `ending` fails or cancels a step, and `timeout` is a race with the work that follows a timer. */
+/**
+ * `abandon` is a fault after which the client gives up, `ending` fails or cancels a step, and `timeout` is a race with
+ * the work that follows a timer.
+ */
 export type DisturbanceKind = (typeof DISTURBANCE_KINDS)[number]
 
 /** One thing that can go wrong. */
@@ -23,7 +27,7 @@ export interface Disturbance {
   readonly plan: Plan
   /** The most likely one comes first. */
   readonly references: readonly Plan[]
-  /** The operations that take part, for `allow`. */
+  /** The requests that take part. */
   readonly operations: readonly string[]
   /** The call that fails, if one does. */
   readonly call?: string | undefined
@@ -43,6 +47,12 @@ const OCCURRENCES_MAX = 2
 
 /** Places that follow each other within this time belong to the same timer. */
 const BURST_US = 4_000_000
+
+/** A request is sent this long before a timer, and is held until as long after it. That exceeds a worker's poll. */
+const TIMER_LEAD_MS = 1_500
+
+/** The most timers that each request is held for. */
+const TIMERS_MAX = 2
 
 /** A call that is this slow stays within the usual deadlines. */
 const SLOW_CALL_MS = 1_000
@@ -87,7 +97,7 @@ export async function listFaults(source: Source): Promise<readonly Disturbance[]
     const operations = [request.name]
     const isIdempotent = mustBeIdempotent(baseline, sent)
     if (request.isDirect !== true) {
-      const description = `${nameRequest(sent)} is sent twice`
+      const description = `The response to ${nameRequest(sent)} is lost, so it is sent twice`
       all.push({ kind: 'repeat', description, plan: twice, references: [once], operations })
     }
     if (baseline.sent.slice(0, index).some((each) => each.request.name === request.name)) {
@@ -106,7 +116,10 @@ export async function listFaults(source: Source): Promise<readonly Disturbance[]
       if (place.phase === 'timer' && !isNew(`${request.name} ${place.name} ${place.occurrence}`))
         continue
       const when = `${place.phase === 'request' ? 'During' : 'After'} ${nameRequest(sent)}`
-      all.push(...listFaultsAt(place, { when, plan: once, references: retried, operations }))
+      const faults = listFaultsAt(place, { when, plan: once, references: retried, operations })
+      all.push(...faults)
+      if (place.phase === 'request' && request.isDirect !== true && request.isWebhook !== true)
+        all.push(...faults.map(withoutRetry))
     }
     for (const { fault, description } of endings.filter((each) => isNew(each.fault)))
       all.push({
@@ -117,7 +130,48 @@ export async function listFaults(source: Source): Promise<readonly Disturbance[]
         operations,
       })
   }
-  return [...all, ...listDeploys(source)]
+  return [...all, ...listLateWebhooks(baseline), ...listDeploys(source)]
+}
+
+/** The right results are those with the whole request and without it. */
+function withoutRetry(fault: Disturbance): Disturbance {
+  const { description, plan, references } = fault
+  return {
+    ...fault,
+    kind: 'abandon',
+    description: `${description}, and the client gives up`,
+    plan: { ...plan, givesUp: true },
+    references: [...references.slice(0, 1), ...references.slice(-1)],
+  }
+}
+
+/** Senders promise no order, and can deliver a webhook again long after it was acknowledged. */
+function listLateWebhooks(baseline: Played): readonly Disturbance[] {
+  const commands = listCommands(baseline)
+  const isAccepted = (sent: Sent): boolean =>
+    sent.request.isWebhook === true && isAcknowledged(lastReply(sent))
+  return commands.flatMap((first, position) => {
+    if (!isAccepted(first)) return []
+    const late: Disturbance = {
+      kind: 'webhook',
+      description: `${nameRequest(first)} arrives again after the flow, and a day later`,
+      plan: { actions: [first.index, 'next day', first.index] },
+      references: [{ actions: ['next day'] }],
+      operations: [first.request.name],
+    }
+    const second = commands[position + 1]
+    if (second === undefined || !isAccepted(second) || findReadyTime(baseline, second) > first.sentAtUs)
+      return late
+    return [
+      late,
+      {
+        ...late,
+        description: `${nameRequest(first)} is overtaken by ${nameRequest(second)}`,
+        plan: replacing(baseline, first, second.index, 'settle', first.index),
+        references: [replacing(baseline, first, first.index, 'settle', second.index)],
+      },
+    ]
+  })
 }
 
 /** A flow may only let time pass, so that a schedule runs. */
@@ -242,8 +296,84 @@ export async function listRaces(source: Source): Promise<readonly Disturbance[]>
       const reversed = await source.play(replacing(baseline, first, second.index))
       all.push(...listHolds(race, reversed, second, first).filter(({ kind }) => kind === 'race'))
     }
+    if (first.request.isDirect === true) continue
+    all.push(...listEarlyStarts(alone, first))
+    all.push(...(await listTimersDuring(source, commands[position - 1], first)))
   }
   return all
+}
+
+/** Work that a request has stored can start before that request has finished. */
+function listEarlyStarts(alone: Played, sent: Sent): readonly Disturbance[] {
+  const isOwn = ({ request, phase }: Place): boolean => request === sent.index && phase === 'request'
+  const stored = alone.commits.find(({ place, storesWork }) => isOwn(place) && storesWork)
+  return alone.places
+    .filter((place) => isOwn(place) && place.atUs > (stored?.atUs ?? Infinity))
+    .slice(0, 1)
+    .map((place) => ({
+      ...holdRequest(alone.plan, sent, place, `The work of ${nameRequest(sent)} starts`),
+      references: [alone.plan],
+    }))
+}
+
+/** Sends a request just before a timer that the earlier requests or a schedule have set, and holds it at each place. */
+async function listTimersDuring(
+  source: Source,
+  previous: Sent | undefined,
+  sent: Sent,
+): Promise<readonly Disturbance[]> {
+  const { baseline } = source
+  const until = (previous ?? sent).index
+  const endUs = Math.max(0, ...baseline.sent.slice(until).map((each) => each.pausesUntilUs ?? 0))
+  const toPlan = (...actions: readonly Action[]): Plan => ({
+    until,
+    actions: [...(previous ? [until] : []), ...actions, ...(endUs > 0 ? [{ untilUs: endUs }] : [])],
+  })
+  const leadUs = TIMER_LEAD_MS * 1_000
+  const all: Disturbance[] = []
+  const earliestUs = (previous?.repliedAtUs ?? sent.sentAtUs) + BURST_US
+  for (const timer of listTimers(await source.play(toPlan()), earliestUs)) {
+    const before = toPlan({ skipToUs: timer.atUs - leadUs }, sent.index)
+    const after = toPlan({ untilUs: timer.atUs + leadUs }, sent.index)
+    const position = previous ? until + 1 : until
+    const places = (await source.play(before)).places.filter(
+      ({ request, phase }) => request === position && phase === 'request',
+    )
+    for (const place of places.slice(1))
+      all.push({
+        ...holdRequest(before, sent, place, `The timer with ${timer.name} fires`),
+        references: [before, after, toPlan()],
+      })
+  }
+  return all
+}
+
+/** Returns the first place of each timer that has an effect. One that has none could see half of a request. */
+function listTimers({ places, commits, vendorCalls }: Played, earliestUs: number): readonly Place[] {
+  const isTimer = ({ phase, atUs }: Place): boolean => phase === 'timer' && atUs > earliestUs
+  const effects = [...commits.filter(({ changes }) => changes.length > 0), ...vendorCalls]
+    .map(({ place }) => place)
+    .filter(isTimer)
+    .toSorted((one, other) => one.atUs - other.atUs)
+  const firsts = effects.filter(({ name, atUs }, index) =>
+    effects.slice(0, index).every((each) => each.name !== name && each.atUs < atUs - BURST_US),
+  )
+  return firsts.length > 0 ? firsts.slice(0, TIMERS_MAX) : places.filter(isTimer).slice(0, 1)
+}
+
+function holdRequest(
+  plan: Plan,
+  sent: Sent,
+  place: Place,
+  event: string,
+): Omit<Disturbance, 'references'> {
+  return {
+    kind: 'timeout',
+    description: `${event} while ${nameRequest(sent)} is held before ${namePlace(place)}`,
+    plan: { ...plan, at: { place: place.id, fault: 'hold', afterMs: 2 * TIMER_LEAD_MS } },
+    operations: [sent.request.name],
+    isRedundant: place.occurrence >= OCCURRENCES_MAX,
+  }
 }
 
 interface Race {

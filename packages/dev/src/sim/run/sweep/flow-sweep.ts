@@ -4,21 +4,23 @@
  * A difference is reported only if nothing innocent explains it. The explanations are tried cheapest first:
  *   1. Another of the right results is the same.
  *   2. The difference is in values that also differ between two undisturbed runs, as in Twitter's Diffy.
- *   3. The difference disappears when all runs go on to the same time, at which each schedule has run again.
+ *   3. The difference disappears when all runs go on until each schedule has run again, and then for a day.
  *
  * Invariants:
  *   sweep-verdicts-are-reproducible: A verdict depends only on the flow and the disturbance, so any process can produce
  *     it.
  *   unjudged-runs-never-pass: A run that has nothing to be compared with is reported as not judged, and never as
  *     passed.
+ *   repeated-effects-have-no-excuse: A second effect at a vendor is a finding before any of this is tried.
  */
-import { type Difference, formatDifferences, formatValue } from '../../checks/data/compare.ts'
+import { type Difference, formatValue } from '../../checks/data/compare.ts'
 import { namesIssuedValue } from '../../checks/data/names.ts'
 import { subtract } from '../../checks/data/snapshot.ts'
-import { formatAllowLine, isCallAllowed } from '../../checks/verdict/allow.ts'
+import { isCallAllowed } from '../../checks/verdict/allow.ts'
 import { hasPreviousRelease } from '../../cluster/rolling-deploy.ts'
 import { shortHash } from '../../kernel/faults/fault.ts'
-import { formatStatus, NO_REPLY, outcomeOf, type Reply } from './reply.ts'
+import { CALLED_FROM, withLongStacks } from '../../kernel/stack.ts'
+import { lastReply, outcomeOf, type Reply } from './reply.ts'
 import { Comparer, isQuantityOff, overwritesNewerState, VENDOR_SUFFIX } from './differences.ts'
 import {
   type Disturbance,
@@ -31,16 +33,27 @@ import {
   nameRequest,
   replacing,
 } from './disturbances.ts'
-import { findLeftover, findLoneCommand, listEnds, type Problem } from './leftovers.ts'
+import { findLeftover, findLoneCommand, isAcceptedLeftover, listEnds } from './leftovers.ts'
+import { describeDifference, describeRepeat, formatSent, type Problem, type Site } from './problem.ts'
 import { type Plan, play, type Played, type Sent, type Stage, StartFailure } from './play.ts'
 import { describeReach, type Reach } from './reach.ts'
-import { findSharedKey, isReversal, toRow } from './vendor-calls.ts'
+import { findRepeatedCall, findSharedKey, isMessage, isReversal, listEffects, toRow } from './vendor-calls.ts'
 
 /** The races of a flow can run on another engine than its other disturbances. */
 export type Group = 'faults' | 'races'
 
 /** The result of one run. `unreliable` means that the run itself cannot be trusted. */
-export type Verdict =
+export type Verdict = Exclude<Judgment, { status: 'failed' }> | Failure
+
+/** A run whose result is wrong. */
+export interface Failure extends Required<Omit<Problem, 'sites'>> {
+  readonly status: 'failed'
+  readonly disturbance: string
+  readonly line?: string | undefined
+}
+
+/** A verdict whose places have not been turned into lines yet. */
+type Judgment =
   | { readonly status: 'passed'; readonly noise?: readonly string[] }
   | { readonly status: 'unjudged' | 'unreliable'; readonly reason: string }
   | ({ readonly status: 'failed'; readonly disturbance: string } & Problem)
@@ -53,7 +66,8 @@ export interface Survey {
     readonly id: string
     readonly kind: DisturbanceKind
     readonly description: string
-    readonly skipped?: 'allowed' | 'redundant'
+    /** True in the later rounds of a loop, which are not run. */
+    readonly isRedundant?: boolean | undefined
   }[]
 }
 
@@ -84,7 +98,7 @@ export class FlowSweep {
     })
     if (baseline instanceof StartFailure)
       return {
-        verdict: failed(UNDISTURBED, { detail: baseline.message, evidence: [] }),
+        verdict: await this.#locate(failed(UNDISTURBED, { detail: baseline.message, evidence: [] })),
         disturbances: [],
       }
     const runs = [baseline]
@@ -95,13 +109,12 @@ export class FlowSweep {
       runs.push(played)
       verdict = this.#checkAlone(played, `No request follows ${nameRequest(sent)}`)
     }
-    if (verdict !== undefined) return { verdict, disturbances: [] }
+    if (verdict !== undefined) return { verdict: await this.#locate(verdict), disturbances: [] }
     const disturbances = (await this.#list(group)).map((each) => ({
       id: shortHash(each.description),
       kind: each.kind,
       description: each.description,
-      ...(each.isRedundant === true && { skipped: 'redundant' as const }),
-      ...(this.#isAllowed(each) && { skipped: 'allowed' as const }),
+      isRedundant: each.isRedundant,
     }))
     return {
       verdict: { status: 'passed' },
@@ -114,7 +127,7 @@ export class FlowSweep {
   async run(group: Group, id: string): Promise<Verdict> {
     const disturbance = (await this.#list(group)).find((each) => shortHash(each.description) === id)
     if (disturbance === undefined) return unjudged('the flow does not have this disturbance')
-    const { plan, description } = disturbance
+    const { plan } = disturbance
     const actual = await this.#play(plan)
     const hasHappened = plan.at
       ? actual.disturbed
@@ -124,21 +137,84 @@ export class FlowSweep {
         status: 'unreliable',
         reason: 'a run did not repeat itself, so a flow or a vendor may keep state between runs',
       }
+    if (actual.hasLeftJob)
+      return {
+        status: 'unreliable',
+        reason: 'a job was not waited for, because the application keeps setting short timeouts. Poll with setInterval',
+      }
+    const judgment = (await this.#findRepeat(disturbance, actual)) ?? (await this.#check(disturbance, actual))
+    if (judgment.status === 'passed' && actual.wasSerialized)
+      return {
+        status: 'unreliable',
+        reason: 'PGlite cannot overlap some of these transactions, so install PostgreSQL',
+      }
+    if (judgment.status !== 'failed') return judgment
+    const disturbed = actual.disturbed && { played: actual, place: actual.disturbed }
+    return this.#locate(findUnreliable(actual) ?? judgment, disturbed)
+  }
+
+  async #check(disturbance: Disturbance, actual: Played): Promise<Judgment> {
+    const { kind, plan, description } = disturbance
+    // The same fault has been tried with a client that retries.
+    if (kind === 'abandon' && actual.sent.slice(plan.until).some((each) => lastReply(each).kind === 'ok'))
+      return { status: 'passed' }
     if (actual.abandoned !== undefined)
       return unjudged(`${actual.abandoned} has a single attempt, and then waits for an operator`)
     if (plan.at?.fault === 'outage' && actual.stuck.length > 0)
       return unjudged('the outage has outlasted the retries of a step')
     if (typeof plan.deployAfter === 'number' && !actual.hasDeployed)
       return unjudged('the previous release does not pass the flow up to the deploy')
-    const verdict =
-      this.#checkAlone(actual, description) ?? (await this.#judge(disturbance, actual))
-    if (verdict.status === 'passed' && actual.wasSerialized)
-      return {
-        status: 'unreliable',
-        reason: 'PGlite cannot overlap some of these transactions, so install PostgreSQL',
+    const judgment = this.#checkAlone(actual, description) ?? (await this.#judge(disturbance, actual))
+    return judgment.status === 'passed' && kind === 'webhook' && wasRefusedAsStale(actual)
+      ? {
+          status: 'unreliable',
+          reason: `${disturbance.operations.join()} refuses a late webhook. If its signature expires, make \`headers\` a function`,
+        }
+      : judgment
+  }
+
+  /** See `repeated-effects-have-no-excuse`. */
+  async #findRepeat(disturbance: Disturbance, actual: Played): Promise<Judgment | undefined> {
+    const { kind, plan, description, references } = disturbance
+    if (!['repeat', 'webhook', 'fault'].includes(kind) || references[0] === undefined) return undefined
+    const { allow } = this.#stage.options
+    const reference = await this.#play(references[0])
+    // A run that a violation has ended has no effects to compare with.
+    if (reference.result.violations.length > 0) return undefined
+    const wasResent =
+      kind === 'repeat' || (kind === 'fault' && actual.sent.slice(plan.until).some(({ replies }) => replies.length > 1))
+    const calls = actual.vendorCalls.filter(({ name }) => !isCallAllowed(allow, name))
+    const call = findRepeatedCall(calls, reference.vendorCalls, { wasResent })
+    if (call === undefined) return undefined
+    // A call that a timer makes again and again is more frequent in the run that has lasted longer.
+    if (call.place.phase === 'timer' && actual.endedAtUs > reference.endedAtUs) {
+      const longer = await this.#play({ ...references[0], actions: [...(references[0].actions ?? []), { untilUs: actual.endedAtUs }] })
+      if (findRepeatedCall(calls, longer.vendorCalls, { wasResent }) === undefined) return undefined
+    }
+    const differences = new Comparer(allow).compare(actual, reference)
+    return failed(description, describeRepeat(disturbance, { actual, reference, differences }, call.name))
+  }
+
+  /** Puts the user's frames for the disturbed place and for each site before the evidence. */
+  async #locate(judgment: Judgment, disturbed?: Site): Promise<Verdict> {
+    if (judgment.status !== 'failed') return judgment
+    const { sites = [], cause = judgment.detail, ...rest } = judgment
+    const replays = new Map<Played, Played>()
+    const titles = new Map<string, string>()
+    for (const { played, place } of disturbed ? [disturbed, ...sites] : sites) {
+      if (place.findLine() === undefined && !replays.has(played)) {
+        const baseline = played === this.#baseline ? undefined : this.#baseline
+        replays.set(played, await withLongStacks(async () => play(this.#stage, played.plan, baseline)))
       }
-    if (verdict.status !== 'failed') return verdict
-    return findUnreliable(actual) ?? { ...verdict, line: verdict.line ?? findLine(actual) }
+      const replayed = replays.get(played)?.places.find(({ id }) => id === place.id)
+      const line = place.findLine() ?? replayed?.findLine() ?? place.findHandler()
+      if (line !== undefined && !titles.has(line)) titles.set(line, place.name)
+    }
+    const stacks = [...titles].flatMap(([line, title]) => [
+      `${title.replace(/^the/, 'The')}:`,
+      ...line.split(CALLED_FROM).map((frame) => `  at ${frame}`),
+    ])
+    return { ...rest, cause, line: [...titles.keys()][0], evidence: [...stacks, ...rest.evidence] }
   }
 
   async #list(group: Group): Promise<readonly Disturbance[]> {
@@ -165,17 +241,8 @@ export class FlowSweep {
     return played
   }
 
-  #isAllowed({ plan, operations, call }: Disturbance): boolean {
-    const { allow } = this.#stage.options
-    const allowed = allow?.[plan.at?.fault === 'hold' ? 'races' : 'effects']
-    return (
-      (call !== undefined && isCallAllowed(allow, call)) ||
-      operations.some((each) => allowed?.includes(each))
-    )
-  }
-
   /** Makes the checks that need no other run. */
-  #checkAlone(played: Played, disturbance: string): Verdict | undefined {
+  #checkAlone(played: Played, disturbance: string): Judgment | undefined {
     const { allow } = this.#stage.options
     const { result, error, stuck, vendorCalls, sent, plan } = played
     const [violation] = [...result.violations, ...result.unconfirmed]
@@ -184,7 +251,7 @@ export class FlowSweep {
       (each) =>
         lastReply(each).status === 500 &&
         (plan.until === undefined ||
-          (each.index === plan.until && each.request.isIdempotent && plan.at?.fault !== 'hold')),
+          (each.index === plan.until && each.request.isIdempotent && plan.at?.fault !== 'hold' && plan.givesUp !== true)),
     )
     const shared = findSharedKey(vendorCalls.filter(({ name }) => !isCallAllowed(allow, name)))
     const evidence = sent.slice(-3).map(formatSent)
@@ -206,13 +273,14 @@ export class FlowSweep {
       problem = {
         detail: `two different calls have the idempotency key '${shared[0].key}', so the vendor carries out only one`,
         evidence: shared.map((each) => `+ ${formatValue(toRow(each))}`),
-        line: shared[1].place.findLine(),
+        cause: `shared key ${shared[0].name}`,
+        sites: shared.map(({ place }) => ({ played, place })),
       }
     else problem = findLeftover(played, allow) ?? findLoneCommand(played, allow)
     return problem && (findUnreliable(played) ?? failed(disturbance, problem))
   }
 
-  async #judge(disturbance: Disturbance, actual: Played): Promise<Verdict> {
+  async #judge(disturbance: Disturbance, actual: Played): Promise<Judgment> {
     if (disturbance.kind === 'ending') {
       // This is what would be reported if the run had failed by itself.
       const left = findLeftover({ ...actual, plan: {} }, this.#stage.options.allow)
@@ -255,8 +323,20 @@ export class FlowSweep {
     if (isSamePath && hasSameReplies(plain, varied, outcomeOf)) comparer.learnNoise(plain, varied)
   }
 
-  async #compare(disturbance: Disturbance, actual: Played, comparer: Comparer): Promise<Verdict> {
+  async #compare(disturbance: Disturbance, actual: Played, comparer: Comparer): Promise<Judgment> {
     const passed = { status: 'passed', noise: [...comparer.noise] } as const
+    const { allow } = this.#stage.options
+    const fitsResponses = (reference: Played): boolean =>
+      fits(disturbance, actual, reference) ||
+      (actual.plan.at?.fault === 'hold' &&
+        reference.sent.length === actual.sent.length &&
+        disturbance.operations.some((each) => allow?.responses?.includes(each)))
+    const listDifferences = (reference: Played): readonly Difference[] =>
+      comparer.compare(actual, reference).filter((each) => {
+        if (disturbance.kind === 'webhook') return !onlyLacksMessages(each, reference)
+        const isWithout = disturbance.kind === 'abandon' && reference.sent.length < actual.sent.length
+        return !(isWithout && isAcceptedLeftover(each, actual, allow))
+      })
     const references: Played[] = []
     for (const plan of disturbance.references) {
       const reference = await this.#play(plan)
@@ -267,12 +347,11 @@ export class FlowSweep {
           passed
         )
       references.push(reference)
-      if (fits(disturbance, actual, reference) && comparer.compare(actual, reference).length === 0)
-        return passed
+      if (fitsResponses(reference) && listDifferences(reference).length === 0) return passed
     }
     const excuse = await this.#findExcuse(disturbance, actual, references, comparer)
     if (excuse !== undefined) return unjudged(excuse)
-    let fitting = references.filter((each) => fits(disturbance, actual, each))
+    let fitting = references.filter(fitsResponses)
     const { at, ...undisturbed } = actual.plan
     // A response can rightly show a state that exists only while the work is running.
     if (fitting.length === 0 && actual.disturbed?.phase !== 'request') {
@@ -285,12 +364,14 @@ export class FlowSweep {
     else if (at?.fault === 'hold' && fitting.length > 0)
       tables = comparer.findRaced(actual, fitting, await this.#play(undisturbed))
     if (tables?.length === 0) return passed
+    // What the request has left behind says more than what it has not done.
+    if (disturbance.kind === 'abandon') fitting = references.slice(-1)
     const closest = (fitting.length > 0 ? fitting : references.slice(0, 1))
-      .map((reference) => ({ reference, differences: comparer.compare(actual, reference) }))
+      .map((reference) => ({ actual, reference, differences: listDifferences(reference) }))
       .reduce((best, each) =>
         countRows(each.differences) < countRows(best.differences) ? each : best,
       )
-    return failed(disturbance.description, describeDifference(disturbance, actual, closest))
+    return failed(disturbance.description, describeDifference(disturbance, closest))
   }
 
   /** Returns the reason why a difference says nothing about correctness (unjudged-runs-never-pass). */
@@ -301,7 +382,7 @@ export class FlowSweep {
     comparer: Comparer,
   ): Promise<string | undefined> {
     const last = actual.sent.at(-1)
-    if (kind === 'deploy' || last === undefined) return undefined
+    if (kind === 'deploy' || kind === 'webhook' || last === undefined) return undefined
     if (kind === 'repeat') {
       const mustBe = mustBeIdempotent(await this.#play({}), last) && !hasNewTransition(actual)
       return mustBe
@@ -329,26 +410,28 @@ export class FlowSweep {
       )
         ? undefined
         : 'the result after an outage differs, but not in a quantity'
-    if (!isNew(listOperations)) return undefined
-    const reason =
-      'the application noticed the disturbance, and ran code that no undisturbed run reaches'
-    if (kind !== 'fault') return reason
-    // It may undo a call whose outcome it does not know, or record an attempt that has failed.
     const isRecorded = references.some(
       (each) =>
         (each.sent.length === actual.sent.length || lastReply(last).kind !== 'ok') &&
         comparer.compare(actual, each).every(onlyAddsRows),
     )
+    if (kind === 'abandon' && isRecorded && wasCleanedUp(actual))
+      return 'background work has closed what a failed request had begun, and has kept a record of it'
+    if (!isNew(listOperations)) return undefined
+    const reason =
+      'the application noticed the disturbance, and ran code that no undisturbed run reaches'
+    if (kind !== 'fault' && kind !== 'abandon') return reason
+    // It may undo a call whose outcome it does not know, or record an attempt that has failed.
     const isUndone = isNew(({ vendorCalls }) =>
       vendorCalls.filter(isReversal).map(({ name }) => name),
     )
-    return isUndone || (call !== undefined && isRecorded) ? reason : undefined
+    return (isUndone && !undoesCommittedWork(actual, references, comparer)) || (call !== undefined && isRecorded) ? reason : undefined
   }
 }
 
 /** True if the responses of a run allow it to have the result of a reference. */
 function fits({ kind, plan }: Disturbance, actual: Played, reference: Played): boolean {
-  if (kind === 'repeat' || kind === 'deploy') return true
+  if (['repeat', 'webhook', 'abandon', 'deploy'].includes(kind)) return true
   const own = actual.sent.slice(plan.until)
   const times = reference.sent.slice(plan.until).length
   if (kind === 'fault')
@@ -403,66 +486,45 @@ function onlyAddsRows({ table, expected }: Difference): boolean {
   return expected.length === 0 && !table.endsWith(VENDOR_SUFFIX)
 }
 
+/** A handler that ignores an outdated webhook rightly sends no message about it. */
+function onlyLacksMessages({ actual, expected }: Difference, { vendorCalls }: Played): boolean {
+  const messages = vendorCalls.filter(isMessage).map(({ name }) => name)
+  return actual.length === 0 && expected.every((row) => messages.includes(String(row['call'])))
+}
+
+/** True if the last copy of a webhook was refused with a status that a signature check would give. */
+function wasRefusedAsStale({ plan, sent }: Played): boolean {
+  const last = sent.at(-1)
+  return plan.until === undefined && last !== undefined && [400, 401, 403].includes(lastReply(last).status)
+}
+
+/** True if background work has changed a row after the request had failed. */
+function wasCleanedUp({ commits, disturbed }: Played): boolean {
+  return commits.some(
+    ({ place, atUs, changes }) =>
+      place.phase !== 'request' && atUs > (disturbed?.atUs ?? 0) && changes.some(({ before }) => before !== undefined),
+  )
+}
+
+/** True if the rows say that the request has succeeded, although its calls were undone and not made again. */
+function undoesCommittedWork(
+  actual: Played,
+  [whole]: readonly Played[],
+  comparer: Comparer,
+): boolean {
+  if (whole === undefined || !whole.commits.some(({ place }) => place.request === actual.plan.until)) return false
+  const countNet = ({ vendorCalls }: Played): number =>
+    listEffects(vendorCalls).reduce((sum, each) => sum + (isReversal(each) ? -1 : 1), 0)
+  const hasSameRows = comparer.compare(actual, whole).every(({ table }) => !actual.rows.has(table))
+  return hasSameRows && countNet(actual) < countNet(whole)
+}
+
 function listOperations({ commits, vendorCalls }: Played): readonly string[] {
   const commands = vendorCalls.filter(({ kind }) => kind !== 'query')
   return [...commits.flatMap(({ writes }) => writes), ...commands.map(({ name }) => name)]
 }
 
-function describeDifference(
-  { plan, operations }: Disturbance,
-  actual: Played,
-  {
-    reference,
-    differences,
-  }: { readonly reference: Played; readonly differences: readonly Difference[] },
-): Problem {
-  const isRace = plan.at?.fault === 'hold'
-  const isVendor = (table: string): boolean =>
-    table.endsWith(VENDOR_SUFFIX) && !actual.rows.has(table)
-  const subjects = differences.map(({ table }) =>
-    isVendor(table)
-      ? `the effects at ${table.slice(0, -VENDOR_SUFFIX.length)}`
-      : `the rows of ${table}`,
-  )
-  const calls = differences
-    .flatMap((each) => [...each.actual, ...each.expected])
-    .map((row) => row['call'])
-  const isAtVendors = calls.length > 0 && differences.every(({ table }) => isVendor(table))
-  const [operation] = operations
-  const allowLine = isAtVendors
-    ? formatAllowLine('calls', String(calls[0]))
-    : operation && formatAllowLine(isRace ? 'races' : 'effects', operation)
-  const requests = (played: Played): readonly string[] =>
-    played.sent.slice(plan.until ?? -3).map(formatSent)
-  const [before, after] = [requests(reference), requests(actual)]
-  const plain =
-    before.length === 0 && after.length > 0 ? 'Without the request (-)' : 'Undisturbed (-)'
-  const title = isRace ? 'In the closest serial order (-)' : plain
-  const writer = actual.commits.findLast(({ changes }) =>
-    changes.some(({ table }) => table === differences[0]?.table),
-  )
-  const caller = actual.vendorCalls.findLast(({ name }) => calls.includes(name))
-  return {
-    detail: `${subjects.join(' and ') || 'the responses'} differ${isRace ? ' from those of every serial order' : ''}`,
-    evidence: [
-      ...(String(before) === String(after)
-        ? [`${title}, and disturbed (+):`]
-        : [`${title}:`, ...before, 'Disturbed (+):', ...after]),
-      ...formatDifferences(differences),
-      ...(allowLine === undefined ? [] : [allowLine]),
-    ],
-    line: actual.disturbed?.findLine() ?? (caller ?? writer)?.place.findLine(),
-  }
-}
-
-/** Returns the line of the disturbed place, or else of the last place before it that has one. */
-function findLine({ places, disturbed, result }: Played): string | undefined {
-  if (disturbed === undefined && result.violations.length > 0) return undefined
-  const earlier = places.filter(({ atUs }) => atUs <= (disturbed?.atUs ?? Infinity))
-  return earlier.findLast((each) => each.findLine() !== undefined)?.findLine()
-}
-
-function findUnreliable({ result }: Played): Verdict | undefined {
+function findUnreliable({ result }: Played): Judgment | undefined {
   const limit = result.engineLimits.find(({ isUnreliable }) => isUnreliable)
   return (
     limit && {
@@ -472,31 +534,14 @@ function findUnreliable({ result }: Played): Verdict | undefined {
   )
 }
 
-function formatSent(sent: Sent): string {
-  const { request, replies } = sent
-  const statuses = replies.map(formatStatus).join(', then ') || 'no response'
-  const parts = [
-    request.name,
-    formatValue(request.input),
-    '→',
-    statuses,
-    formatValue(lastReply(sent).body),
-  ]
-  return `  ${parts.filter((each) => each !== '').join(' ')}`
-}
-
-function lastReply({ replies }: Sent): Reply {
-  return replies.at(-1) ?? NO_REPLY
-}
-
 function countRows(differences: readonly Difference[]): number {
   return differences.reduce((sum, { actual, expected }) => sum + actual.length + expected.length, 0)
 }
 
-function failed(disturbance: string, problem: Problem): Verdict {
+function failed(disturbance: string, problem: Problem): Judgment {
   return { status: 'failed', disturbance, ...problem }
 }
 
-function unjudged(reason: string): Verdict {
+function unjudged(reason: string): Judgment & Verdict {
   return { status: 'unjudged', reason }
 }

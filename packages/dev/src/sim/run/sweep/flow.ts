@@ -34,7 +34,15 @@ import { parseContent, toRoute, type VendorCall } from './vendor-calls.ts'
 export type Flow = (app: FlowContext) => Promise<unknown>
 
 /** The options of `FlowContext.fetch`. */
-export interface FlowRequestInit extends Pick<RequestInit, 'method' | 'headers' | 'body'> {
+export interface FlowRequestInit extends Pick<RequestInit, 'method' | 'body'> {
+  /** A function is called for each delivery, so that a webhook which arrives late gets a fresh signature. */
+  readonly headers?: RequestInit['headers'] | (() => RequestInit['headers'])
+  /**
+   * A webhook is repeated after any status but 2xx, arrives again later, and is overtaken by the next one.
+   *
+   * @defaultValue true for a POST with a signature header, or to a path such as `/webhooks/stripe` or `/stripe-webhook`
+   */
+  readonly webhook?: boolean
   /** A value to send as JSON, in place of `body`. */
   readonly json?: unknown
   /** The name of a browser, which sends back the cookies that it has received. @defaultValue one for the flow */
@@ -71,6 +79,7 @@ export interface FlowRequest<Value = unknown> {
   readonly isQuery: boolean
   /** True if a client may expect that sending it twice is the same as sending it once. */
   readonly isIdempotent: boolean
+  readonly isWebhook?: boolean
   /** True if no route stands before it, so that it is unknown whether the application would send it twice. */
   readonly isDirect?: boolean
   /** `unwrap` returns or throws what the flow receives. */
@@ -90,8 +99,12 @@ export interface FlowHost {
 const DEADLINE = '30s'
 
 /** The headers with which clients and the senders of webhooks identify a request. */
-const KEY_HEADER = /idempoten|signature|^(?:webhook|svix)-id$|-(?:delivery|event)(?:-id)?$/
+const KEY_HEADER = /idempoten|^(?:webhook|svix)-id$|-(?:delivery|event)(?:-id)?$/
 const KEY_FIELD = /^(?:(?:event|request|message|delivery)_)?id$|idempoten/
+
+const WEBHOOK_HEADER = /signature|hmac/
+/** `POST /webhooks` and `POST /webhooks/7` usually manage the application's own webhooks. */
+const WEBHOOK_PATH = /hooks?(?:\/[a-z][a-z_.-]*)+\/?$|webhook\/?$|(?:stripe|payments?|billing)[/-]webhooks$/i
 
 /** Matches the type and the first field of an operation. */
 const GRAPHQL = /^\s*(?:(query|mutation)\b[^{]*)?\{\s*(\w+)/
@@ -117,7 +130,7 @@ export function createFlowContext(host: FlowHost): FlowContext {
     client: (contract, options) =>
       createClient(host, contract, { session: `client ${(clients += 1)}`, ...options }),
     fetch: async (pathOrUrl, options = {}) => {
-      assertKnownOptions('fetch', options, ['method', 'headers', 'body', 'json', 'session'])
+      assertKnownOptions('fetch', options, ['method', 'headers', 'body', 'json', 'session', 'webhook'])
       const { session = '', ...init } = options
       const response = await host.send(
         await toHttpRequest(host, pathOrUrl, init, jars.get(session)),
@@ -132,14 +145,16 @@ export function createFlowContext(host: FlowHost): FlowContext {
 async function toHttpRequest(
   { system, programs }: FlowHost,
   pathOrUrl: string,
-  { json, ...init }: FlowRequestInit,
+  { json, webhook, headers: given, ...init }: FlowRequestInit,
   jar: Readonly<Record<string, string>> = {},
 ): Promise<FlowRequest<Response>> {
   const url = new URL(pathOrUrl, 'http://localhost')
   const content = json !== undefined && {
     body: new Blob([JSON.stringify(json)], { type: 'application/json' }),
   }
-  const request = new Request(url, { ...init, ...content })
+  const readHeaders = (): Record<string, string> =>
+    Object.fromEntries(new Headers(typeof given === 'function' ? given() : given))
+  const request = new Request(url, { ...init, ...content, headers: readHeaders() })
   const cookies = Object.entries(jar).filter(([, value]) => value !== '')
   if (cookies.length > 0 && !request.headers.has('cookie'))
     request.headers.set('cookie', cookies.map((pair) => pair.join('=')).join('; '))
@@ -164,15 +179,21 @@ async function toHttpRequest(
     (operation?.kind === 'command' && typeof operation.idempotencyKey === 'function') ||
     Object.keys(headers).some((name) => KEY_HEADER.test(name)) ||
     Object.keys(isObject(input) ? input : {}).some((name) => KEY_FIELD.test(toWords(name)))
+  const isWebhook =
+    webhook ??
+    (method === 'POST' &&
+      (WEBHOOK_PATH.test(url.pathname) || Object.keys(headers).some((name) => WEBHOOK_HEADER.test(name))))
   return {
     name: operation ? `${operation.contract}.${operation.name}` : route,
     path,
     input,
     isQuery: operation ? operation.kind === 'query' : isRead,
-    // Every sender of webhooks delivers some of them twice.
-    isIdempotent:
-      hasKey || /^(?:PUT|DELETE)$/.test(method) || /hooks?\/[a-z]+$|webhook$/.test(path),
-    send: async (world) => sendHttp(world, target, { method, path, headers, body }),
+    isIdempotent: hasKey || isWebhook || /^(?:PUT|DELETE)$/.test(method),
+    isWebhook,
+    send: async (world) => {
+      const fresh = typeof given === 'function' && readHeaders()
+      return sendHttp(world, target, { method, path, headers: { ...headers, ...fresh }, body })
+    },
   }
 }
 

@@ -5,7 +5,7 @@
  * quantities that do not add up, and at rows and effects that nothing has tried to undo.
  */
 import { ON_COMPENSATED } from 'holdfast/internal'
-import { formatChanges, formatValue, listQuantities } from '../../checks/data/compare.ts'
+import { type Difference, formatChanges, formatValue, listQuantities } from '../../checks/data/compare.ts'
 import {
   namesCounter,
   namesHold,
@@ -14,17 +14,11 @@ import {
   namesState,
 } from '../../checks/data/names.ts'
 import { identifyRow, type RowChange } from '../../checks/data/snapshot.ts'
-import { type Allow, formatAllowLine, isCallAllowed } from '../../checks/verdict/allow.ts'
+import { type Allow, formatAllowLine, isCallAllowed, withLeftovers } from '../../checks/verdict/allow.ts'
 import type { Place } from './place.ts'
 import type { Played } from './play.ts'
+import type { Problem } from './problem.ts'
 import { isMessage, isReversal, listEffects, toRow, type VendorCall } from './vendor-calls.ts'
-
-/** What is wrong with a run. */
-export interface Problem {
-  readonly detail: string
-  readonly evidence: readonly string[]
-  readonly line?: string | undefined
-}
 
 type Event = Played['workflowEvents'][number]
 
@@ -42,10 +36,10 @@ export function findLeftover(played: Played, allow: Allow = {}): Problem | undef
   const runs = Map.groupBy(played.workflowEvents, ({ workflow, id }) => `${workflow} ${id}`)
   for (const events of runs.values()) {
     const end = events.findLast(({ change }) => change === 'compensated' || change === 'failed')
-    if (end === undefined || allow.compensations?.includes(end.workflow)) continue
+    if (end === undefined) continue
     // Each cycle of a run that starts again is complete in itself.
     const own = events.slice(events.findLastIndex(({ change }) => change === 'repeated') + 1)
-    const problem = new FailedRun(played, own, end, allow).findLeftover()
+    const problem = new FailedRun(played, own, end, withLeftovers(allow)).findLeftover()
     if (problem !== undefined) return problem
   }
   return undefined
@@ -53,11 +47,13 @@ export function findLeftover(played: Played, allow: Allow = {}): Problem | undef
 
 /** Finds the only command that a request has sent to another service before it was refused. */
 export function findLoneCommand(
-  { sent, places, commits, disturbed }: Played,
+  played: Played,
   allow: Allow = {},
 ): Problem | undefined {
+  const { sent, places, commits, disturbed } = played
+  const { data } = withLeftovers(allow)
   for (const [position, { request, replies }] of disturbed ? [] : sent.entries()) {
-    if (replies[0]?.kind !== 'refused' || allow.compensations?.includes(request.name)) continue
+    if (replies[0]?.kind !== 'refused') continue
     const [command, ...others] = places.filter(
       (each) => each.request === position && each.kind === 'call',
     )
@@ -68,16 +64,33 @@ export function findLoneCommand(
         ({ place }) => place.request === position && place.name.endsWith(` in ${command.call}`),
       )
       .flatMap(({ changes }) => changes)
-      .filter(({ table }) => !namesLog(table) && allow.data?.includes(table) !== true)
+      .filter(({ table }) => !namesLog(table) && data?.includes(table) !== true)
     const values = JSON.stringify(rows.map(({ after = {} }) => Object.values(after)))
     if (rows.length === 0 || /declin|den(?:y|ied)|fail|reject|refus|false/i.test(values)) continue
     return {
       detail: `${request.name} was refused, but nothing has undone its call to ${command.call}`,
-      evidence: [...formatChanges(rows), formatAllowLine('compensations', request.name)],
-      line: command.findLine(),
+      evidence: [...formatChanges(rows), formatAllowLine({ leftovers: rows.map(({ table }) => table) })],
+      sites: [{ played, place: command }],
     }
   }
   return undefined
+}
+
+/** True if a request that has failed may leave this difference to a run without it. */
+export function isAcceptedLeftover(
+  { table, columns = [], actual, expected }: Difference,
+  { vendorCalls }: Played,
+  { leftovers = [] }: Allow = {},
+): boolean {
+  const isListed = (column: string): boolean => leftovers.includes(`${table}.${column}`)
+  if (leftovers.includes(table) || (columns.length > 0 && columns.every(isListed))) return true
+  const unused = vendorCalls
+    .filter(
+      ({ name, kind }) =>
+        kind === 'put' || PREPARATION.test(name) || isCallAllowed({ calls: leftovers }, name),
+    )
+    .map(({ name }) => name)
+  return expected.length === 0 && actual.every((row) => unused.includes(String(row['call'])))
 }
 
 /** Says where each failed run has ended, in words that are the same in every run that takes this path. */
@@ -171,7 +184,8 @@ class FailedRun {
             : net > 0 && each.by === net && each.write.place.atUs >= this.#failedAtUs),
       )
       const shown = { ...write, after: (others.at(-1) ?? first).write.after }
-      if (!isOffset) return this.#report(`${write.table}.${column} is still off by ${net}`, shown)
+      const name = `${write.table}.${column}`
+      if (!isOffset) return this.#report(`${name} is still off by ${net}`, shown, name)
     }
     return undefined
   }
@@ -250,13 +264,13 @@ class FailedRun {
       evidence: [
         `+ ${formatValue(toRow(left))}`,
         'The step needs `pivot: true`, or a `compensate` that undoes the call even without its `output`.',
-        formatAllowLine('calls', left.name),
+        formatAllowLine({ leftovers: [left.name] }),
       ],
-      line: left.place.findLine(),
+      sites: [{ played: this.#played, place: left.place }],
     }
   }
 
-  #report(what: string, write: Write): Problem {
+  #report(what: string, write: Write, name = write.table): Problem {
     const { workflow } = this.#end
     return {
       detail: `the workflow ${workflow} has ended without completing, but ${what}`,
@@ -266,9 +280,9 @@ class FailedRun {
         ...(this.#isRepeated(write)
           ? ['The step has committed this write twice. `w.transaction` commits it once.']
           : []),
-        formatAllowLine('compensations', workflow),
+        formatAllowLine({ leftovers: [name] }),
       ],
-      line: write.place.findLine(),
+      sites: [{ played: this.#played, place: write.place }],
     }
   }
 

@@ -35,8 +35,9 @@ import { captureStack, findOwnLines } from '../../kernel/stack.ts'
 import type { RoutedRequest } from '../../network/exchange.ts'
 import type { Interception } from '../../network/interception.ts'
 import { withOriginalPositions } from '../../node/patch/process.ts'
-import { findLatestAccess } from '../../node/sockets/network-access.ts'
+import { takeRequestStack } from '../../node/sockets/network-access.ts'
 import type { RunControls, RunObserver } from '../driver.ts'
+import { JobQueues } from './job-queues.ts'
 import type { Place, PlaceFault } from './place.ts'
 import {
   describeHttpCall,
@@ -55,6 +56,8 @@ export interface Commit {
   readonly storesWork: boolean
   /** Its statements that have changed a row, without their values. */
   readonly writes: readonly string[]
+  /** The places of those statements. */
+  readonly statements: readonly Place[]
   readonly changes: readonly RowChange[]
 }
 
@@ -107,6 +110,7 @@ export class SweepObserver implements RunObserver {
   /** The requests that the flow has sent past its context. */
   readonly bypassed: Set<string> = new Set()
   readonly reader: SnapshotReader
+  queues: JobQueues = new JobQueues([])
   /** The application's sessions that wait for PGlite's only backend, and since when. */
   readonly serialized: Map<Session, number> = new Map()
   /** The work with a single attempt that has failed or was interrupted. */
@@ -130,7 +134,8 @@ export class SweepObserver implements RunObserver {
   readonly #callers = new Map<string, Place['step']>()
   /** The session whose connection the disturbance has closed. */
   #disconnected: Session | undefined
-  #snapshot: Snapshot
+  /** The rows after the latest commit, from the time at which the flow begins. */
+  #snapshot: Snapshot | undefined
   #held: Promise<void> = Promise.resolve()
   #lasting:
     | { readonly call: Place['call']; readonly untilUs: number; readonly fault: PlaceFault }
@@ -141,8 +146,13 @@ export class SweepObserver implements RunObserver {
     this.#run = run
     this.#trigger = trigger
     this.reader = new SnapshotReader(run.databases, layouts)
-    this.#snapshot = this.reader.read()
     for (const server of run.cluster.servers.values()) server.hooks = this.#createHooks()
+  }
+
+  /** Call it once the application has started, because it may listen before it has created its tables. */
+  begin(): void {
+    this.queues = new JobQueues(this.#run.cluster.servers.values())
+    this.#snapshot = this.reader.read()
   }
 
   /** True while the connection that the disturbance has closed still takes up a place in its `pg` pool. */
@@ -193,7 +203,7 @@ export class SweepObserver implements RunObserver {
     if (!cluster.services.includes(from.process)) return inner
     const kind = declared?.kind === 'query' ? 'query' : described.kind
     const canOnlyBeLate = !isVendor && (kind === 'query' || request.path === EVENTS_PATH)
-    const stacks = declared === undefined ? findLatestAccess(from) : [captureStack()]
+    const stacks = [takeRequestStack(from, request.path) ?? captureStack()]
     const role = isVendor ? 'vendor' : request.path === EVENTS_PATH ? 'event' : undefined
     const origin: Origin = { context: currentContext(), findLine: () => findOwnLines(stacks), role }
     const place = this.#reach(canOnlyBeLate ? 'message' : 'call', `the call ${name}`, origin, name)
@@ -307,12 +317,14 @@ export class SweepObserver implements RunObserver {
       },
       onStatement: (session, query, hasWritten) => {
         this.serialized.delete(session)
-        const isWrite = hasWritten || STORES_WORK.test(query.text)
+        const isWrite = (hasWritten && !this.#isQueueWork(query)) || this.#storesWork(query)
         const writes = [...(written.get(session) ?? []), ...(isWrite ? [query] : [])]
         written.set(session, session.status === 'idle' ? [] : writes)
         const { place, fault } = arrivals.get(query) ?? {}
         if (fault === 'crash') this.#crash(session.client)
-        if (session.status === 'idle' && writes.length > 0) this.#addCommit(place, writes)
+        if (session.status !== 'idle' || writes.length === 0) return
+        const statements = writes.flatMap((each) => arrivals.get(each)?.place ?? [])
+        this.#addCommit(place, writes, statements)
       },
     }
   }
@@ -323,8 +335,9 @@ export class SweepObserver implements RunObserver {
     written: readonly Query[] = [],
   ): Place | undefined {
     if (!this.#run.cluster.services.includes(session.client.process)) return undefined
+    if (this.#isQueueWork(query)) return undefined
     const { commits, changesRows, isControl } = classifyStatement(query.text)
-    const commitsItself = session.status === 'idle' && (changesRows || STORES_WORK.test(query.text))
+    const commitsItself = session.status === 'idle' && (changesRows || this.#storesWork(query))
     const subject = commits ? (written.findLast(isOwnStatement) ?? written[0]) : query
     const isCommit = commits || commitsItself
     if (subject === undefined || !(isCommit || (isOwnStatement(query) && !isControl)))
@@ -336,24 +349,35 @@ export class SweepObserver implements RunObserver {
         ? this.requestsInFlight === 0 && !session.isUserManaged
         : origin.context.background?.kind === 'workflows' && !origin.context.workflowAttempt
     if (isBookkeeping && !isOwnStatement(subject)) return undefined
-    const text = isOwnStatement(subject) ? `\`${summarize(subject)}\`` : 'new work'
+    const isNamed = isOwnStatement(subject) && this.queues.classify(subject.text) === undefined
+    const text = isNamed ? `\`${summarize(subject)}\`` : 'new work'
     return isCommit
       ? this.#reach('commit', `the commit of ${text}`, origin)
       : this.#reach('statement', text, origin)
   }
 
+  #isQueueWork({ text }: Query): boolean {
+    return this.queues.classify(text) === 'bookkeeping'
+  }
+
+  #storesWork({ text }: Query): boolean {
+    return STORES_WORK.test(text) || this.queues.classify(text) === 'adds-job'
+  }
+
   /** A commit without a place is the flow's own. Its changes must not count for the next one. */
-  #addCommit(place: Place | undefined, queries: readonly Query[]): void {
+  #addCommit(place: Place | undefined, queries: readonly Query[], statements: readonly Place[]): void {
     const before = this.#snapshot
+    if (before === undefined) return
     const writes = queries.filter(isOwnStatement).map(summarize)
-    if (writes.length > 0) this.#snapshot = this.reader.read()
+    const after = writes.length > 0 ? this.reader.read() : before
+    this.#snapshot = after
     if (place === undefined) return
     // That a SELECT calls a function which writes is known only once it has run.
     if (place.kind === 'statement')
       this.places[this.places.lastIndexOf(place)] = { ...place, kind: 'commit' }
-    const storesWork = queries.some(({ text }) => STORES_WORK.test(text))
-    const changes = listChanges(before, this.#snapshot)
-    this.commits.push({ place, atUs: this.#run.scheduler.nowUs, storesWork, writes, changes })
+    const storesWork = queries.some((each) => this.#storesWork(each))
+    const changes = listChanges(before, after)
+    this.commits.push({ place, atUs: this.#run.scheduler.nowUs, storesWork, writes, statements, changes })
   }
 
   #reach(
@@ -386,10 +410,8 @@ export class SweepObserver implements RunObserver {
       step,
       traceId: context?.trace.traceId,
       atUs: this.#run.scheduler.nowUs,
-      // An SDK can send its request from a callback, without the user's line. The handler then stands in.
-      findLine: () =>
-        withOriginalPositions(findLine) ??
-        findSourceLine([], this.#system, context?.operation ?? ''),
+      findLine: () => withOriginalPositions(findLine),
+      findHandler: () => findSourceLine([], this.#system, context?.operation ?? ''),
     }
     this.places.push(place)
     return place

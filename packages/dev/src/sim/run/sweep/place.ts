@@ -24,13 +24,15 @@ export interface Place {
   readonly step: WorkflowAttempt | undefined
   readonly traceId: string | undefined
   readonly atUs: number
-  /** Returns the line of the user's code, such as `src/jobs.ts:12`. */
+  /** Returns the frames of the user's code that has made it. */
   readonly findLine: () => string | undefined
+  /** Returns the line at which its handler is declared, if that is one of Holdfast's. */
+  readonly findHandler: () => string | undefined
 }
 
 /**
  * What can happen at a place. A `crash` and a `lost-response` come after its effect. With `unavailable`, a callee
- * responds with 503, and a database closes the connection, before any effect. A `hold` lets another request arrive.
+ * responds with 503, and a database closes the connection, before any effect. A `hold` lets other work overtake it.
  * In an `outage`, a vendor is unavailable for minutes. An event that is `late` is overtaken by other work.
  */
 export type PlaceFault = 'crash' | 'lost-response' | 'unavailable' | 'outage' | 'late' | 'hold'

@@ -13,7 +13,7 @@ import type { WorkloadContext } from '../../cluster/workload.ts'
 import type { StepEnding } from '../../features/workflows/cases.ts'
 import { never } from '../../kernel/current-process.ts'
 import { describeErrorWithLocation } from '../../kernel/process.ts'
-import type { Reply } from './reply.ts'
+import { isAcknowledged, lastReply, type Reply } from './reply.ts'
 import type { RunControls } from '../driver.ts'
 import type { RunOptions } from '../options.ts'
 import type { SeedResult } from '../results.ts'
@@ -21,17 +21,19 @@ import type { FlowHost, FlowRequest } from './flow.ts'
 import { type Commit, DISTURBANCE_FAULT, SweepObserver } from './observer.ts'
 import type { Place, PlaceFault } from './place.ts'
 import { type VendorCall, watchReplacement } from './vendor-calls.ts'
-import { Waiter } from './waiter.ts'
+import { DAY_US, Waiter } from './waiter.ts'
 
 /**
  * A number sends the flow's request with that index. `backToBack` sends several before any of their background work
  * begins, `timers` waits for the last timer, and `untilUs` waits for a simulated time. `clockBack` sends a
- * request while the clocks of the application are behind.
+ * request while the clocks of the application are behind. `skipToUs` does not wait for the work that is due then.
  */
 export type Action =
   | number
   | 'settle'
   | 'timers'
+  | 'next day'
+  | { readonly skipToUs: number }
   | { readonly untilUs: number }
   | { readonly clockBack: number }
   | { readonly backToBack: readonly number[] }
@@ -41,20 +43,22 @@ export interface Plan {
   /** The flow is cut off before the request with this index, and `actions` follow. */
   readonly until?: number
   readonly actions?: readonly Action[]
-  /** With a hold, `arrival` is the index of the request that arrives, `afterMs` into the hold. */
+  /** A hold lasts `afterMs`, and then for the request with the index `arrival`, if there is one. */
   readonly at?: {
     readonly place: string
     readonly fault: PlaceFault
     readonly arrival?: number
     readonly afterMs?: number
   }
+  /** True if the client does not repeat a request that has failed. */
+  readonly givesUp?: boolean
   /** The name of a fault that ends a workflow. */
   readonly ending?: string
   /** The previous release serves the requests up to this index. */
   readonly deployAfter?: number | 'never'
   /** True if the work of that request is left to the new release. */
   readonly leavesWork?: boolean
-  /** The run goes on until this simulated time. */
+  /** The run goes on until this simulated time, and then for another day. */
   readonly endUs?: number
   /** Changes what no correct result depends on: the time, random numbers and, if it is odd, sequences. */
   readonly variation?: number
@@ -97,6 +101,7 @@ export interface Played
   /** What the flow has thrown. */
   readonly error: string | undefined
   readonly hasDeployed: boolean
+  readonly hasLeftJob: boolean
   /** True if PGlite has kept other work from overlapping with the held place. */
   readonly wasSerialized: boolean
   readonly oversized: readonly string[]
@@ -127,11 +132,17 @@ export class StartFailure extends Error {
 /** Together, the attempts outlast a restart and a circuit breaker. */
 const RETRY_DELAYS_MS = [1_000, 2_000, 4_000, 8_000, 16_000, 32_000]
 
+/** The sender of a webhook goes on for longer than a lease of the handler would last. */
+const REDELIVERY_DELAYS_MS = [...RETRY_DELAYS_MS, 200_000, 3_600_000]
+
 /**
  * A request that has no response after `blocked` is waiting for the held one's lock. Background work stays held for
  * longer than a worker's poll, so that the work of the other request also runs.
  */
 const HOLD_MS = { blocked: 400, request: 50, work: 1_500, timer: 1_500 }
+
+/** Other job queues poll less often, so work is held for this much longer. */
+const QUEUE_HOLD_MS = 1_000
 
 const RELEASE_US_MAX = 120_000_000
 const CLOCK_JUMP_MS = 15_000
@@ -231,6 +242,7 @@ class Player {
     // The handler is registered here, so that the other request is sent by the client's process.
     const arrived = this.#holding.promise.then(async (place) => this.#arrive(place))
     await this.#waiter.settle()
+    observer.begin()
     await this.#vary(plan.variation ?? 0)
     this.#watchFlow()
     await Promise.race([this.#runFlow(), this.#cut.promise])
@@ -240,7 +252,8 @@ class Player {
     for (const action of plan.actions ?? []) await this.#perform(action)
     await this.#perform('timers')
     if (this.#atArrival !== undefined) await arrived.then(async () => this.#perform('timers'))
-    if (plan.endUs !== undefined) await this.#perform({ untilUs: plan.endUs })
+    if (plan.endUs !== undefined) 
+ for (const untilUs of [plan.endUs, plan.endUs + DAY_US]) await this.#waiter.tryToAdvance(untilUs)
     // The application may retry on its closed connection for a while before it gives that back.
     if (observer.hasLeak) await this.#perform({ untilUs: run.scheduler.nowUs + RELEASE_US_MAX })
     this.#end = {
@@ -286,6 +299,7 @@ class Player {
       endings: run.stepEndings,
       error: this.#error,
       hasDeployed: this.#hasDeployed,
+      hasLeftJob: this.#waiter.hasLeftJob,
       wasSerialized: this.#wasSerialized,
       oversized: [...observer.reader.oversized],
       system: run.system,
@@ -356,8 +370,11 @@ class Player {
       return this.#sendInThePast(action.clockBack)
     await this.#waiter.settle()
     if (action === 'settle') return undefined
+    await this.#redeliverWebhooks()
     this.#parts.observer.phase = 'timer'
     if (action === 'timers') return this.#waiter.awaitTimers()
+    if (action === 'next day') return this.#waiter.tryToAdvance(this.#parts.run.scheduler.nowUs + DAY_US)
+    if ('skipToUs' in action) return this.#waiter.skipTo(action.skipToUs)
     const last = this.#sent.at(-1)
     if (last !== undefined) last.pausesUntilUs = action.untilUs
     return this.#waiter.advance(action.untilUs)
@@ -387,8 +404,13 @@ class Player {
     const { baseline, observer } = this.#parts
     if (!baseline?.places.some(({ request, phase }) => request === index && phase === 'work'))
       return
-    for (let ms = 0; ms < HOLD_MS.work && observer.paused?.length === 0; ms += HOLD_MS.request)
+    for (let ms = 0; ms < this.#chooseHoldMs('work') && observer.paused?.length === 0; ms += HOLD_MS.request)
       await this.#waiter.sleep(HOLD_MS.request)
+  }
+
+  #chooseHoldMs(phase: Place['phase']): number {
+    const isPolled = phase !== 'request' && !this.#parts.observer.queues.isEmpty
+    return HOLD_MS[phase] + (isPolled ? QUEUE_HOLD_MS : 0)
   }
 
   async #sendInThePast(index: number): Promise<void> {
@@ -410,42 +432,61 @@ class Player {
 
   /** After a disturbance, the client repeats a request that has failed, as any careful client does. */
   async #send<Value>(index: number, request: FlowRequest<Value>): Promise<() => Value> {
-    const { world, run, observer } = this.#parts
+    const { plan, run, observer } = this.#parts
     const { nowUs } = run.scheduler
-    const sent: Sent = {
-      index,
-      request,
-      replies: [],
-      sentAtUs: nowUs,
-      repliedAtUs: nowUs,
+    const sent: Sent = { index, request, replies: [], sentAtUs: nowUs, repliedAtUs: nowUs }
+    this.#sent.push(sent)
+    for (;;) {
+      const unwrap = await this.#attempt(sent, request)
+      const { kind, status } = lastReply(sent)
+      const delayMs = RETRY_DELAYS_MS[sent.replies.length - 1]
+      const retries =
+        observer.disturbed !== undefined && plan.givesUp !== true && request.isWebhook !== true
+      if (!retries || delayMs === undefined || (kind !== 'failed' && status !== 429)) return unwrap
+      await this.#waiter.sleep(delayMs)
     }
-    observer.request = this.#sent.push(sent) - 1
+  }
+
+  async #attempt<Value>(sent: Sent, request: FlowRequest<Value>): Promise<() => Value> {
+    const { world, run, observer } = this.#parts
+    observer.request = Math.max(observer.request, this.#sent.indexOf(sent))
     observer.phase = 'work'
     observer.requestsInFlight += 1
     try {
-      for (;;) {
-        const { reply, unwrap } = await request.send(world)
-        const delayMs = RETRY_DELAYS_MS[sent.replies.push(reply) - 1]
-        sent.repliedAtUs = run.scheduler.nowUs
-        if (reply.kind === 'ok') observer.succeeded.add(request.name)
-        const mayRetry =
-          observer.disturbed !== undefined && (reply.kind === 'failed' || reply.status === 429)
-        if (!mayRetry || delayMs === undefined) return unwrap
-        await this.#waiter.sleep(delayMs)
-      }
+      const { reply, unwrap } = await request.send(world)
+      sent.replies.push(reply)
+      sent.repliedAtUs = run.scheduler.nowUs
+      if (reply.kind === 'ok') observer.succeeded.add(request.name)
+      return unwrap
     } finally {
       observer.requestsInFlight -= 1
     }
   }
 
+  /** Repeats each webhook until it is acknowledged, unless the flow itself expects it to be refused. */
+  async #redeliverWebhooks(): Promise<void> {
+    const { baseline, run } = this.#parts
+    for (const [retries, delayMs] of REDELIVERY_DELAYS_MS.entries()) {
+      const due = this.#sent.filter((sent) => {
+        const usual = baseline?.sent[sent.index]
+        const isExpected = usual?.request.isWebhook === true && isAcknowledged(lastReply(usual))
+        return isExpected && sent.replies.length === retries + 1 && !isAcknowledged(lastReply(sent))
+      })
+      if (due.length === 0) continue
+      await this.#waiter.tryToAdvance(run.scheduler.nowUs + delayMs * 1_000)
+      for (const sent of due) await this.#attempt(sent, sent.request)
+      await this.#waiter.settle()
+    }
+  }
+
   async #arrive({ phase }: Place): Promise<void> {
     this.#atArrival = this.#read()
-    const { afterMs } = this.#parts.plan.at ?? {}
+    const { afterMs, arrival } = this.#parts.plan.at ?? {}
     if (afterMs !== undefined) await this.#waiter.sleep(afterMs)
-    const replied = this.#resend(this.#parts.plan.at?.arrival ?? 0).then(() => true)
+    const replied = arrival === undefined ? undefined : this.#resend(arrival).then(() => true)
     this.#waiter.isHolding = true
-    if (await Promise.race([replied, this.#waiter.sleep(HOLD_MS.blocked)]))
-      await this.#waiter.sleep(HOLD_MS[phase])
+    if (replied && (await Promise.race([replied, this.#waiter.sleep(HOLD_MS.blocked)])))
+      await this.#waiter.sleep(this.#chooseHoldMs(phase))
     const longAgoUs = this.#parts.run.scheduler.nowUs - (HOLD_MS.blocked * 1_000) / 2
     this.#wasSerialized = [...this.#parts.observer.serialized.values()].some(
       (sinceUs) => sinceUs < longAgoUs,

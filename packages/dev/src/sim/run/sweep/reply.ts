@@ -20,6 +20,16 @@ export interface Reply {
 /** The reply to a request that timed out or lost its connection. */
 export const NO_REPLY: Reply = { kind: 'failed', status: 0, body: undefined }
 
+/** Returns the reply to the last attempt of a request. */
+export function lastReply({ replies }: { readonly replies: readonly Reply[] }): Reply {
+  return replies.at(-1) ?? NO_REPLY
+}
+
+/** True for the only statuses after which the sender of a webhook stops. */
+export function isAcknowledged({ status }: Reply): boolean {
+  return status >= 200 && status < 300
+}
+
 /** Parses a response. */
 export function toReply({ status, headers, text }: Omit<RawResponse, 'json'>): Reply {
   const url =

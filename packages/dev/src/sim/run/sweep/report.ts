@@ -2,15 +2,35 @@
  * Formats the result of a sweep. Its last line is the verdict, together with everything that was not checked.
  */
 import { DISTURBANCE_KINDS, type DisturbanceKind } from './disturbances.ts'
-import type { Finding, SweepResult } from './sweep.ts'
+import type { Finding, SweepProgress, SweepResult } from './sweep.ts'
 
 const TITLES: Readonly<Record<DisturbanceKind, string>> = {
   repeat: 'requests sent twice',
+  webhook: 'webhooks that are late or overtaken',
   fault: 'crashes, lost responses and outages',
+  abandon: 'failures after which the client gives up',
   ending: 'steps that fail for good or are canceled',
   deploy: 'deploys and restarts',
   race: 'requests while other work is held',
-  timeout: 'requests at the moment of a timer',
+  timeout: 'requests that overlap with a timer',
+}
+
+const OTHERS_MAX = 3
+
+const BAR_CHARS = 20
+
+/** Formats a bar with the time that remains, such as `[#####---------------] 20 of about 80, flow 1 of 2, 30 s left`. */
+export function formatProgress(progress: SweepProgress, elapsedMs: number): string {
+  const { done, total, findings, status } = progress
+  if (done === 0) return `${status}, playing it undisturbed`
+  const bar = '#'.repeat(Math.floor((BAR_CHARS * done) / total)).padEnd(BAR_CHARS, '-')
+  const seconds = Math.ceil(((total - done) * elapsedMs) / done / 1_000)
+  return [
+    `[${bar}] ${done} of about ${total}`,
+    status,
+    ...(findings === 0 ? [] : [pluralize(findings, 'finding')]),
+    `${seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`} left`,
+  ].join(', ')
 }
 
 /** Returns the number of disturbances that were run, and of those that are possible. */
@@ -51,11 +71,12 @@ function formatFinding(
   finding: Finding,
   formatReplay: (token: string) => string,
 ): readonly string[] {
-  const { flow, disturbance, line, detail, evidence, token } = finding
+  const { flow, disturbance, detail, evidence, others, token } = finding
   const lines = [
     `${disturbance}.`,
-    ...(line === undefined ? [] : [`At ${line}`]),
     ...evidence,
+    ...(others.length === 0 ? [] : [`It also happens with ${pluralize(others.length, 'other disturbance')}${others.length > OTHERS_MAX ? ', such as' : ''}:`]),
+    ...others.slice(0, OTHERS_MAX).map((each) => `  ${each}.`),
     `Replay it with: ${formatReplay(token)}`,
   ]
   return [`FAIL ${flow}: ${detail}`, ...lines.map((each) => `  ${each}`)]

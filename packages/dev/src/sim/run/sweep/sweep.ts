@@ -2,7 +2,7 @@
  * Repeats each flow with one disturbance at a time, at every place at which something can go wrong (ADR 0131).
  *
  * PGlite is faster, so it runs everything except races. If PostgreSQL is installed, that runs the races, and has the
- * last word on every run that PGlite has failed or could not emulate.
+ * last word on every cause that PGlite has found, and on every run that PGlite could not emulate.
  *
  * Invariants:
  *   findings-ignore-process-count: The findings do not depend on the number of processes or on their speed, unless time
@@ -21,11 +21,13 @@ export interface Finding {
   readonly flow: string
   /** The only thing that went wrong, such as `After POST /orders (request 1), the process crashes after …`. */
   readonly disturbance: string
-  /** The line of the user's code, such as `src/jobs.ts:12`. */
+  /** The first stack of the evidence, such as `src/bank.ts:3 in post, called from src/jobs.ts:12`. */
   readonly line?: string | undefined
   readonly detail: string
-  /** The requests, the rows and effects that differ, and how to allow the difference. */
+  /** The frames of the user's code, the requests, the rows and effects that differ, and how to allow that. */
   readonly evidence: readonly string[]
+  /** The further disturbances whose results are wrong in the same way. */
+  readonly others: readonly string[]
   /** The value for `holdfast replay`, or for the option `replay`, that repeats only this run. */
   readonly token: string
 }
@@ -47,22 +49,32 @@ export interface SweepResult {
 
 /** When to stop. */
 export interface SweepControl {
+  /** If false, the sweep ends with the first finding. @defaultValue true */
   readonly keepGoing?: boolean | undefined
   /** Only the flows whose names contain this are swept. */
   readonly flow?: string | undefined
   readonly replay?: string | undefined
   /** Once it has aborted, the sweepers may reject, and the finished runs are reported. */
   readonly signal?: AbortSignal | undefined
-  /** Receives a line that says what the sweep is doing. */
-  readonly onProgress?: (status: string) => void
+  readonly onProgress?: (progress: SweepProgress) => void
+}
+
+/** How far a sweep has come. */
+export interface SweepProgress {
+  /** The disturbances that have been run. */
+  readonly done: number
+  /** An estimate, until the disturbances of the last flow have been listed. */
+  readonly total: number
+  readonly findings: number
+  /** Such as `flow 2 of 3`. */
+  readonly status: string
 }
 
 const TOKEN = /^sweep\.([\da-f]{8})\.(faults|races)\.([\da-f]{8}|none)\.(pglite|postgres)$/
 
-const SKIPPED = {
-  allowed: '`allow` covers them',
-  redundant: 'they are in the third or a later round of a loop',
-}
+const REDUNDANT = 'they are in the third or a later round of a loop'
+
+const GROUPS = ['faults', 'races'] as const
 
 /** True for the token of a finding. */
 export function isSweepToken(text: string): boolean {
@@ -89,14 +101,19 @@ class Sweep {
   readonly #control: SweepControl
   #engines: Readonly<Record<Group, Engine>> = { faults: 'pglite', races: 'pglite' }
   #flows: readonly string[] = []
-  readonly #findings: Finding[] = []
+  /** The findings by their cause. */
+  readonly #findings = new Map<string, Finding & { readonly others: string[] }>()
+  /** The number of disturbances to run, for each group of a flow that has been listed. */
+  readonly #sizes: number[] = []
   readonly #reaches: Reach[] = []
   readonly #notes = new Set<string>()
   readonly #skipped: Record<string, number> = {}
   readonly #unjudged: Record<string, number> = {}
   readonly #counts = {
     repeat: { possible: 0, run: 0 },
+    webhook: { possible: 0, run: 0 },
     fault: { possible: 0, run: 0 },
+    abandon: { possible: 0, run: 0 },
     ending: { possible: 0, run: 0 },
     deploy: { possible: 0, run: 0 },
     race: { possible: 0, run: 0 },
@@ -133,7 +150,7 @@ class Sweep {
       : ['the sweep stopped before its end']
     return {
       flows: this.#flows.length,
-      findings: this.#findings,
+      findings: [...this.#findings.values()],
       disturbances: this.#counts,
       skipped: this.#skipped,
       unjudged: this.#unjudged,
@@ -143,20 +160,23 @@ class Sweep {
   }
 
   async runAll(): Promise<void> {
-    const broken = new Set<string>()
-    for (const group of ['faults', 'races'] as const) {
-      for (const flow of this.#flows.filter((each) => !broken.has(each))) {
+    let isComplete = true
+    for (const flow of this.#flows) {
+      for (const group of GROUPS) {
         const { task, survey } = await this.#survey({ flow, group, engine: this.#engines[group] })
-        if (survey.reach === undefined) broken.add(flow)
-        else this.#reaches.push(survey.reach)
         this.#record(task, 'none', survey.verdict)
         await this.#runEach(task, survey.disturbances)
-        if (this.#findings.length > 0 && this.#control.keepGoing !== true) return
+        if (this.#findings.size > 0 && this.#control.keepGoing === false) return
+        if (survey.reach === undefined) {
+          isComplete = false
+          break
+        }
+        this.#reaches.push(survey.reach)
       }
     }
-    this.#isComplete = broken.size === 0
+    this.#isComplete = isComplete
     if (this.#isComplete && Object.values(this.#counts).every(({ possible }) => possible === 0))
-      this.#unchecked.push('no flow has changed anything')
+      this.#unchecked.push('no flow has changed anything, so add a request that writes or calls a vendor')
   }
 
   async replay(token: string): Promise<void> {
@@ -181,7 +201,7 @@ class Sweep {
   /** Every process needs the undisturbed runs, so all of them survey at once. */
   async #survey(task: SweepTask): Promise<{ readonly task: SweepTask; readonly survey: Survey }> {
     const [first, ...others] = this.#sweepers
-    this.#reportProgress(task, 'playing it undisturbed')
+    this.#reportProgress(task)
     const [survey] = await Promise.all([
       first.survey(task),
       ...others.map(async (each) => each.survey(task)),
@@ -193,61 +213,74 @@ class Sweep {
 
   async #runEach(task: SweepTask, disturbances: Survey['disturbances']): Promise<void> {
     const { keepGoing, signal } = this.#control
-    for (const { kind, skipped } of disturbances) {
+    for (const { kind, isRedundant } of disturbances) {
       this.#counts[kind].possible += 1
-      if (skipped !== undefined) increment(this.#skipped, SKIPPED[skipped])
+      if (isRedundant === true) increment(this.#skipped, REDUNDANT)
     }
     const wanted = DISTURBANCE_KINDS.flatMap((kind) =>
-      disturbances.filter((each) => each.kind === kind && !each.skipped),
+      disturbances.filter((each) => each.kind === kind && each.isRedundant !== true),
     )
+    this.#sizes.push(wanted.length)
     const queue = wanted.entries()
-    const done: (readonly [SweepTask, string, Verdict] | undefined)[] = []
-    let end = wanted.length
+    const verdicts: (Verdict | undefined)[] = []
+    let recorded = 0
+    const isOver = (): boolean => keepGoing === false && this.#findings.size > 0
+    // Verdicts are recorded in order (findings-ignore-process-count), by one process at a time.
+    let isRecording = false
+    const recordNext = async (sweeper: Sweeper): Promise<void> => {
+      if (isRecording) return
+      isRecording = true
+      for (let verdict = verdicts[recorded]; verdict && !isOver(); verdict = verdicts[recorded]) {
+        const id = wanted[recorded]?.id ?? ''
+        const [judged, confirmed] = await this.#confirm(sweeper, task, id, verdict)
+        this.#record(judged, id, confirmed)
+        recorded += 1
+      }
+      isRecording = false
+    }
     const work = async (sweeper: Sweeper): Promise<void> => {
       for (const [index, { id, kind }] of queue) {
-        if (index >= end) return
+        if (isOver()) return
         signal?.throwIfAborted()
-        const [judged, verdict] = await this.#runOne(sweeper, task, id)
-        done[index] = [judged, id, verdict]
-        if (verdict.status === 'failed' && keepGoing !== true) end = Math.min(end, index + 1)
+        verdicts[index] = await sweeper.run(task, id)
         this.#counts[kind].run += 1
-        this.#reportProgress(
-          task,
-          `${done.filter(Boolean).length} of ${wanted.length} disturbances`,
-        )
+        await recordNext(sweeper)
+        this.#reportProgress(task)
       }
     }
-    try {
-      for (const each of await Promise.allSettled(this.#sweepers.map(work)))
-        if (each.status === 'rejected') throw each.reason
-    } finally {
-      for (const each of done.slice(0, end)) if (each !== undefined) this.#record(...each)
+    const results = await Promise.allSettled(this.#sweepers.map(work))
+    // A finding must not be lost because the time has run out before it was confirmed.
+    for (const [index, { id }] of wanted.entries()) {
+      const verdict = verdicts[index]
+      if (index >= recorded && verdict !== undefined && !isOver()) this.#record(task, id, verdict)
     }
+    for (const each of results) if (each.status === 'rejected') throw each.reason
   }
 
-  async #runOne(
+  async #confirm(
     sweeper: Sweeper,
     task: SweepTask,
     id: string,
+    verdict: Verdict,
   ): Promise<readonly [SweepTask, Verdict]> {
-    const verdict = await sweeper.run(task, id)
-    if (!this.#needsPostgres(task, verdict)) return [task, verdict]
+    const isKnown = verdict.status === 'failed' && this.#findings.has(verdict.cause)
+    if (isKnown || !this.#needsPostgres(task, verdict)) return [task, verdict]
     const confirming = { ...task, engine: 'postgres' } as const
-    const confirmed = await sweeper.run(confirming, id).catch((error: unknown) => {
-      // A finding must not be lost because the time has run out.
-      if (this.#control.signal?.aborted !== true) throw error
-      this.#record(task, id, verdict)
-      throw error
-    })
+    const confirmed = await sweeper.run(confirming, id)
     // A place can be missing there, for example if two jobs run in another order. That refutes nothing.
     const isDecided = confirmed.status === 'passed' || confirmed.status === 'failed'
     return isDecided ? [confirming, confirmed] : [task, verdict]
   }
 
-  #reportProgress({ flow, group }: SweepTask, detail: string): void {
-    this.#control.onProgress?.(
-      `${group} of flow ${this.#flows.indexOf(flow) + 1} of ${this.#flows.length}: ${detail}`,
-    )
+  #reportProgress({ flow }: SweepTask): void {
+    const listed = this.#sizes.reduce((sum, size) => sum + size, 0)
+    const share = this.#sizes.length / (this.#flows.length * GROUPS.length)
+    this.#control.onProgress?.({
+      done: Object.values(this.#counts).reduce((sum, { run }) => sum + run, 0),
+      total: share === 0 ? 0 : Math.round(listed / share),
+      findings: this.#findings.size,
+      status: `flow ${this.#flows.indexOf(flow) + 1} of ${this.#flows.length}`,
+    })
   }
 
   #needsPostgres({ engine }: SweepTask, { status }: Verdict): boolean {
@@ -257,16 +290,11 @@ class Sweep {
 
   #record({ flow, group, engine }: SweepTask, id: string, verdict: Verdict): void {
     if (verdict.status === 'failed') {
-      const { status: _, ...found } = verdict
-      const isKnown = this.#findings.some(
-        ({ detail, line }) => detail === found.detail && line === found.line,
-      )
-      if (!isKnown)
-        this.#findings.push({
-          flow,
-          ...found,
-          token: `sweep.${shortHash(flow)}.${group}.${id}.${engine}`,
-        })
+      const { status: _, cause, ...found } = verdict
+      const token = `sweep.${shortHash(flow)}.${group}.${id}.${engine}`
+      const known = this.#findings.get(cause)
+      if (known === undefined) this.#findings.set(cause, { flow, ...found, others: [], token })
+      else known.others.push(known.flow === flow ? found.disturbance : `${flow}: ${found.disturbance}`)
     } else if (verdict.status === 'passed') {
       for (const name of verdict.noise ?? [])
         this.#notes.add(

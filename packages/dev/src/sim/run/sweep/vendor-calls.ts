@@ -6,6 +6,7 @@ import { replace, type Replacement } from 'holdfast'
 import type { OutgoingRequest } from 'holdfast/internal'
 import { isObject } from '../../../map/index.ts'
 import { formatNormalized, normalize } from '../../checks/data/compare.ts'
+import { subtract } from '../../checks/data/snapshot.ts'
 import { toWords } from '../../checks/data/names.ts'
 import { fieldOf, listLeaves, mapLeaves } from './json-leaves.ts'
 import { parseBody } from './reply.ts'
@@ -181,6 +182,28 @@ export function listEffects(calls: readonly VendorCall[]): readonly VendorCall[]
     each.kind === 'command' ? each : `${each.name} ${formatNormalized(toRow(each))}`,
   )
   return [...alike.values()].flatMap((each) => each.slice(0, 1))
+}
+
+/**
+ * Finds a call that has taken effect more often than in the undisturbed run, and that nothing has undone.
+ *
+ * A request that was sent again can put a new ID into its call, so the calls then count by their names. Otherwise they
+ * must be equal, because a failure may rightly add another one, such as a mail about it.
+ */
+export function findRepeatedCall(
+  actual: readonly VendorCall[],
+  undisturbed: readonly VendorCall[],
+  { wasResent }: { readonly wasResent: boolean },
+): VendorCall | undefined {
+  const identify = (call: VendorCall): string =>
+    wasResent ? call.name : formatNormalized(toRow(call))
+  const usual = listEffects(undisturbed)
+  const extra = subtract(listEffects(actual), usual, identify)
+  const repeated = extra.filter(
+    (call) => call.kind === 'command' && usual.some((each) => identify(each) === identify(call)),
+  )
+  const reversals = extra.filter((call) => isReversal(call) && !repeated.includes(call))
+  return repeated.length > reversals.length ? repeated.at(-1) : undefined
 }
 
 /** True for a mail, a notification or a line in a log, which cannot be taken back. */

@@ -28,8 +28,16 @@ const POLLS_MAX = 3_000
 /** A run must end within 366 days. */
 const TIME_US_MAX = 360 * 86_400 * SECOND_US
 
+/** Time is skipped well within this many polls, unless the application keeps setting short timers. */
+const POLLS_PER_DAY_MAX = 400
+
+/** The most jobs of another queue that one wait stops for. A job can add itself again without end. */
+const STOPS_MAX = 25
+
+export const DAY_US: number = 86_400 * SECOND_US
+
 /** The time that a schedule or a poller gets to repair something. */
-const ROUND_US = { min: 65 * SECOND_US, max: 86_400 * SECOND_US }
+const ROUND_US = { min: 65 * SECOND_US, max: DAY_US }
 
 interface WaiterParts {
   readonly world: WorkloadContext
@@ -41,6 +49,8 @@ interface WaiterParts {
 export class Waiter {
   /** True while a place is held, which nothing else may show. */
   isHolding = false
+  /** True if a job of another queue was not waited for, because idle time could not be skipped. */
+  hasLeftJob = false
   readonly #parts: WaiterParts
   readonly #failuresMax: number
   #hasGivenUp = false
@@ -72,26 +82,36 @@ export class Waiter {
       // A program that writes all the time is not waited for beyond the horizon.
       const activeAtUs = Math.min(Math.max(...times), startUs + HORIZON_US)
       if (scheduler.nowUs - activeAtUs < quietUs) continue
-      if (this.#listTimers()?.some((each) => this.#isActive(each)) === false) return
+      if (this.#listTimers()?.some((each) => this.#isActive(each)) !== false) continue
+      if (!observer.queues.isBusy(scheduler.nowUs, scheduler.nowUs + HORIZON_US)) return
     }
   }
 
   /** Lets time pass, and then waits for the work that has become due. */
   async advance(untilUs: number): Promise<void> {
-    let isOver = false
-    // No skip passes this timer.
-    const timer = this.sleep((untilUs - this.#parts.run.scheduler.nowUs) / 1_000).then(
-      () => (isOver = true),
-    )
-    await this.#skipUntil(() => isOver, timer)
+    await this.skipTo(untilUs)
+    await this.settle()
+  }
+
+  /** Lets time pass, and returns on time. */
+  async skipTo(untilUs: number): Promise<void> {
+    await this.#awaitQueuedJobs(untilUs - HORIZON_US)
+    this.#hasGivenUp ||= !(await this.#sleepUntil(untilUs, POLLS_MAX))
+  }
+
+  /** Like `advance`, but lets less time pass if idle time cannot be skipped. */
+  async tryToAdvance(untilUs: number): Promise<void> {
+    await this.#awaitQueuedJobs(untilUs)
+    await this.#sleepUntil(untilUs, POLLS_PER_DAY_MAX)
     await this.settle()
   }
 
   /** Waits for the last timer. Schedules, and workflows that start again forever, have none. */
   async awaitTimers(): Promise<void> {
+    await this.#awaitQueuedJobs(this.#parts.run.scheduler.nowUs + DAY_US)
     const isDone = (): boolean => this.#listTimers()?.some(isAwaited) === false
     if (isDone()) return
-    await this.#skipUntil(isDone)
+    this.#hasGivenUp ||= !(await this.#skipUntil(isDone, POLLS_MAX))
     await this.settle()
   }
 
@@ -122,16 +142,38 @@ export class Waiter {
     }
   }
 
-  async #skipUntil(isDone: () => boolean, ...wakeups: readonly Promise<unknown>[]): Promise<void> {
-    for (
-      let polls = 0;
-      !isDone() && !this.#hasGivenUp && this.#listFailing().length === 0;
-      polls += 1
-    ) {
-      this.#hasGivenUp = polls === POLLS_MAX
+  /** The simulator does not know the timers of another queue, so a skip would pass them. */
+  async #awaitQueuedJobs(untilUs: number): Promise<void> {
+    const { run, observer } = this.#parts
+    for (let stops = 0; stops < STOPS_MAX; stops += 1) {
+      const nextUs = observer.queues.findNextUs(run.scheduler.nowUs)
+      if (nextUs > untilUs || this.hasLeftJob) return
+      this.hasLeftJob = !(await this.#sleepUntil(nextUs, POLLS_MAX))
+      await this.settle()
+    }
+  }
+
+  async #sleepUntil(untilUs: number, pollsMax: number): Promise<boolean> {
+    let isOver = false
+    // No skip passes this timer.
+    const timer = this.sleep((untilUs - this.#parts.run.scheduler.nowUs) / 1_000).then(
+      () => (isOver = true),
+    )
+    return this.#skipUntil(() => isOver, pollsMax, timer)
+  }
+
+  /** Returns false if that takes more than `pollsMax` polls. */
+  async #skipUntil(
+    isDone: () => boolean,
+    pollsMax: number,
+    ...wakeups: readonly Promise<unknown>[]
+  ): Promise<boolean> {
+    for (let polls = 0; !isDone() && this.#listFailing().length === 0; polls += 1) {
+      if (polls === pollsMax || this.#hasGivenUp) return false
       if (!this.isHolding) this.#parts.run.skipIdleTime()
       await Promise.race([this.sleep(POLL_MS.max), ...wakeups])
     }
+    return true
   }
 
   /** Returns `undefined` if there is other work than timers. */

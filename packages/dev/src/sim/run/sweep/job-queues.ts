@@ -1,0 +1,101 @@
+/**
+ * Reads the jobs of pg-boss and Graphile Worker, so that a run waits for them as it does for Holdfast's own.
+ */
+import { JOB_QUEUES_SQL } from '../../checks/data/snapshot.ts'
+import type { DatabaseServer } from '../../database/server.ts'
+
+/** For each library, the unfinished jobs. A job that a worker has claimed is due when that claim expires. */
+const UNFINISHED_SQL = {
+  // Version 10 stores an interval, and later versions store seconds.
+  'pg-boss': (schema: string) => `
+    select case when state = 'active' then started_on end as claimed_at,
+      case when state = 'active'
+        then started_on + coalesce(to_jsonb(job) ->> 'expire_in', to_jsonb(job) ->> 'expire_seconds')::interval
+        else start_after
+      end as due_at
+    from ${schema}.job
+    where state in ('created', 'retry', 'active')
+      and not starts_with(name, '__pgboss__')`,
+  'graphile-worker': (schema: string) => `
+    select locked_at as claimed_at, coalesce(locked_at + interval '4 hours', run_at) as due_at
+    from ${schema}._private_jobs
+    where attempts < max_attempts`,
+}
+
+const ADDS_JOB = /^\s*(?:with\s+\w+\s+as\s*\(\s*)?insert\s+into\s+\S+\.j\w+\s|\.add_jobs?\(/i
+
+const SECOND_US = 1_000_000
+
+/** A job that has been due for longer is in a queue without a worker, such as one for dead letters. */
+const OVERDUE_US_MAX = 35 * SECOND_US
+
+/** A job that has been claimed for longer is waiting for something, or has lost its worker. */
+const RUNNING_US_MAX = 5 * SECOND_US
+
+/** The libraries look for expired claims at intervals of between one and ten minutes. */
+const EXPIRY_US = { retry: 130 * SECOND_US, max: 900 * SECOND_US }
+
+interface Queue {
+  readonly server: DatabaseServer
+  readonly schema: string
+  readonly library: keyof typeof UNFINISHED_SQL
+}
+
+/** The job queues in the databases of one run. */
+export class JobQueues {
+  readonly #queues: readonly Queue[]
+
+  constructor(servers: Iterable<DatabaseServer>) {
+    this.#queues = [...servers]
+      .filter((server) => server.tryMakeIdle())
+      // The statement determines the row type.
+      .flatMap((server) => server.peek(JOB_QUEUES_SQL).map((row) => ({ ...row, server }) as Queue))
+  }
+
+  get isEmpty(): boolean {
+    return this.#queues.length === 0
+  }
+
+  /** Says whether a statement adds a job, or is the queue's own work, such as a poll. */
+  classify(text: string): 'adds-job' | 'bookkeeping' | undefined {
+    const isQueued = this.#queues.some(
+      ({ schema }) => text.includes(`${schema}.`) || text.includes(`"${schema}".`),
+    )
+    if (!isQueued) return undefined
+    return ADDS_JOB.test(text) ? 'adds-job' : 'bookkeeping'
+  }
+
+  /** True if a job is running, or is going to start before `untilUs`. */
+  isBusy(nowUs: number, untilUs: number): boolean {
+    return this.#listJobs().some(({ claimedAtUs, dueAtUs }) =>
+      claimedAtUs === undefined
+        ? dueAtUs > nowUs - OVERDUE_US_MAX && dueAtUs < untilUs
+        : claimedAtUs > nowUs - RUNNING_US_MAX,
+    )
+  }
+
+  /** Returns the next time at which a job starts or is retried, or `Infinity`. */
+  findNextUs(nowUs: number): number {
+    const times = this.#listJobs().map(({ claimedAtUs, dueAtUs }) => {
+      if (dueAtUs > nowUs) return dueAtUs
+      const isExpiring = claimedAtUs !== undefined && dueAtUs > nowUs - EXPIRY_US.max
+      return isExpiring ? nowUs + EXPIRY_US.retry : Infinity
+    })
+    return Math.min(...times)
+  }
+
+  #listJobs(): readonly { readonly claimedAtUs: number | undefined; readonly dueAtUs: number }[] {
+    return this.#queues
+      .filter(({ server }) => server.tryMakeIdle())
+      .flatMap(({ server, schema, library }) => {
+        const rows = server.peekCommitted(`
+          select (extract(epoch from claimed_at) * 1000)::float8 as claimed_ms,
+            (extract(epoch from due_at) * 1000)::float8 as due_ms
+          from (${UNFINISHED_SQL[library](schema)}) jobs`)
+        return rows.map(({ claimed_ms: claimedMs, due_ms: dueMs }) => ({
+          claimedAtUs: claimedMs === null ? undefined : server.toSimulatedUs(Number(claimedMs)),
+          dueAtUs: server.toSimulatedUs(Number(dueMs)),
+        }))
+      })
+  }
+}

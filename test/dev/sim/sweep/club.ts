@@ -1,0 +1,40 @@
+/** The scenario of the application in `club/`. */
+import type { Flow, FlowContext, Scenario } from 'holdfast-dev/sim'
+
+const KEYED = { method: 'POST', headers: { 'idempotency-key': 'k1' } }
+
+async function changePlan(app: FlowContext, plan: string, created: number): Promise<void> {
+  const headers = () => ({ signature: String(Date.now()) })
+  await app.fetch('/webhooks/plans', { method: 'POST', headers, json: { plan, created } })
+}
+
+export const FLOWS = {
+  donate: (app) => app.fetch('/donations', KEYED),
+  donateWithoutKey: (app) => app.fetch('/donations', { method: 'POST' }),
+  pay: (app) => app.fetch('/payments', KEYED),
+  tip: (app) => app.fetch('/webhooks/tips', { method: 'POST', json: { id: 'evt_1' } }),
+  async joinAndLeave(app) {
+    await changePlan(app, 'pro', 1)
+    await changePlan(app, 'free', 2)
+  },
+  async rent(app) {
+    await app.fetch('/lockers/1', { method: 'PUT' })
+    await app.fetch('/lockers/1/rent', { method: 'POST' })
+    await app.advance('8m')
+  },
+} satisfies Record<string, Flow>
+
+export function createClub(flow: Flow, ...bugs: readonly string[]): Scenario {
+  return {
+    database: 'pglite',
+    programs: {
+      club: {
+        entry: new URL('club/server.ts', import.meta.url),
+        schema: new URL('club/schema.sql', import.meta.url),
+        env: { BUG: bugs.join() },
+      },
+    },
+    vendors: { 'bank.example': () => ({ fetch: () => Response.json({ id: 'ch_1' }) }) },
+    flows: { flow },
+  }
+}

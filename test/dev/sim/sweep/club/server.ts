@@ -1,0 +1,64 @@
+/** An application that does not use Holdfast. The variable BUG lists the mistakes to plant in it. */
+import express from 'express'
+import pg from 'pg'
+import { bank } from './bank.ts'
+
+const has = (bug: string): boolean => process.env['BUG']?.split(',').includes(bug) === true
+const pool = new pg.Pool().on('error', () => {})
+const app = express().use(express.json())
+
+if (has('registers-instance')) await pool.query('insert into instances default values')
+
+app.post('/donations', async function donate(req, res) {
+  const key = req.get('idempotency-key')
+  await Promise.all([bank.charge(has('ignores-key') ? undefined : key), bank.readRates()])
+  res.json({})
+})
+
+app.post('/payments', async (req, res) => {
+  const key = req.get('idempotency-key') ?? ''
+  await bank.charge(key)
+  await pool.query('insert into payments values ($1, 500) on conflict do nothing', [key])
+  res.json({})
+})
+
+app.post('/webhooks/plans', async (req, res) => {
+  if (Math.abs(Date.now() - Number(req.get('signature') ?? Date.now())) > 300_000)
+    return res.sendStatus(401)
+  const { plan, created } = req.body
+  const update = 'update members set plan = $1, changed_at = $2 where changed_at < $2 or $3'
+  try {
+    await pool.query(update, [plan, created, has('trusts-order')])
+    return res.json({})
+  } catch {
+    return res.sendStatus(has('acknowledges-failure') ? 200 : 400)
+  }
+})
+
+const recentEvents = new Map<string, number>()
+
+app.post('/webhooks/tips', async (req, res) => {
+  const { id } = req.body
+  const seenAt = recentEvents.get(id) ?? -Infinity
+  recentEvents.set(id, Date.now())
+  if (Date.now() - seenAt > 3_600_000) await bank.charge()
+  res.json({})
+})
+
+app.put('/lockers/1', async (_req, res) => {
+  await pool.query(`insert into lockers values (1, 'held', now() + '5 min') on conflict do nothing`)
+  res.json({})
+})
+
+app.post('/lockers/1/rent', async (_req, res) => {
+  const { rows } = await pool.query('select status from lockers')
+  if (rows[0].status !== 'held') return res.sendStatus(409)
+  const rent = `update lockers set status = 'rented' where status = 'held'`
+  const { rowCount } = await pool.query(rent)
+  return res.sendStatus(rowCount === 1 || has('ignores-expiry') ? 204 : 409)
+})
+
+const EXPIRE = `update lockers set status = 'expired' where status = 'held' and until < now()`
+setInterval(() => void pool.query(EXPIRE).catch(() => {}), 60_000)
+
+app.listen(3000)
