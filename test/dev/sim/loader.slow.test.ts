@@ -3,8 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
-import { readFile, symlink } from 'node:fs/promises'
+import { readFile, rm, symlink } from 'node:fs/promises'
 import { test, type TestContext } from 'node:test'
+import { fileURLToPath } from 'node:url'
+import { build } from 'esbuild'
 import { ask, runOnce } from '../../support/sim-program.ts'
 import { type Project, project } from '../../support/sim-project.ts'
 
@@ -268,6 +270,27 @@ test('errors point to the lines of the original source', async (t) => {
     await describe('missing'),
     /Cannot find module 'absent' from src\/missing\.ts\. Install/,
   )
+})
+
+test('a stack in a bundle points to the sources, if its source map exists', async (t) => {
+  const files = await project(t, {
+    'node_modules/call/index.js': 'export const call = (run) => run()',
+    'src/main.ts': `import { call } from 'call'
+
+const stack = call(() => new Error().stack)
+${respond('stack')}`,
+  })
+  const options = { bundle: true, minify: true, sourcemap: true, format: 'esm' } as const
+  const absWorkingDir = fileURLToPath(files.url('.'))
+  const entryPoints = { mapped: 'src/main.ts', unmapped: 'src/main.ts' }
+  await build({ ...options, absWorkingDir, entryPoints, outdir: 'dist' })
+  await rm(files.url('dist/unmapped.js.map'))
+
+  const mapped = await ask({ entry: files.url('dist/mapped.js') })
+  const unmapped = await ask({ entry: files.url('dist/unmapped.js') })
+
+  assert.match(String(mapped), /src\/main\.ts:3:.*\n.*\/node_modules\/call\/index\.js:1:/)
+  assert.match(String(unmapped), /dist\/unmapped\.js:1:/)
 })
 
 test('a server that takes seconds to start is waited for, and its error listeners are called', async (t) => {

@@ -2,13 +2,12 @@
  * Compiles each file once for the host process, to a function that every simulated process can call.
  */
 import { existsSync, readFileSync } from 'node:fs'
-import { SourceMap, type SourceMapPayload } from 'node:module'
 import { basename, dirname, join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { compileFunction } from 'node:vm'
 import { runOutsideSimulation } from '../../kernel/current-process.ts'
 import { progress } from '../../kernel/real-timers.ts'
 import { isTypeScript } from './resolve.ts'
+import { addSourceMap } from './source-maps.ts'
 import { IMPORT, renameImportKeyword, transpile } from './transpile.ts'
 
 /** The variables that differ between processes, in the order in which `bind` takes them. */
@@ -28,7 +27,6 @@ export interface CompiledFile {
 }
 
 const files = new Map<string, CompiledFile>()
-const sourceMaps = new Map<string, string | SourceMap>()
 const packageTypes = new Map<string, unknown>()
 const texts = new Map<string, string>()
 
@@ -66,27 +64,6 @@ export function readOwnSources(): readonly OwnSource[] {
   )
 }
 
-/** Converts a position in compiled code to the `line:column` in the file. All count from 1. */
-export function findOriginalPosition(path: string, line: number, column: number): string {
-  const stored = sourceMaps.get(path)
-  // SWC writes the standard format.
-  const map =
-    typeof stored === 'string' ? new SourceMap(JSON.parse(stored) as SourceMapPayload) : stored
-  if (map === undefined) return `${line}:${column}`
-  sourceMaps.set(path, map)
-  const entry = map.findEntry(line - 1, column - 1)
-  return 'originalLine' in entry ? `${entry.originalLine + 1}:${entry.originalColumn + 1}` : '1:1'
-}
-
-/** Converts the positions in a stack whose frames are file URLs. */
-export function toOriginalStack(stack: string): string {
-  return stack.replaceAll(
-    /(file:\/\/\S+):(\d+):(\d+)$/gm,
-    (_, url: string, line, column) =>
-      `${url}:${findOriginalPosition(fileURLToPath(url), Number(line), Number(column))}`,
-  )
-}
-
 function readSource(path: string): string {
   return readFileSync(path, 'utf8')
     .replace(/^\uFEFF/, '')
@@ -113,7 +90,7 @@ function compileSource(path: string, source: string): CompiledFile {
     }
   }
   const { code, map, isModule } = transpile(path, source, isEsm)
-  if (map !== undefined) sourceMaps.set(path, map)
+  if (map !== undefined) addSourceMap(path, map)
   const generator = hasTopLevelAwait(code) ? 'async function*' : 'function*'
   const start = `(${isEsm ? 'exports' : COMMONJS_PARAMETERS}) => (${generator} () {`
   const bind = wrap(path, start, code, isEsm ? '})()' : '}).call(exports)')

@@ -4,7 +4,7 @@
  */
 import { mainRealm } from 'holdfast/internal'
 import { runOutsideSimulation } from '../../kernel/current-process.ts'
-import { toOriginalStack } from '../loader/compile.ts'
+import { toOriginalStack } from '../loader/source-maps.ts'
 
 /**
  * The inspector can only reach a value through an expression, so the function is briefly stored in

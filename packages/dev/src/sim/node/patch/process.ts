@@ -21,7 +21,8 @@ import { isFrameworkFrame } from 'holdfast/internal'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import { currentEnvironment } from '../process-environment.ts'
 import { Incarnation } from '../../kernel/process.ts'
-import { findOriginalPosition, isProgramFile } from '../loader/compile.ts'
+import { isProgramFile } from '../loader/compile.ts'
+import { findOriginalPosition } from '../loader/source-maps.ts'
 import type { Patch } from './patch.ts'
 
 const CONSOLE_METHODS = ['log', 'info', 'warn', 'error', 'debug', 'trace'] as const
@@ -178,13 +179,11 @@ function formatFrame(frame: NodeJS.CallSite & { toString(): string }): string {
   const path = frame.getFileName() ?? ''
   if (!isProgramFile(path)) return text
   const [line, column] = [frame.getLineNumber() ?? 1, frame.getColumnNumber() ?? 1]
-  const shown = path.includes('/node_modules/')
-    ? path
-    : `file:///${encodeURI(path.split('/').slice(-2).join('/'))}`
-  return text.replace(
-    `${path}:${line}:${column}`,
-    () => `${shown}:${findOriginalPosition(path, line, column)}`,
-  )
+  const at = findOriginalPosition({ path, line, column })
+  const shown = at.path.includes('/node_modules/')
+    ? at.path
+    : `file:///${encodeURI(at.path.split('/').slice(-2).join('/'))}`
+  return text.replace(`${path}:${line}:${column}`, () => `${shown}:${at.line}:${at.column}`)
 }
 
 /** Matches the path to `node_modules`. */

@@ -21,7 +21,7 @@ import { isMainThread, Worker } from 'node:worker_threads'
 import { HoldfastError, findUserLocation, mainRealm } from 'holdfast/internal'
 import { runOutsideSimulation } from '../../kernel/current-process.ts'
 import { findStalledProcess } from './stalled.ts'
-import { toOriginalStack } from '../loader/compile.ts'
+import { toOriginalStack } from '../loader/source-maps.ts'
 import { progress } from '../../kernel/real-timers.ts'
 import {
   type Alarm,
