@@ -293,6 +293,19 @@ ${respond('stack')}`,
   assert.match(String(unmapped), /dist\/unmapped\.js:1:/)
 })
 
+test("the agent of NestJS's generator does not start its thread", async (t) => {
+  const agent = '@nestjs/observe/dist/agent/observe-agent.worker.js'
+  const files = await project(t, {
+    [`node_modules/${agent}`]: `import { Worker } from 'worker_threads'
+export class ObserveAgentWorker { onModuleInit() { new Worker('', { eval: true }) } }`,
+    'main.js': `import { ObserveAgentWorker } from '${agent}'
+new ObserveAgentWorker().onModuleInit()
+${respond('true')}`,
+  })
+
+  assert.equal(await ask({ entry: files.url('main.js') }), true)
+})
+
 test('a server that takes seconds to start is waited for, and its error listeners are called', async (t) => {
   const files = await project(t, {
     'package.json': '{}',

@@ -65,9 +65,10 @@ export function isSharedPackage(path: string): boolean {
 
 const SENTRY = /\/node_modules\/@sentry\/(?:node|nestjs)\/(?:build\/)?(?:cjs|esm|dist)\/index\.js$/
 const OPENTELEMETRY_SDK = /\/node_modules\/@opentelemetry\/sdk-node\/build\/src\/sdk\.js$/
+const NEST_OBSERVE = /\/node_modules\/@nestjs\/observe\/dist\/agent\/observe-agent\.worker\.js$/
 
 /**
- * Keeps Sentry and OpenTelemetry from starting. Both are designed to do nothing until they are
+ * Keeps monitoring agents from starting. They are designed to do nothing until they are
  * started, so the rest of their API is the real one.
  */
 export function adjustPackage(module: { readonly filename: string; exports: unknown }): void {
@@ -84,4 +85,7 @@ export function adjustPackage(module: { readonly filename: string; exports: unkn
     const { NodeSDK } = module.exports as { readonly NodeSDK: { readonly prototype: object } }
     Object.assign(NodeSDK.prototype, { start: noop })
   }
+  // `nest new` adds this agent to every project. It would start a thread that sends its data.
+  if (NEST_OBSERVE.test(path))
+    Object.assign(Object(module.exports).ObserveAgentWorker.prototype, { onModuleInit: noop })
 }
