@@ -7,11 +7,12 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { Flow, SweepResult } from 'holdfast-dev/sim'
 import { findEntry } from '../../../packages/dev/src/cli/sim/init/find-entry.ts'
+import { findRoutes } from '../../../packages/dev/src/cli/sim/init/find-routes.ts'
 import { findSchema } from '../../../packages/dev/src/cli/sim/init/find-schema.ts'
 import { ProjectFiles } from '../../../packages/dev/src/cli/sim/init/project-files.ts'
 import { loadTarget } from '../../../packages/dev/src/cli/sim/load-target.ts'
 import { runCli } from '../../support/command-line.ts'
-import { type Project, project } from '../../support/sim-project.ts'
+import { type Project, project, projectWithPackages } from '../../support/sim-project.ts'
 import { sweepSome } from './sweep/sweep-some.ts'
 
 const folderOf = (files: Project): string => fileURLToPath(files.url('.'))
@@ -50,11 +51,103 @@ require('express')().post('/', async (_, response) => response.json(await knex('
   })
 
   assert.equal(first.code, 0, first.errors)
-  assert.match(text, /POST \/ \(src\/server\.js\)/)
-  assert.match(text, /\/\/ hosts: \{ 'api\.credits\.example': null \},/)
+  assert.match(text, /^ +await app\.fetch\('\/', \{ method: 'POST', json: \{\} \}\)$/m)
+  assert.match(text, /vendors: [^]*'api\.credits\.example': \(\) =>[^]*'mail\.invalid': null/)
   assert.doesNotMatch(text + first.out + first.errors, /do-not-copy/)
   assert.match(second.out + second.errors, /already has a scenario, shop-api\.sim\.mjs/)
   assert.deepEqual(findings, [])
+})
+
+const CHARGE = "(await fetch('https://api.pay.example/charges', { method: 'POST' })).json()"
+
+/** Each application has only the route `POST /api/orders`, which calls a vendor. */
+const FRAMEWORKS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  Express: {
+    'package.json': '{"scripts":{"start":"node ./bin/www"}}',
+    'bin/www': "require('http').createServer(require('../app')).listen(3000)",
+    'app.js': `const orders = require('./routes/orders')
+const express = require('express')
+const [app, api] = [express(), express.Router()]
+api.use('/orders', express.json(), orders)
+module.exports = app.use('/api', api)`,
+    'routes/orders.js': `module.exports = require('express').Router()
+  .post('/', async (_, response) => response.json(await ${CHARGE}))`,
+  },
+  Fastify: {
+    'server.js': `import Fastify from 'fastify'
+await Fastify().register(import('./orders.js'), { prefix: '/api' }).listen({ port: 3000 })`,
+    'orders.js': `export default async (app) => void app.post('/orders', async () => ${CHARGE})`,
+  },
+  Hono: {
+    'src/index.ts': `import { serve } from '@hono/node-server'
+import { Hono } from 'hono'
+import { orders } from './orders.js'
+serve(new Hono().basePath('/api').route('/orders', orders))`,
+    'src/orders.ts': `import { Hono } from 'hono'
+export const orders = new Hono().post('/', async (c) => c.json(await ${CHARGE}))`,
+  },
+  NestJS: {
+    'tsconfig.json': '{"compilerOptions":{"experimentalDecorators":true}}',
+    'src/main.ts': `import { Controller, Module, Post } from '@nestjs/common'
+import { NestFactory } from '@nestjs/core'
+@Controller('orders')
+class Orders { @Post() async create() { return ${CHARGE} } }
+@Module({ controllers: [Orders] })
+class App {}
+await (await NestFactory.create(App)).setGlobalPrefix('api').listen(3000)`,
+  },
+}
+
+for (const [name, sources] of Object.entries(FRAMEWORKS)) {
+  test(`the flow of a project with ${name} reaches its route and a fake of its vendor`, async (t) => {
+    const files = await projectWithPackages(t, sources)
+
+    await init(files)
+    const { findings, unchecked } = await runScenario(files)
+
+    // A missed route or vendor would be listed too. This line remains because no disturbance is tried.
+    assert.deepEqual([findings, unchecked], [[], ['no flow has changed anything']])
+  })
+}
+
+test("a project of Fastify's generator is started by its tool, and its folders are prefixes", async (t) => {
+  const files = await project(t, {
+    'package.json': JSON.stringify({
+      scripts: { dev: 'fastify start -w -l info dist/app.js' },
+      dependencies: { '@fastify/autoload': '*' },
+    }),
+    'node_modules/fastify-cli/package.json': '{"bin":{"fastify":"cli.js"}}',
+    'src/app.ts': '',
+    'src/routes/orders/_id/index.ts': "fastify.put('/note', save)",
+  })
+  const found = new ProjectFiles(folderOf(files))
+
+  const { entry, args } = findEntry(found)
+
+  assert.equal(
+    [entry, ...args].join(' '),
+    'node_modules/fastify-cli/cli.js start -l info src/app.ts',
+  )
+  assert.deepEqual(findRoutes(found), [{ method: 'PUT', path: '/orders/:id/note' }])
+})
+
+test('a Next.js project is started by `next start`, once it has been built', async (t) => {
+  const sources = {
+    'package.json': '{"scripts":{"dev":"next dev","start":"next start"}}',
+    'node_modules/next/package.json': '{"bin":{"next":"./dist/bin/next"}}',
+    'app/(shop)/orders/[id]/route.ts': 'export async function PUT() {}',
+  }
+  const unbuilt = await init(await project(t, sources))
+  const built = new ProjectFiles(folderOf(await project(t, { ...sources, '.next/BUILD_ID': '1' })))
+
+  const { entry, args, env } = findEntry(built)
+
+  assert.match(unbuilt.out + unbuilt.errors, /Run `npx next build`/)
+  assert.deepEqual(
+    [entry, args, env],
+    ['node_modules/next/dist/bin/next', ['start'], { NODE_ENV: 'production' }],
+  )
+  assert.deepEqual(findRoutes(built), [{ method: 'PUT', path: '/orders/:id' }])
 })
 
 test('a project with Redis, BullMQ and SMTP gets fakes', async (t) => {

@@ -3,7 +3,7 @@
  * where the parts go.
  */
 import { inspect } from 'node:util'
-import type { System } from 'holdfast/internal'
+import type { Route } from './init/find-routes.ts'
 import type { Command } from './init/scripts.ts'
 
 /** What is known about a program. Paths are relative to the scenario. */
@@ -11,15 +11,17 @@ export interface ProgramFacts extends Partial<Command> {
   readonly name: string
   readonly entry: string
   /** The HTTP hosts that the program may call. */
-  readonly outboundHosts?: readonly string[]
+  readonly vendorHosts?: readonly string[]
   readonly schema?: string | undefined
   readonly fakes?: readonly { readonly name: string; readonly file: string }[]
   readonly setup?: readonly Command[]
   readonly seeds?: readonly Command[]
-  readonly routes?: readonly string[]
-  /** The hosts of servers that are not simulated. */
+  readonly routes?: readonly Route[]
+  /** The hosts of servers that do not use HTTP. */
   readonly refusedHosts?: readonly string[]
 }
+
+const SUGGESTIONS_MAX = 12
 
 /** Converts the name of a package or a file to one that is a valid host name. */
 export function toProgramName(text: string): string {
@@ -33,20 +35,27 @@ export function toProgramName(text: string): string {
 }
 
 /** Returns the template of `file` for a declared system. */
-export function systemScenarioTemplate({ services }: System, file: string): string {
+export function systemScenarioTemplate(file: string): string {
   return [
     ...declareScenario(file),
     ...declareFlow('the services start', [
       "// await app.client(orders).place({ id: 'order-1' }) // Import the contract first.",
       "await app.advance('1m') // Timers and schedules run.",
     ]),
-    ...suggestInvariant(services[0]?.name ?? 'orders'),
   ].join('\n')
 }
 
 /** Returns the template of `file` for a program that does not use Holdfast. */
 export function programScenarioTemplate(file: string, facts: ProgramFacts): string {
-  const { name, routes = [], refusedHosts = [] } = facts
+  const { name, routes = [], vendorHosts = [], refusedHosts = [] } = facts
+  const vendors = vendorHosts.map(
+    (host) => `${quote(host)}: () => ({ fetch: () => Response.json({ id: 'id_1' }) }),`,
+  )
+  const refusals = refusedHosts.map((host) => `${quote(host)}: null, // refuses connections`)
+  const servers = [
+    ...list('vendors: { // Add the fields that your code reads to each response.', vendors, '},'),
+    ...list('hosts: {', refusals, '},'),
+  ]
   return [
     ...declareScenario(file),
     '  programs: {',
@@ -54,32 +63,31 @@ export function programScenarioTemplate(file: string, facts: ProgramFacts): stri
     ...describeProgram(facts).map((line) => `      ${line}`),
     '    },',
     '  },',
-    ...list(
-      'hosts: {',
-      refusedHosts.map((host) => `${quote(host)}: null, // refuses connections`),
-      '},',
-    ).map((line) => `  ${line}`),
-    ...(routes.length === 0
-      ? []
-      : ['  // Routes in the sources, without the prefixes of their routers:']),
-    ...routes.map((route) => `  //   ${route}`),
-    ...suggestHosts(facts),
+    ...servers.map((line) => `  ${line}`),
     ...declareFlow('the server responds', [
-      "await app.fetch('/')",
-      "// await app.fetch('/orders', { method: 'POST', json: { id: 'order-1' } })",
+      '// Send the requests that change data. Fill in their parameters and bodies.',
+      ...listRequests(routes),
     ]),
-    ...suggestInvariant(name),
   ].join('\n')
 }
 
-function suggestHosts({ outboundHosts = [], refusedHosts = [] }: ProgramFacts): readonly string[] {
-  if (outboundHosts.length === 0) return []
-  return [
-    '  // The env file names these hosts. For each one that the program calls, replace null (which',
-    '  // refuses connections) with the name of a program that answers there.',
-    ...(refusedHosts.length === 0 ? [] : ['  // Merge these entries into `hosts` above.']),
-    `  // hosts: { ${outboundHosts.map((host) => `${quote(host)}: null`).join(', ')} },`,
-  ]
+/** Returns a request that needs no input if there is one, and the others as comments, with the writes first. */
+function listRequests(routes: readonly Route[]): readonly string[] {
+  const reads = routes.filter(({ method }) => method === 'GET')
+  const writes = routes.filter(({ method }) => method !== 'GET')
+  const shortest = reads.toSorted((one, other) => one.path.length - other.path.length)
+  const first = [...shortest, ...writes].find(({ path }) => !path.includes(':')) ?? routes[0]
+  const example = routes.length === 0 ? [{ method: 'POST', path: '/orders' }] : []
+  const [request = '', ...others] = new Set(
+    [first ?? { method: 'GET', path: '/' }, ...writes, ...reads, ...example].map(formatRequest),
+  )
+  return [request, ...others.slice(0, SUGGESTIONS_MAX).map((line) => `// ${line}`)]
+}
+
+function formatRequest({ method, path }: Route): string {
+  const body = method === 'DELETE' ? '' : ', json: {}'
+  const options = method === 'GET' ? '' : `, { method: '${method}'${body} }`
+  return `await app.fetch(${quote(path)}${options})`
 }
 
 function describeProgram(facts: ProgramFacts): readonly string[] {
@@ -126,15 +134,6 @@ function declareFlow(name: string, body: readonly string[]): readonly string[] {
     ...body.map((line) => `      ${line}`),
     '    },',
     '  },',
-  ]
-}
-
-function suggestInvariant(database: string): readonly string[] {
-  return [
-    '  // always: {',
-    "  //   'nothing is charged twice': async ({ sql }) =>",
-    `  //     (await sql('${database}')\`select id from charges group by id having count(*) > 1\`).length === 0,`,
-    '  // },',
     '}',
   ]
 }

@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { after, test } from 'node:test'
-import { system } from '../../services/model/system.ts'
 import { findCompileErrors } from '../../../../../test/support/compile.ts'
 import {
   programScenarioTemplate,
@@ -77,7 +76,7 @@ test('a system loads without a scenario, and the templates of scenarios compile'
 
   assert.equal((await loadTarget(folder)).scenario.workload, undefined)
   const texts = {
-    'shop.sim.ts': systemScenarioTemplate(system('shop', { services: [] }), 'shop.sim.ts'),
+    'shop.sim.ts': systemScenarioTemplate('shop.sim.ts'),
     'app.sim.ts': programScenarioTemplate('app.sim.ts', { name: 'app', entry: 'app.ts' }),
     'orders.sim.ts': programScenarioTemplate('orders.sim.ts', {
       name: 'orders',
@@ -85,6 +84,8 @@ test('a system loads without a scenario, and the templates of scenarios compile'
       schema: 'schema.sql',
       envFile: '.env',
       env: { PORT: '80' },
+      vendorHosts: ['api.stripe.com'],
+      routes: [{ method: 'POST', path: '/orders' }],
       setup: [{ entry: 'seed.ts', args: ['all'] }],
     }),
   }

@@ -1,6 +1,6 @@
 /**
- * Finds the HTTP hosts that a project's environment file names. Only host names are taken, because
- * the rest of a URL may contain a secret.
+ * Finds the hosts of the vendors that a project calls. Only the host of a URL is taken, because the
+ * rest may contain a secret.
  */
 import { parseEnv } from 'node:util'
 import type { ProjectFiles } from './project-files.ts'
@@ -17,19 +17,29 @@ const VENDORS = {
   openai: 'api.openai.com',
 }
 
-/** Returns the hosts of the vendors whose packages the project uses. */
-export function findVendorHosts(project: ProjectFiles): readonly string[] {
-  return Object.entries(VENDORS).flatMap(([name, host]) => (project.dependsOn(name) ? host : []))
-}
+/** Variables that hold an address of the application itself, or of its front end. */
+const OWN_ADDRESS =
+  /ORIGIN|FRONTEND|CALLBACK|REDIRECT|^(?:NEXT_PUBLIC_)?(?:APP|BASE|CLIENT|SITE)_URL$/
 
-/** Returns the hosts other than this machine, which the program may send requests to. */
-export function findOutboundHosts(
+/** The start of a URL that is passed to an HTTP client. */
+const CALLED_URL =
+  /(?:\b(?:fetch|axios|got|ky)(?:\.\w+)?\(|\bbaseURL:)\s*['"`](https?:\/\/[\w.:-]+)[/?'"`]/g
+
+/** Returns the hosts that the project's packages, environment file and HTTP calls name. */
+export function findVendorHosts(
   project: ProjectFiles,
   envFile: string | undefined,
 ): readonly string[] {
-  const values = Object.values(parseEnv(envFile === undefined ? '' : project.read(envFile)))
-  const hosts = values.flatMap((value = '') =>
-    /^https?:\/\//.test(value) && URL.canParse(value) ? [new URL(value).hostname] : [],
-  )
-  return [...new Set(hosts)].filter((host) => !LOCAL_HOST.test(host))
+  const variables = Object.entries(parseEnv(envFile === undefined ? '' : project.read(envFile)))
+  const urls = [
+    ...variables.flatMap(([name, value = '']) => (OWN_ADDRESS.test(name) ? [] : value)),
+    ...[...project.sources.values()].flatMap((text) =>
+      Array.from(text.matchAll(CALLED_URL), ([, url = '']) => url),
+    ),
+  ].flatMap((text) => (/^https?:\/\//.test(text) && URL.parse(text)) || [])
+  const hosts = [
+    ...Object.entries(VENDORS).flatMap(([name, host]) => (project.dependsOn(name) ? host : [])),
+    ...urls.filter(({ hostname }) => !LOCAL_HOST.test(hostname)).map(({ host }) => host),
+  ]
+  return [...new Set(hosts)]
 }

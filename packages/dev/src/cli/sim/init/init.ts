@@ -16,7 +16,7 @@ import {
 } from '../scenario-template.ts'
 import { type Fake, listFakes } from './fakes.ts'
 import { findEntry } from './find-entry.ts'
-import { findOutboundHosts, findVendorHosts } from './find-hosts.ts'
+import { findVendorHosts } from './find-hosts.ts'
 import { findRoutes } from './find-routes.ts'
 import { findSchema, findSeeds } from './find-schema.ts'
 import { findVariables, MAIL_HOST } from './find-variables.ts'
@@ -35,7 +35,7 @@ interface Draft {
 const UNSUPPORTED: readonly (readonly [RegExp, string])[] = [
   [
     /^(?:bull|amqplib|kafkajs|nats)$/,
-    'connects to a server that is not simulated. If the workload reaches it, replace it with `mocks`',
+    'connects to a server that is not simulated. If a flow reaches it, replace it with `mocks`',
   ],
   [
     /^(?:mysql2?|mongodb|mongoose|sqlite3|better-sqlite3)$/,
@@ -80,8 +80,9 @@ export async function init(path: string): Promise<void> {
     if (!existsSync(own)) writeFileSync(own, fake.text)
   }
   for (const line of draft.findings) print(line)
-  print(`\nWrote ${target}. Add your requests to its flow, and then run:`)
+  print(`\nWrote ${target}. Check that the application starts:`)
   print(`  npx --no-install holdfast sim ${target}`)
+  print('Then add requests that change data to its flow, and run that command again.')
 }
 
 async function draftForSystem({ folder }: ProjectFiles, systemFile: string): Promise<Draft> {
@@ -90,7 +91,7 @@ async function draftForSystem({ folder }: ProjectFiles, systemFile: string): Pro
   const services = system.services.map(({ name }) => name).join(', ')
   return {
     file,
-    text: systemScenarioTemplate(system, file),
+    text: systemScenarioTemplate(file),
     findings: [`services  ${services}`],
   }
 }
@@ -108,21 +109,23 @@ function draftForProgram(project: ProjectFiles, command: Command): Draft {
   const scripts = setup.map(({ entry, args }) => ({ entry, args: args.map(rebase) }))
   const fakes = listFakes(Object.keys(project.manifest.dependencies ?? {}))
   const seeds = findSeeds(project)
-  const details = {
+  const { NODE_PATH } = Object.assign({}, ...setup.map((each) => each.env))
+  const variables = { ...(NODE_PATH && { NODE_PATH }), ...env }
+  const facts = {
+    name,
+    ...command,
     schema,
     setup: scripts,
     seeds,
     fakes,
+    env: variables,
+    envFile,
     routes: findRoutes(project),
-    outboundHosts: findOutboundHosts(project, envFile),
+    vendorHosts: findVendorHosts(project, envFile),
+    refusedHosts: Object.values(env).includes(MAIL_HOST) ? [MAIL_HOST] : [],
   }
-  const { NODE_PATH } = Object.assign({}, ...setup.map((each) => each.env))
-  const variables = { ...(NODE_PATH && { NODE_PATH }), ...env }
-  const mailHosts = Object.values(env).includes(MAIL_HOST) ? [MAIL_HOST] : []
-  const refusedHosts = [...mailHosts, ...findVendorHosts(project)]
-  const facts = { name, ...command, ...details, env: variables, envFile, refusedHosts }
   const findings = [
-    `entry     ${command.entry}`,
+    `entry     ${[command.entry, ...command.args].join(' ')}`,
     `tables    ${summary}`,
     ...seeds.slice(0, 1).map(({ entry }) => `seed data ${entry}`),
     `env file  ${envFile ?? 'none'}`,
@@ -144,6 +147,9 @@ function listWarnings(project: ProjectFiles): readonly string[] {
     ...(missing === undefined
       ? []
       : [`${missing} is not installed. Install the dependencies before you simulate`]),
+    ...(project.dependsOn('next')
+      ? ['The simulator runs the output of `next build`. Build again after each change']
+      : []),
     ...(hasEngine
       ? ["Prisma's native engine cannot be simulated. Use the client with @prisma/adapter-pg"]
       : []),

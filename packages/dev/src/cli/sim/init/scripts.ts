@@ -19,8 +19,10 @@ const RUNNER =
 const OPTION_WITH_VALUE =
   /^(?:-[rPefwi]|--(?:require|import|loader|project|watch-path|ext|ignore|env-file))$/
 
-/** The packages of the migration tools that can run in a simulation, by command. */
+/** The packages of the command-line tools that can run in a simulation, by command. */
 const TOOLS: Readonly<Record<string, string>> = {
+  fastify: 'fastify-cli',
+  next: 'next',
   knex: 'knex',
   sequelize: 'sequelize-cli',
   'sequelize-cli': 'sequelize-cli',
@@ -40,7 +42,7 @@ export const LISTENS: RegExp = /\.listen\(|\bserve\(|\bserver\.start\(/
 
 const NESTING_MAX = 4
 
-/** Returns the commands of a script that run a file of the project or a migration tool. */
+/** Returns the commands of a script that run a file of the project or a tool. */
 export function parseScript(project: ProjectFiles, name: string): readonly Command[] {
   let cwd: string | undefined
   return expandScript(project, name, 0)
@@ -98,7 +100,7 @@ function parseCommand(
   return undefined
 }
 
-/** Returns the file behind the command of an installed migration tool. */
+/** Returns the file behind the command of an installed tool. */
 export function findTool(project: ProjectFiles, command: string): string | undefined {
   const name = Object.hasOwn(TOOLS, command) ? TOOLS[command] : undefined
   const folder = name && project.findPackage(name)
