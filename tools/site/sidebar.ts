@@ -20,7 +20,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
   ),
   Test: inFolder(
     'test',
-    'testing sweep stubs simulation simulate-existing shard-rehearsal map conform',
+    'testing sweep stubs simulation shard-rehearsal map conform',
   ),
   'Users and access': inFolder('build', 'authentication multi-tenancy access-control'),
   'Add to an application': inFolder('build', 'mounting nestjs adopt adopt-events'),

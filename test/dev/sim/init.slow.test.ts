@@ -13,7 +13,7 @@ import { ProjectFiles } from '../../../packages/dev/src/cli/sim/init/project-fil
 import { loadTarget } from '../../../packages/dev/src/cli/sim/load-target.ts'
 import { runCli } from '../../support/command-line.ts'
 import { type Project, project, projectWithPackages } from '../../support/sim-project.ts'
-import { sweepSome } from './sweep/sweep-some.ts'
+import { NOTHING_CHANGED, sweepSome } from './sweep/sweep-some.ts'
 
 const folderOf = (files: Project): string => fileURLToPath(files.url('.'))
 
@@ -106,7 +106,7 @@ for (const [name, sources] of Object.entries(FRAMEWORKS)) {
     const { findings, unchecked } = await runScenario(files)
 
     // A missed route or vendor would be listed too. This line remains because no disturbance is tried.
-    assert.deepEqual([findings, unchecked], [[], ['no flow has changed anything']])
+    assert.deepEqual([findings, unchecked], [[], [NOTHING_CHANGED]])
   })
 }
 
@@ -194,7 +194,7 @@ test('the scenario of a Holdfast project runs, and says that its flow needs requ
   await init(files)
   const { findings, unchecked } = await runScenario(files)
 
-  assert.deepEqual([findings, unchecked], [[], ['no flow has changed anything']])
+  assert.deepEqual([findings, unchecked], [[], [NOTHING_CHANGED]])
 })
 
 test('holdfast sim says what to write if there is neither a flow nor a workload', async (t) => {
@@ -282,5 +282,5 @@ test("only the files in Drizzle's journal are applied", async (t) => {
   await init(files)
 
   const { findings, unchecked } = await runScenario(files)
-  assert.deepEqual([findings, unchecked], [[], ['no flow has changed anything']])
+  assert.deepEqual([findings, unchecked], [[], [NOTHING_CHANGED]])
 })

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { loadTarget } from '../../../../packages/dev/src/cli/sim/load-target.ts'
 import { project } from '../../../support/sim-project.ts'
-import { sweepSome } from '../sweep/sweep-some.ts'
+import { NOTHING_CHANGED, sweepSome } from '../sweep/sweep-some.ts'
 
 for (const [entry, scenarioFile] of [
   ['app.js', 'app.sim.js'],
@@ -25,6 +25,6 @@ for (const [entry, scenarioFile] of [
     const { findings, unchecked } = await sweepSome(await loadTarget(path), /./)
 
     // The program responds, but the starter's flow only reads.
-    assert.deepEqual([findings, unchecked], [[], ['no flow has changed anything']])
+    assert.deepEqual([findings, unchecked], [[], [NOTHING_CHANGED]])
   })
 }

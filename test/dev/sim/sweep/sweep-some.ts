@@ -7,6 +7,10 @@ import { loadTarget } from '../../../../packages/dev/src/cli/sim/load-target.ts'
 import { openPgliteMemory } from '../../../../packages/dev/src/pglite/index.ts'
 import { createSweeper, runSweep, type Sweeper } from '../../../../packages/dev/src/sim/index.ts'
 
+/** What is listed as not checked if no disturbance is tried. */
+export const NOTHING_CHANGED =
+  'no flow has changed anything, so add a request that writes or calls a vendor'
+
 /** `wanted` is tested against the description of each disturbance. */
 export async function sweepSome(
   target: { readonly system?: System; readonly scenario: Scenario },

@@ -150,6 +150,16 @@ export class RunningStubs {
     return Object.keys(this.vendorHosts).find((each) => this.vendorHosts[each] === name) ?? name
   }
 
+  /** Returns the `state` of the vendor at an address. */
+  readVendorState(address: string): unknown {
+    const state = this.#vendors.get(toVendorName(address))?.state
+    if (state !== undefined) return state
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: `the scenario has no vendor '${address}' with a \`state\``,
+      fix: 'List it in `vendors`, with a function that returns `{ state, fetch }`.',
+    })
+  }
+
   /** Returns a hash of a stub's state, or `undefined` if it has none. */
   hashState(name: string): number | undefined {
     const memory = this.#memories.get(name) ?? this.#vendors.get(name)

@@ -9,26 +9,29 @@ import type { ExecutionContext } from '../../kernel/current-process.ts'
 import { Incarnation } from '../../kernel/process.ts'
 
 /**
- * What the timeouts of one loop have in common: their delay, or that they are long and do not keep the process alive.
- * The delay of the latter is often random.
+ * What the timeouts of one loop have in common: their delay, or that they are long, and either a program has set them or
+ * they do not keep the process alive. The delay of the latter is often random.
  */
 export type LoopKey = number | 'housekeeping'
 
-/** A loop with a fixed delay may be a retry, which ends. A cron library waits for each full minute. */
-const ROUNDS_MIN = { shortDelay: 60, longDelay: 4, housekeeping: 2 }
-
-const LONG_DELAY_MS = 30_000
+/** A loop with a fixed delay may be a retry, which ends. */
+const ROUNDS_MIN = { fixedDelay: 60, housekeeping: 2 }
 
 /** The time that a program may spend between two timeouts, for example on a query. */
 const GAP_MS_MAX = 1_000
 
-/** A poller often subtracts the duration of its query from its delay, so longer delays are rounded. */
-const DELAY_MS = { exactBelow: 400, step: 100 }
+/** A poller often subtracts the duration of its query from its delay, and a cron library waits for each full minute. */
+const DELAY_MS = { exactBelow: 400, step: 100, long: 30_000 }
 
 /** Returns the key of a loop with this delay. */
-export function toLoopKey(delayMs: number): LoopKey {
-  const { exactBelow, step } = DELAY_MS
-  return delayMs < exactBelow ? delayMs : Math.round(delayMs / step) * step
+export function toLoopKey(actor: ExecutionContext, delayMs: number): LoopKey {
+  const { exactBelow, step, long } = DELAY_MS
+  if (!isProgram(actor) || delayMs < exactBelow) return delayMs
+  return delayMs < long ? Math.round(delayMs / step) * step : 'housekeeping'
+}
+
+function isProgram(actor: ExecutionContext): boolean {
+  return actor instanceof Incarnation && actor.process.isProgram
 }
 
 interface Round {
@@ -53,8 +56,7 @@ export function countEarlierRounds(actor: ExecutionContext, key: LoopKey): numbe
 
 /** True if a loop counts as an interval after this many rounds. */
 export function isEndless(key: LoopKey, rounds: number): boolean {
-  if (key === 'housekeeping') return rounds >= ROUNDS_MIN.housekeeping
-  return rounds >= ROUNDS_MIN[key < LONG_DELAY_MS ? 'shortDelay' : 'longDelay']
+  return rounds >= ROUNDS_MIN[key === 'housekeeping' ? key : 'fixedDelay']
 }
 
 /** Runs the callback of a timeout. Only in a program can the loop continue after that callback has returned. */
@@ -71,6 +73,6 @@ export function runRound(
     callback()
   } finally {
     round.isInCallback = false
-    if (!(actor instanceof Incarnation && actor.process.isProgram)) rounds.delete(key)
+    if (!isProgram(actor)) rounds.delete(key)
   }
 }

@@ -97,7 +97,7 @@ class SimulatedTimer {
     this.#delayMs = delayMs >= 1 && delayMs <= DELAY_MS_MAX ? delayMs : 1
     this.#isRepeated = isRepeated
     this.#run = run
-    this.#loop = toLoopKey(this.#delayMs)
+    this.#loop = toLoopKey(actor, this.#delayMs)
     this.#arm()
   }
 

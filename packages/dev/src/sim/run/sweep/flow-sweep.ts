@@ -261,7 +261,7 @@ export class FlowSweep {
         detail: `“${violation.check}” does not hold: ${violation.detail}`,
         evidence: violation.evidence ?? evidence,
       }
-    else if (error !== undefined) problem = { detail: `the flow has thrown ${error}`, evidence }
+    else if (error !== undefined) problem = { detail: `the flow has thrown ${error}`, evidence: [...stuck, ...evidence] }
     else if (broken !== undefined)
       problem = { detail: `${broken.request.name} fails`, evidence: [formatSent(broken)] }
     else if (played.hasDeadlock && sent.some(({ replies }) => replies[0]?.status === 500))

@@ -55,7 +55,7 @@ export interface FlowRequestInit extends Pick<RequestInit, 'method' | 'body'> {
  */
 export interface FlowContext extends Pick<
   WorkloadContext,
-  'client' | 'token' | 'sql' | 'state' | 'jobs' | 'workflows' | 'emit'
+  'client' | 'token' | 'sql' | 'jobs' | 'workflows' | 'emit'
 > {
   /**
    * Sends a request. A path goes to the service that has the route, or else to the first program. A URL such as
@@ -64,6 +64,8 @@ export interface FlowContext extends Pick<
    * @throws TypeError if no response arrives within 30 seconds of virtual time
    */
   readonly fetch: (pathOrUrl: string, request?: FlowRequestInit) => Promise<Response>
+  /** Returns the `state` of a vendor's fake or of a stub, which the flow may change, for example to complete a payment. */
+  readonly state: WorkloadContext['state'] & ((vendor: string) => unknown)
   /** Lets virtual time pass. Timers and schedules run, and idle time is skipped. */
   advance(by: Duration): Promise<void>
   /** Returns the calls that a vendor or a replaced dependency has handled, such as a mail with a link in it. */
@@ -94,6 +96,7 @@ export interface FlowHost {
   readonly vendorCalls: readonly VendorCall[]
   send<Value>(request: FlowRequest<Value>): Promise<Value>
   advance(ms: number): Promise<void>
+  readVendorState(address: string): unknown
 }
 
 const DEADLINE = '30s'
@@ -117,7 +120,9 @@ export function createFlowContext(host: FlowHost): FlowContext {
   return {
     token: (claims) => world.token(claims),
     sql: world.sql,
-    state: world.state,
+    // The type of the argument selects the overload.
+    state: ((owner: string | Parameters<typeof world.state>[0]) =>
+      typeof owner === 'string' ? host.readVendorState(owner) : world.state(owner)) as never,
     jobs: createVerbs(host, 'jobs'),
     workflows: createVerbs(host, 'workflows'),
     // The wrapper passes its arguments on unchanged.

@@ -314,6 +314,7 @@ class Player {
         system: stage.system,
         programs: Object.keys(stage.options.programs ?? {}),
         vendorCalls: observer.vendorCalls,
+        readVendorState: (address) => run.stubs.readVendorState(address),
         send: async (request) => this.#inTurn(async () => this.#sendForFlow(request)),
         advance: async (ms) =>
           this.#inTurn(async () => this.#perform({ untilUs: run.scheduler.nowUs + ms * 1_000 })),

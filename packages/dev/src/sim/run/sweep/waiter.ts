@@ -22,6 +22,9 @@ const SETTLE_US_MAX = 400 * SECOND_US
 /** Work that fails this much more often than in the undisturbed run is not going to succeed. */
 const FAILURES_MAX = 8
 
+/** A process that has started this often is not going to stay up. */
+const STARTS_MAX = 12
+
 /** A skip takes about six polls. */
 const POLLS_MAX = 3_000
 
@@ -193,9 +196,14 @@ export class Waiter {
   }
 
   #listFailing(): readonly string[] {
-    return [...this.#parts.observer.failures]
+    const { run, observer } = this.#parts
+    const work = [...observer.failures]
       .filter(([, errors]) => errors.length >= this.#failuresMax)
       .map(([name, errors]) => `${name} keeps failing: ${errors.at(-1)}`)
+    const processes = run.cluster.services
+      .filter(({ incarnationCount }) => incarnationCount >= STARTS_MAX)
+      .map(({ name, lastExitReason }) => `${name} keeps ending: ${lastExitReason}`)
+    return [...work, ...processes]
   }
 }
 
