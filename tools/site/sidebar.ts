@@ -18,10 +18,7 @@ const GUIDES: Readonly<Record<string, readonly string[]>> = {
     'build',
     'idempotent-routes services http-api raw-routes files live-updates call-edge event-edge background-work jobs work-queue workflows compensation schedules manage-work watch leaders dependencies external-services customer-urls other-languages serialization',
   ),
-  Test: inFolder(
-    'test',
-    'testing sweep stubs simulation shard-rehearsal map conform',
-  ),
+  Test: inFolder('test', 'testing sweep stubs simulation shard-rehearsal map conform'),
   'Users and access': inFolder('build', 'authentication multi-tenancy access-control'),
   'Add to an application': inFolder('build', 'mounting nestjs adopt adopt-events'),
   'Model data': inFolder(

@@ -24,7 +24,7 @@ const CASES: readonly Case[] = [
     },
     wanted: /2\) arrives while .* before `update shows/,
     detail: /theater\.shows.* every serial order/,
-    allowed: ['data', 'theater.shows.seats'],
+    allowed: ['races', 'theater.book: theater.shows.seats'],
   },
   {
     bug: 'repeated-charge',

@@ -3,9 +3,10 @@ import type { Flow, FlowContext, Scenario } from 'holdfast-dev/sim'
 
 const KEYED = { method: 'POST', headers: { 'idempotency-key': 'k1' } }
 
+const sign = () => ({ signature: String(Date.now()) })
+
 async function changePlan(app: FlowContext, plan: string, created: number): Promise<void> {
-  const headers = () => ({ signature: String(Date.now()) })
-  await app.fetch('/webhooks/plans', { method: 'POST', headers, json: { plan, created } })
+  await app.fetch('/webhooks/plans', { method: 'POST', headers: sign, json: { plan, created } })
 }
 
 export const FLOWS = {
@@ -13,11 +14,11 @@ export const FLOWS = {
   donateWithoutKey: (app) => app.fetch('/donations', { method: 'POST' }),
   pay: (app) => app.fetch('/payments', KEYED),
   tip: (app) => app.fetch('/webhooks/tips', { method: 'POST', json: { id: 'evt_1' } }),
-  async joinAndLeave(app) {
+  joinAndLeave: async (app) => {
     await changePlan(app, 'pro', 1)
     await changePlan(app, 'free', 2)
   },
-  async rent(app) {
+  rent: async (app) => {
     await app.fetch('/lockers/1', { method: 'PUT' })
     await app.fetch('/lockers/1/rent', { method: 'POST' })
     await app.advance('8m')

@@ -99,7 +99,13 @@ test('a finding is kept if the time runs out while PostgreSQL confirms it', asyn
     async run({ engine }) {
       if (engine === 'postgres') stop.abort()
       stop.signal.throwIfAborted()
-      return { status: 'failed', disturbance: 'A crash', detail: 'it pays twice', cause: '', evidence: [] }
+      return {
+        status: 'failed',
+        disturbance: 'A crash',
+        detail: 'it pays twice',
+        symptoms: [],
+        evidence: [],
+      }
     },
   }
 

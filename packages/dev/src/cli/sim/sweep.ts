@@ -61,7 +61,13 @@ export interface SweepFlags extends Pick<SweepControl, 'flow' | 'replay'> {
 export async function sweepForCommand(target: SimTarget, flags: SweepFlags): Promise<SweepResult> {
   const { durationMs, progress, workers } = flags
   const startedMs = nodeClock.monotonicMs()
+  let announced = 0
   const onProgress = (state: SweepProgress): void => {
+    for (const { flow, detail } of state.findings.slice(announced)) {
+      progress?.clear()
+      print(`Found in '${flow}': ${detail}`, process.stderr)
+    }
+    announced = state.findings.length
     if (progress) progress.status = formatProgress(state, nodeClock.monotonicMs() - startedMs)
   }
   let signal: AbortSignal | undefined

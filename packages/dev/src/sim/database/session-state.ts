@@ -30,6 +30,7 @@ const SETTING_NAME = /^\s*(?:re)?set\s+(?:session\s+)?([\w."]+)|\bset_config\s*\
 
 // PGlite starts without a login, so RESET SESSION AUTHORIZATION has nothing to return to.
 const RESET = `set session authorization ${SUPERUSER}; reset role; reset all`
+const NAME = 'application_name'
 const UNLOCK = 'select pg_advisory_unlock_all()'
 
 const LOCKS = `
@@ -43,6 +44,8 @@ export class SessionStateSwitcher {
   #current: TransactionState | undefined
   readonly #lockHolders = new Set<TransactionState>()
   #gidCount = 0
+  /** The statement that has named the last session. It stays in effect, because the next one usually has that name. */
+  #lastName: Query | undefined
 
   constructor(run: QueryRunner) {
     this.#run = run
@@ -99,16 +102,18 @@ export class SessionStateSwitcher {
     this.#script(RESET)
     this.#script(UNLOCK)
     this.#current = undefined
+    this.#lastName = undefined
     this.#lockHolders.clear()
   }
 
   #save(transaction: TransactionState): void {
+    const { settings } = transaction.sessionState
     // ROLLBACK reverts a transaction's settings, but PREPARE TRANSACTION does not.
-    if (
-      transaction.sessionState.settings.size > 0 ||
+    const hasOthers =
+      settings.size > (settings.has(NAME) ? 1 : 0) ||
       transaction.log.some(({ query }) => isSetting(query))
-    )
-      this.#script(RESET)
+    if (hasOthers) this.#script(RESET)
+    else this.#lastName = settings.get(NAME)
     if (!this.#lockHolders.has(transaction)) return
     const locks = this.#run({ text: LOCKS, params: [] }).rows.map(formatLockCall)
     if (locks.length === 0) return void this.#lockHolders.delete(transaction)
@@ -126,7 +131,11 @@ export class SessionStateSwitcher {
       this.#script(buildLockSql(savedLocks.locks, ''))
       sessionState.savedLocks = undefined
     }
-    for (const query of settings.values()) this.#run(query)
+    const name = settings.get(NAME)
+    const isNamed = JSON.stringify(name) === JSON.stringify(this.#lastName)
+    if (!isNamed && name === undefined) this.#script(`reset ${NAME}`)
+    this.#lastName = undefined
+    for (const query of settings.values()) if (query !== name || !isNamed) this.#run(query)
   }
 
   #script(text: string): void {

@@ -37,6 +37,9 @@ const USER_FUNCTIONS_SQL = `select oid, proname::text as name, provolatile = 'v'
 
 const USER_RULES_SQL = `select ev_class from pg_rewrite where oid >= ${FIRST_USER_OID} and ev_type <> '1'`
 
+const WRITERS_SQL = `
+  select array(select distinct name from (${USER_FUNCTIONS_SQL}) own where may_write order by 1 limit ${NAMES_MAX}) as names`
+
 /** Checks whether any routines exist. Most databases have none, so the larger query is skipped. */
 const HAS_ROUTINES_SQL = `select exists (${USER_FUNCTIONS_SQL}) or exists (${USER_RULES_SQL}) as any`
 
@@ -55,7 +58,7 @@ const DEPENDENCIES_SQL = `
   union all select confrelid, conrelid from pg_constraint
     where contype = 'f' and (confdeltype in ('c', 'n', 'd') or confupdtype in ('c', 'n', 'd'))`
 
-const ROUTINES_SQL = `
+const READERS_SQL = `
   with recursive own as (${USER_FUNCTIONS_SQL}),
   named as (
     select oid, name from own union all select oid, relname::text from pg_class
@@ -64,20 +67,18 @@ const ROUTINES_SQL = `
   readers as (
     select oid as id from own where reads union ${USER_RULES_SQL}
     union select uses.id from readers join uses on uses.what = readers.id)
-  select array(select distinct name from own where may_write order by 1 limit ${NAMES_MAX}) as names,
-    array(select distinct name from named join readers on id = oid order by 1 limit ${NAMES_MAX}) as readers`
+  select array(select distinct name from named join readers on id = oid order by 1 limit ${NAMES_MAX}) as names`
 
-interface RoutinePatterns {
-  /** Matches a function that reads tables, or a table that invokes one. */
-  readonly reads: RegExp | undefined
-  /** Matches a call to a function that may write. */
-  readonly calls: RegExp | undefined
-}
+/** Matches nothing. */
+const NO_NAME = /(?!)/
 
 /** The user-defined routines in one database. */
 export class StoredRoutines {
   readonly #run: QueryRunner
-  #patterns: RoutinePatterns | undefined
+  /** Matches a function that reads tables, or a table that invokes one. */
+  #reads: RegExp | undefined
+  /** Matches a call to a function that may write. */
+  #calls: RegExp | undefined
 
   constructor(run: QueryRunner) {
     this.#run = run
@@ -85,7 +86,8 @@ export class StoredRoutines {
 
   /** Returns true if the statement may read tables indirectly, through a routine. */
   readsIndirectly(text: string): boolean {
-    return this.#getPatterns().reads?.test(text) === true
+    this.#reads ??= this.#hasRoutines() ? this.#loadPattern(READERS_SQL, '\\b') : NO_NAME
+    return this.#reads.test(text)
   }
 
   /**
@@ -93,32 +95,28 @@ export class StoredRoutines {
    * transaction is open.
    */
   callsWritingRoutine(text: string): boolean {
-    return classifyStatement(text).callsFunction && this.#getPatterns().calls?.test(text) === true
+    if (!classifyStatement(text).callsFunction) return false
+    this.#calls ??= this.#loadPattern(WRITERS_SQL, '"?\\s*\\(')
+    return this.#calls.test(text)
   }
 
   /** Clears the cache because the schema may have changed. */
   invalidate(): void {
-    this.#patterns = undefined
+    this.#reads = undefined
+    this.#calls = undefined
   }
 
-  #getPatterns(): RoutinePatterns {
-    this.#patterns ??= this.#loadPatterns()
-    return this.#patterns
+  #hasRoutines(): boolean {
+    return this.#run({ text: HAS_ROUTINES_SQL, params: [] }).rows[0]?.['any'] === true
   }
 
-  #loadPatterns(): RoutinePatterns {
-    const [{ any: hasRoutines } = {}] = this.#run({ text: HAS_ROUTINES_SQL, params: [] }).rows
-    if (hasRoutines !== true) return { reads: undefined, calls: undefined }
-    const [{ names, readers } = {}] = this.#run({ text: ROUTINES_SQL, params: [] }).rows
-    return { reads: buildNamePattern(readers, '\\b'), calls: buildNamePattern(names, '"?\\s*\\(') }
+  /** Builds a pattern that matches any of the names that a statement selects, followed by `suffix`. */
+  #loadPattern(text: string, suffix: string): RegExp {
+    const [{ names } = {}] = this.#run({ text, params: [] }).rows
+    return Array.isArray(names) && names.length > 0
+      ? new RegExp(`\\b(?:${names.map(escapeRegExp).join('|')})${suffix}`, 'i')
+      : NO_NAME
   }
-}
-
-/** Builds a pattern that matches any of the names followed by `suffix`. */
-function buildNamePattern(names: unknown, suffix: string): RegExp | undefined {
-  return Array.isArray(names) && names.length > 0
-    ? new RegExp(`\\b(?:${names.map(escapeRegExp).join('|')})${suffix}`, 'i')
-    : undefined
 }
 
 function escapeRegExp(name: unknown): string {

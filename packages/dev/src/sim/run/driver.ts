@@ -12,6 +12,7 @@ import type { Faults } from '../kernel/faults/fault.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import type { RoutedRequest } from '../network/exchange.ts'
 import type { Interception } from '../network/interception.ts'
+import type { SkipHints } from './recovery/idle-time.ts'
 import type { DurableTimers } from './recovery/durable-timers.ts'
 
 /** The parts of a run that the sweep uses. */
@@ -29,7 +30,7 @@ export interface RunControls {
   /** Returns `undefined` while a transaction is open. */
   findUnfinishedWork(): UnfinishedWork | undefined
   /** Skips ahead if the system has only waited for a distant timer since the last calls. */
-  skipIdleTime(): void
+  skipIdleTime(hints: SkipHints): void
   /**
    * Stops every service and program gracefully, and starts it on the current release. `cluster.describeUnavailable()`
    * is empty again when that is done. A release that refuses to start is a violation.
@@ -45,7 +46,7 @@ export interface RunObserver {
   intercept(routed: RoutedRequest, inner: Interception | undefined): Interception | undefined
   onTelemetry(event: TelemetryEvent): void
   /** Returns true if the run is to go on after such a violation, without reporting it. */
-  excuses?(kind: ViolationKind): boolean
+  excuses?(kind: ViolationKind, detail: string): boolean
 }
 
 /** Called just before the workload starts. */

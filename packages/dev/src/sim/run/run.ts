@@ -616,8 +616,8 @@ export class Run {
       databases: this.#databases,
       stepEndings: this.#workflows.endings,
       findUnfinishedWork: () => this.#findUnfinishedWork(),
-      skipIdleTime: () => {
-        if (this.#findUnfinishedWork()?.pending.length === 0) this.#recovery.skipNow()
+      skipIdleTime: (hints) => {
+        if (this.#findUnfinishedWork()?.pending.length === 0) this.#recovery.skipNow(hints)
       },
       deploy: () => {
         this.#hasDeployed = true
@@ -830,7 +830,7 @@ export class Run {
     detail: string,
     more: Pick<Violation, 'edge' | 'evidence'> = {},
   ): void {
-    if (this.#observer?.excuses?.(kind) === true) return
+    if (this.#observer?.excuses?.(kind, detail) === true) return
     if (this.#violations.length === 0) {
       for (const server of this.#cluster.servers.values()) server.checkStoredTimes()
       this.#isUnreliable = this.#engineLimits.isUnreliable

@@ -13,7 +13,10 @@ test('the suggested line hides the harmless table, and the double charge is stil
   const after = await sweepSome({ scenario: { ...scenario, allow } }, WANTED)
 
   assert.equal(before.findings.length, 2)
-  assert.match(before.findings[1]?.evidence.at(-1) ?? '', /allow: \{ data: \['club.instances'\] \}$/)
+  assert.match(
+    before.findings[1]?.evidence.at(-1) ?? '',
+    /allow: \{ data: \['club.instances'\] \}$/,
+  )
   assert.deepEqual(after.findings, before.findings.slice(0, 1))
   assert.deepEqual(after.disturbances, before.disturbances)
 })

@@ -48,12 +48,12 @@ export interface Allow {
    */
   readonly neverRefused?: readonly string[]
   /**
-   * Requests, such as `'POST /orders'`, whose responses in a race need not be those of a serial order. The rows and the
-   * effects are still compared.
+   * Differences that are accepted in the race of two requests, and nowhere else. An entry names the requests, and then
+   * a table, a column, a call or `responses`, as in `'POST /cancel and POST /pay: shop.orders.paid_with'`.
    *
    * @defaultValue none
    */
-  readonly responses?: readonly string[]
+  readonly races?: readonly string[]
   /**
    * Calls that are best effort, so that they may be lost, repeated or left in place. Name a vendor, as in
    * `'mail.example'`, or one of its calls, as in `'mail.example POST /send'` or `'mailer.send'`.
@@ -87,7 +87,7 @@ const KEYS: readonly string[] = [
   'noResult',
   'emptyWorkload',
   'neverRefused',
-  'responses',
+  'races',
   'calls',
   'leftovers',
   'data',
@@ -113,6 +113,21 @@ export function withLeftovers({ data = [], calls = [], leftovers = [] }: Allow =
   return { data: [...data, ...leftovers], calls: [...calls, ...leftovers] }
 }
 
+/** Names a difference together with the requests that have caused it, as an entry of `allow.races` does. */
+export function nameDifference(operations: readonly string[], difference: string): string {
+  return `${[...new Set(operations)].toSorted().join(' and ')}: ${difference}`
+}
+
+/** Returns `allow` as it applies to a race of these requests. */
+export function withRace(allow: Allow = {}, operations: readonly string[]): Allow {
+  const { data = [], calls = [], races = [] } = allow
+  const prefix = nameDifference(operations, '')
+  const own = races
+    .filter((each) => each.startsWith(prefix))
+    .map((each) => each.slice(prefix.length))
+  return { data: [...data, ...own], calls: [...calls, ...own] }
+}
+
 /** Returns the line that tells the user how to allow a finding. */
 export function formatAllowLine(names: {
   readonly [Option in keyof Allow]?: readonly string[]
@@ -134,6 +149,12 @@ export function validateAllow(
   if (key !== undefined) throw invalid(`has no option '${key}'`, `Use ${KEYS.join(', ')}.`)
   if (!errors.every(({ error }) => error instanceof RegExp))
     throw invalid('has an entry in `errors` without a pattern', 'Set `error` to a RegExp.')
+  const race = allow.races?.find((each) => !each.includes(': '))
+  if (race !== undefined)
+    throw invalid(
+      `names no difference in the race '${race}'`,
+      "Copy the entry from the finding, as in 'POST /cancel and POST /pay: shop.orders.paid_with'.",
+    )
   const workflows = system.services.flatMap(({ name, workflows: own }) =>
     own.map((each) => `${name}:${each.name}/`),
   )

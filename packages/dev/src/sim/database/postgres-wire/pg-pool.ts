@@ -28,7 +28,8 @@ interface Client extends EventEmitter {
 }
 
 const BEGIN_STATEMENT = /^\s*(?:begin|start\s+transaction)\b[^;]*;?\s*$/i
-const OPEN_TRANSACTION_MESSAGE = 'a connection was released with an open transaction'
+/** `pg` does not report this mistake, so the simulator raises it as an uncaught error. */
+export const OPEN_TRANSACTION_MESSAGE = 'a connection was released with an open transaction'
 
 /** The call of `query` that is on the stack. */
 let activeCall: DriverCall | undefined

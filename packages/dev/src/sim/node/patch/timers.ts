@@ -11,7 +11,13 @@ import {
   never,
 } from '../../kernel/current-process.ts'
 import type { Patch } from './patch.ts'
-import { countEarlierRounds, isEndless, type LoopKey, runRound, toLoopKey } from './timeout-loops.ts'
+import {
+  countEarlierRounds,
+  isEndless,
+  type LoopKey,
+  runRound,
+  toLoopKey,
+} from './timeout-loops.ts'
 
 type Callback = (...args: unknown[]) => void
 type Clear = (timer: unknown) => void

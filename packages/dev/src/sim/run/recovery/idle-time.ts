@@ -18,7 +18,7 @@ import { SELECT_LEADER_EXPIRIES } from 'holdfast/internal'
 import type { DatabaseServer } from '../../database/server.ts'
 import type { DurableTimer, DurableTimers } from './durable-timers.ts'
 import { formatSpan } from '../../kernel/format-span.ts'
-import { watchHeartbeats } from './heartbeats.ts'
+import { carryAllHeartbeats, watchHeartbeats } from './heartbeats.ts'
 import { SchedulePeriods, isFewRuns, isIntervalOnTime } from './recurring-work.ts'
 import { LONG_WAIT_US, type PendingEvent, type Scheduler } from '../../kernel/scheduler.ts'
 
@@ -46,6 +46,9 @@ const POLL_US_MAX = 1_800_000_000
 /** A job's sleep of at most this length contains too few polls to be worth a skip. */
 const JOB_SLEEP_US_MIN = 1_500_000
 
+/** An interval that is at most this long is taken for a poll. */
+const JOB_POLL_US_MAX = 10_000_000
+
 const ELECTION_US_MAX = 600_000_000
 
 /** A time at which the system has something to do. */
@@ -63,6 +66,14 @@ export interface Skip {
   readonly lastUs: number
 }
 
+/** What the sweep knows about a run, and a seed does not. */
+export interface SkipHints {
+  /** No process has crashed, so every heartbeat is alive, and none has to be watched first. */
+  readonly hasNoCrash?: boolean
+  /** The caller stops at the due time of each job, so frequent polls need not run in between. */
+  readonly knowsPolledWork?: boolean
+}
+
 /** Decides when idle time is skipped in one run, and skips it. */
 export class IdleTime {
   readonly #scheduler: Scheduler
@@ -75,6 +86,7 @@ export class IdleTime {
   #carryHeartbeats: ((skippedUs: number) => void) | undefined
   /** The time from which every live heartbeat has been observed. */
   #heartbeatsSeenAtUs = 0
+  #hasNoCrash = false
   /** The source of the event that most recently prevented a skip. */
   #obstacle: string | undefined
 
@@ -97,9 +109,15 @@ export class IdleTime {
    * Returns the skip that is possible now, if any. Call it periodically while the system has nothing
    * to do but wait for a timer, and only while no transaction is open.
    */
-  plan(): Skip | undefined {
+  plan({ hasNoCrash = false, knowsPolledWork = false }: SkipHints = {}): Skip | undefined {
+    this.#hasNoCrash = hasNoCrash
     const { nowUs } = this.#scheduler
-    const events = this.#scheduler.listEvents()
+    const events = this.#scheduler
+      .listEvents()
+      .filter(
+        ({ event }) =>
+          !(knowsPolledWork && event.recurs === 'interval' && event.afterUs <= JOB_POLL_US_MAX),
+      )
     const durable = this.#timers.list()
     for (const each of durable) if (each.isRecurring) this.#periods.observe(each, nowUs)
     const oneShot = [
@@ -137,7 +155,8 @@ export class IdleTime {
   /** Performs a skip that `plan` has just returned. */
   skip({ toUs, wakeup }: Skip): void {
     const skippedUs = toUs - this.#scheduler.nowUs
-    this.#carryHeartbeats?.(skippedUs)
+    if (this.#hasNoCrash) carryAllHeartbeats(this.#servers.values(), skippedUs)
+    else this.#carryHeartbeats?.(skippedUs)
     this.#timers.carryJobLeases(skippedUs)
     this.#settling = undefined
     this.#scheduler.note('*', 'skip', `${formatSpan(skippedUs)} of idle time, until ${wakeup.name}`)
@@ -160,6 +179,7 @@ export class IdleTime {
 
   /** Returns the time from which every live heartbeat has been observed. */
   #watchHeartbeats(): number {
+    if (this.#hasNoCrash) return 0
     if (this.#carryHeartbeats === undefined) {
       this.#carryHeartbeats = watchHeartbeats(this.#servers.values())
       this.#heartbeatsSeenAtUs = this.#scheduler.nowUs + HEARTBEAT_US_MAX

@@ -12,7 +12,7 @@ import {
   formatNormalized,
   normalize,
 } from '../../checks/data/compare.ts'
-import { namesBookkeeping, namesCounter, namesId } from '../../checks/data/names.ts'
+import { namesBookkeeping, namesCounter, namesId, toWords } from '../../checks/data/names.ts'
 import { identifyRow, type Snapshot, subtract, type Table } from '../../checks/data/snapshot.ts'
 import { type Allow, isCallAllowed } from '../../checks/verdict/allow.ts'
 import { EPOCH_MS } from '../../kernel/process.ts'
@@ -252,9 +252,12 @@ function listExtensions(
     .map(([name, days]) => [name, { rows: [{ daysAdded: Math.round(days) }], key: [], serial: [] }])
 }
 
-/** express-session saves a session after it has begun to respond. If that fails, the user only signs in again. */
+/** express-session and Better Auth store a session apart from other writes. If that fails, the user only signs in again. */
 function holdsSessions({ rows: [row = {}] }: Table): boolean {
-  return 'sid' in row && 'sess' in row
+  return [
+    ['sid', 'sess'],
+    ['token', 'ip_address', 'user_agent'],
+  ].some((names) => names.every((name) => Object.keys(row).map(toWords).includes(name)))
 }
 
 function listWords(value: unknown): readonly string[] {

@@ -11,7 +11,16 @@ import { isAcknowledged, lastReply } from './reply.ts'
 import type { Action, Plan, Played, Sent } from './play.ts'
 
 /** The kinds of disturbance, in the order in which they are tried. */
-export const DISTURBANCE_KINDS = ['repeat', 'webhook', 'fault', 'abandon', 'ending', 'deploy', 'race', 'timeout'] as const
+export const DISTURBANCE_KINDS = [
+  'repeat',
+  'webhook',
+  'fault',
+  'abandon',
+  'ending',
+  'deploy',
+  'race',
+  'timeout',
+] as const
 
 /**
  * `abandon` is a fault after which the client gives up, `ending` fails or cancels a step, and `timeout` is a race with
@@ -160,7 +169,11 @@ function listLateWebhooks(baseline: Played): readonly Disturbance[] {
       operations: [first.request.name],
     }
     const second = commands[position + 1]
-    if (second === undefined || !isAccepted(second) || findReadyTime(baseline, second) > first.sentAtUs)
+    if (
+      second === undefined ||
+      !isAccepted(second) ||
+      findReadyTime(baseline, second) > first.sentAtUs
+    )
       return late
     return [
       late,
@@ -305,7 +318,8 @@ export async function listRaces(source: Source): Promise<readonly Disturbance[]>
 
 /** Work that a request has stored can start before that request has finished. */
 function listEarlyStarts(alone: Played, sent: Sent): readonly Disturbance[] {
-  const isOwn = ({ request, phase }: Place): boolean => request === sent.index && phase === 'request'
+  const isOwn = ({ request, phase }: Place): boolean =>
+    request === sent.index && phase === 'request'
   const stored = alone.commits.find(({ place, storesWork }) => isOwn(place) && storesWork)
   return alone.places
     .filter((place) => isOwn(place) && place.atUs > (stored?.atUs ?? Infinity))
@@ -349,7 +363,10 @@ async function listTimersDuring(
 }
 
 /** Returns the first place of each timer that has an effect. One that has none could see half of a request. */
-function listTimers({ places, commits, vendorCalls }: Played, earliestUs: number): readonly Place[] {
+function listTimers(
+  { places, commits, vendorCalls }: Played,
+  earliestUs: number,
+): readonly Place[] {
   const isTimer = ({ phase, atUs }: Place): boolean => phase === 'timer' && atUs > earliestUs
   const effects = [...commits.filter(({ changes }) => changes.length > 0), ...vendorCalls]
     .map(({ place }) => place)
@@ -473,7 +490,31 @@ function findReadyTime(baseline: Played, sent: Sent): number {
       })),
   ].toSorted((one, other) => one.atUs - other.atUs)
   const firsts = listSentIds(sent).map((id) => appearances.find(({ ids }) => ids.includes(id)))
-  return Math.max(0, ...firsts.map((each) => (each?.isOwn === false ? each.atUs : 0)))
+  const handover =
+    sent.request.isWebhook === true
+      ? earlier.findLast((each) => sendsToVendor(baseline, each))
+      : undefined
+  return Math.max(
+    handover?.repliedAtUs ?? 0,
+    ...firsts.map((each) => (each?.isOwn === false ? each.atUs : 0)),
+  )
+}
+
+/** True if a response passes on a vendor's payment page or client secret, without which the customer cannot pay. */
+function sendsToVendor({ vendorCalls }: Played, sent: Sent): boolean {
+  const { body, location } = lastReply(sent)
+  const text = JSON.stringify(body) ?? ''
+  return vendorCalls
+    .filter(({ place }) => place.request === sent.index)
+    .flatMap(({ output }) => listLeaves(output))
+    .filter(([path]) =>
+      /^(?:(?:checkout|authorization|payment|hosted)_?)?url$|client_?secret$/i.test(fieldOf(path)),
+    )
+    .some(
+      ([, value]) =>
+        text.includes(String(value)) ||
+        (Boolean(location?.['id']) && String(value).includes(`/${location?.['id']}`)),
+    )
 }
 
 function listSentIds({ request: { path = '', input } }: Sent): readonly string[] {

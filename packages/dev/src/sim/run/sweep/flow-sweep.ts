@@ -16,7 +16,7 @@
 import { type Difference, formatValue } from '../../checks/data/compare.ts'
 import { namesIssuedValue } from '../../checks/data/names.ts'
 import { subtract } from '../../checks/data/snapshot.ts'
-import { isCallAllowed } from '../../checks/verdict/allow.ts'
+import { isCallAllowed, nameDifference, withRace } from '../../checks/verdict/allow.ts'
 import { hasPreviousRelease } from '../../cluster/rolling-deploy.ts'
 import { shortHash } from '../../kernel/faults/fault.ts'
 import { CALLED_FROM, withLongStacks } from '../../kernel/stack.ts'
@@ -34,10 +34,24 @@ import {
   replacing,
 } from './disturbances.ts'
 import { findLeftover, findLoneCommand, isAcceptedLeftover, listEnds } from './leftovers.ts'
-import { describeDifference, describeRepeat, formatSent, type Problem, type Site } from './problem.ts'
+import {
+  describeDifference,
+  describeRepeat,
+  formatSent,
+  type Problem,
+  RESPONSES,
+  type Site,
+} from './problem.ts'
 import { type Plan, play, type Played, type Sent, type Stage, StartFailure } from './play.ts'
 import { describeReach, type Reach } from './reach.ts'
-import { findRepeatedCall, findSharedKey, isMessage, isReversal, listEffects, toRow } from './vendor-calls.ts'
+import {
+  findRepeatedCall,
+  findSharedKey,
+  isMessage,
+  isReversal,
+  listEffects,
+  toRow,
+} from './vendor-calls.ts'
 
 /** The races of a flow can run on another engine than its other disturbances. */
 export type Group = 'faults' | 'races'
@@ -98,7 +112,9 @@ export class FlowSweep {
     })
     if (baseline instanceof StartFailure)
       return {
-        verdict: await this.#locate(failed(UNDISTURBED, { detail: baseline.message, evidence: [] })),
+        verdict: await this.#locate(
+          failed(UNDISTURBED, { detail: baseline.message, evidence: [] }),
+        ),
         disturbances: [],
       }
     const runs = [baseline]
@@ -140,9 +156,11 @@ export class FlowSweep {
     if (actual.hasLeftJob)
       return {
         status: 'unreliable',
-        reason: 'a job was not waited for, because the application keeps setting short timeouts. Poll with setInterval',
+        reason:
+          'a job was not waited for, because the application keeps setting short timeouts. Poll with setInterval',
       }
-    const judgment = (await this.#findRepeat(disturbance, actual)) ?? (await this.#check(disturbance, actual))
+    const judgment =
+      (await this.#findRepeat(disturbance, actual)) ?? (await this.#check(disturbance, actual))
     if (judgment.status === 'passed' && actual.wasSerialized)
       return {
         status: 'unreliable',
@@ -156,7 +174,10 @@ export class FlowSweep {
   async #check(disturbance: Disturbance, actual: Played): Promise<Judgment> {
     const { kind, plan, description } = disturbance
     // The same fault has been tried with a client that retries.
-    if (kind === 'abandon' && actual.sent.slice(plan.until).some((each) => lastReply(each).kind === 'ok'))
+    if (
+      kind === 'abandon' &&
+      actual.sent.slice(plan.until).some((each) => lastReply(each).kind === 'ok')
+    )
       return { status: 'passed' }
     if (actual.abandoned !== undefined)
       return unjudged(`${actual.abandoned} has a single attempt, and then waits for an operator`)
@@ -164,7 +185,8 @@ export class FlowSweep {
       return unjudged('the outage has outlasted the retries of a step')
     if (typeof plan.deployAfter === 'number' && !actual.hasDeployed)
       return unjudged('the previous release does not pass the flow up to the deploy')
-    const judgment = this.#checkAlone(actual, description) ?? (await this.#judge(disturbance, actual))
+    const judgment =
+      this.#checkAlone(actual, description) ?? (await this.#judge(disturbance, actual))
     return judgment.status === 'passed' && kind === 'webhook' && wasRefusedAsStale(actual)
       ? {
           status: 'unreliable',
@@ -176,35 +198,46 @@ export class FlowSweep {
   /** See `repeated-effects-have-no-excuse`. */
   async #findRepeat(disturbance: Disturbance, actual: Played): Promise<Judgment | undefined> {
     const { kind, plan, description, references } = disturbance
-    if (!['repeat', 'webhook', 'fault'].includes(kind) || references[0] === undefined) return undefined
+    if (!['repeat', 'webhook', 'fault'].includes(kind) || references[0] === undefined)
+      return undefined
     const { allow } = this.#stage.options
     const reference = await this.#play(references[0])
     // A run that a violation has ended has no effects to compare with.
     if (reference.result.violations.length > 0) return undefined
     const wasResent =
-      kind === 'repeat' || (kind === 'fault' && actual.sent.slice(plan.until).some(({ replies }) => replies.length > 1))
+      kind === 'repeat' ||
+      (kind === 'fault' && actual.sent.slice(plan.until).some(({ replies }) => replies.length > 1))
     const calls = actual.vendorCalls.filter(({ name }) => !isCallAllowed(allow, name))
     const call = findRepeatedCall(calls, reference.vendorCalls, { wasResent })
     if (call === undefined) return undefined
     // A call that a timer makes again and again is more frequent in the run that has lasted longer.
     if (call.place.phase === 'timer' && actual.endedAtUs > reference.endedAtUs) {
-      const longer = await this.#play({ ...references[0], actions: [...(references[0].actions ?? []), { untilUs: actual.endedAtUs }] })
+      const longer = await this.#play({
+        ...references[0],
+        actions: [...(references[0].actions ?? []), { untilUs: actual.endedAtUs }],
+      })
       if (findRepeatedCall(calls, longer.vendorCalls, { wasResent }) === undefined) return undefined
     }
     const differences = new Comparer(allow).compare(actual, reference)
-    return failed(description, describeRepeat(disturbance, { actual, reference, differences }, call.name))
+    return failed(
+      description,
+      describeRepeat(disturbance, { actual, reference, differences }, call.name),
+    )
   }
 
   /** Puts the user's frames for the disturbed place and for each site before the evidence. */
   async #locate(judgment: Judgment, disturbed?: Site): Promise<Verdict> {
     if (judgment.status !== 'failed') return judgment
-    const { sites = [], cause = judgment.detail, ...rest } = judgment
+    const { sites = [], symptoms = [judgment.detail], ...rest } = judgment
     const replays = new Map<Played, Played>()
     const titles = new Map<string, string>()
     for (const { played, place } of disturbed ? [disturbed, ...sites] : sites) {
       if (place.findLine() === undefined && !replays.has(played)) {
         const baseline = played === this.#baseline ? undefined : this.#baseline
-        replays.set(played, await withLongStacks(async () => play(this.#stage, played.plan, baseline)))
+        replays.set(
+          played,
+          await withLongStacks(async () => play(this.#stage, played.plan, baseline)),
+        )
       }
       const replayed = replays.get(played)?.places.find(({ id }) => id === place.id)
       const line = place.findLine() ?? replayed?.findLine() ?? place.findHandler()
@@ -214,7 +247,12 @@ export class FlowSweep {
       `${title.replace(/^the/, 'The')}:`,
       ...line.split(CALLED_FROM).map((frame) => `  at ${frame}`),
     ])
-    return { ...rest, cause, line: [...titles.keys()][0], evidence: [...stacks, ...rest.evidence] }
+    return {
+      ...rest,
+      symptoms,
+      line: [...titles.keys()][0],
+      evidence: [...stacks, ...rest.evidence],
+    }
   }
 
   async #list(group: Group): Promise<readonly Disturbance[]> {
@@ -251,7 +289,10 @@ export class FlowSweep {
       (each) =>
         lastReply(each).status === 500 &&
         (plan.until === undefined ||
-          (each.index === plan.until && each.request.isIdempotent && plan.at?.fault !== 'hold' && plan.givesUp !== true)),
+          (each.index === plan.until &&
+            each.request.isIdempotent &&
+            plan.at?.fault !== 'hold' &&
+            plan.givesUp !== true)),
     )
     const shared = findSharedKey(vendorCalls.filter(({ name }) => !isCallAllowed(allow, name)))
     const evidence = sent.slice(-3).map(formatSent)
@@ -261,7 +302,8 @@ export class FlowSweep {
         detail: `“${violation.check}” does not hold: ${violation.detail}`,
         evidence: violation.evidence ?? evidence,
       }
-    else if (error !== undefined) problem = { detail: `the flow has thrown ${error}`, evidence: [...stuck, ...evidence] }
+    else if (error !== undefined)
+      problem = { detail: `the flow has thrown ${error}`, evidence: [...stuck, ...evidence] }
     else if (broken !== undefined)
       problem = { detail: `${broken.request.name} fails`, evidence: [formatSent(broken)] }
     else if (played.hasDeadlock && sent.some(({ replies }) => replies[0]?.status === 500))
@@ -273,7 +315,7 @@ export class FlowSweep {
       problem = {
         detail: `two different calls have the idempotency key '${shared[0].key}', so the vendor carries out only one`,
         evidence: shared.map((each) => `+ ${formatValue(toRow(each))}`),
-        cause: `shared key ${shared[0].name}`,
+        symptoms: [`shared key ${shared[0].name}`],
         sites: shared.map(({ place }) => ({ played, place })),
       }
     else problem = findLeftover(played, allow) ?? findLoneCommand(played, allow)
@@ -288,7 +330,9 @@ export class FlowSweep {
         ? unjudged(`${left.detail}. It has no cleanup, so an operator has to finish it`)
         : { status: 'passed' }
     }
-    const comparer = new Comparer(this.#stage.options.allow)
+    const { allow } = this.#stage.options
+    const isRace = disturbance.plan.at?.fault === 'hold'
+    const comparer = new Comparer(isRace ? withRace(allow, disturbance.operations) : allow)
     const first = await this.#compare(disturbance, actual, comparer)
     if (first.status !== 'failed') return first
     for (const variation of VARIATIONS) {
@@ -330,11 +374,12 @@ export class FlowSweep {
       fits(disturbance, actual, reference) ||
       (actual.plan.at?.fault === 'hold' &&
         reference.sent.length === actual.sent.length &&
-        disturbance.operations.some((each) => allow?.responses?.includes(each)))
+        allow?.races?.includes(nameDifference(disturbance.operations, RESPONSES)) === true)
     const listDifferences = (reference: Played): readonly Difference[] =>
       comparer.compare(actual, reference).filter((each) => {
         if (disturbance.kind === 'webhook') return !onlyLacksMessages(each, reference)
-        const isWithout = disturbance.kind === 'abandon' && reference.sent.length < actual.sent.length
+        const isWithout =
+          disturbance.kind === 'abandon' && reference.sent.length < actual.sent.length
         return !(isWithout && isAcceptedLeftover(each, actual, allow))
       })
     const references: Played[] = []
@@ -376,11 +421,12 @@ export class FlowSweep {
 
   /** Returns the reason why a difference says nothing about correctness (unjudged-runs-never-pass). */
   async #findExcuse(
-    { kind, call }: Disturbance,
+    disturbance: Disturbance,
     actual: Played,
     references: readonly Played[],
     comparer: Comparer,
   ): Promise<string | undefined> {
+    const { kind, call } = disturbance
     const last = actual.sent.at(-1)
     if (kind === 'deploy' || kind === 'webhook' || last === undefined) return undefined
     if (kind === 'repeat') {
@@ -417,6 +463,14 @@ export class FlowSweep {
     )
     if (kind === 'abandon' && isRecorded && wasCleanedUp(actual))
       return 'background work has closed what a failed request had begun, and has kept a record of it'
+    if (
+      call !== undefined &&
+      references.some(
+        (each) =>
+          fits(disturbance, actual, each) && comparer.compare(actual, each).every(recordsFailure),
+      )
+    )
+      return 'the application has kept a record of the call that failed'
     if (!isNew(listOperations)) return undefined
     const reason =
       'the application noticed the disturbance, and ran code that no undisturbed run reaches'
@@ -425,7 +479,10 @@ export class FlowSweep {
     const isUndone = isNew(({ vendorCalls }) =>
       vendorCalls.filter(isReversal).map(({ name }) => name),
     )
-    return (isUndone && !undoesCommittedWork(actual, references, comparer)) || (call !== undefined && isRecorded) ? reason : undefined
+    return (isUndone && !undoesCommittedWork(actual, references, comparer)) ||
+      (call !== undefined && isRecorded)
+      ? reason
+      : undefined
   }
 }
 
@@ -486,6 +543,11 @@ function onlyAddsRows({ table, expected }: Difference): boolean {
   return expected.length === 0 && !table.endsWith(VENDOR_SUFFIX)
 }
 
+function recordsFailure(difference: Difference): boolean {
+  const texts = difference.actual.map((row) => JSON.stringify(Object.values(row)))
+  return onlyAddsRows(difference) && texts.every((text) => /fail|error|\b503\b/i.test(text))
+}
+
 /** A handler that ignores an outdated webhook rightly sends no message about it. */
 function onlyLacksMessages({ actual, expected }: Difference, { vendorCalls }: Played): boolean {
   const messages = vendorCalls.filter(isMessage).map(({ name }) => name)
@@ -495,14 +557,20 @@ function onlyLacksMessages({ actual, expected }: Difference, { vendorCalls }: Pl
 /** True if the last copy of a webhook was refused with a status that a signature check would give. */
 function wasRefusedAsStale({ plan, sent }: Played): boolean {
   const last = sent.at(-1)
-  return plan.until === undefined && last !== undefined && [400, 401, 403].includes(lastReply(last).status)
+  return (
+    plan.until === undefined &&
+    last !== undefined &&
+    [400, 401, 403].includes(lastReply(last).status)
+  )
 }
 
 /** True if background work has changed a row after the request had failed. */
 function wasCleanedUp({ commits, disturbed }: Played): boolean {
   return commits.some(
     ({ place, atUs, changes }) =>
-      place.phase !== 'request' && atUs > (disturbed?.atUs ?? 0) && changes.some(({ before }) => before !== undefined),
+      place.phase !== 'request' &&
+      atUs > (disturbed?.atUs ?? 0) &&
+      changes.some(({ before }) => before !== undefined),
   )
 }
 
@@ -512,7 +580,11 @@ function undoesCommittedWork(
   [whole]: readonly Played[],
   comparer: Comparer,
 ): boolean {
-  if (whole === undefined || !whole.commits.some(({ place }) => place.request === actual.plan.until)) return false
+  if (
+    whole === undefined ||
+    !whole.commits.some(({ place }) => place.request === actual.plan.until)
+  )
+    return false
   const countNet = ({ vendorCalls }: Played): number =>
     listEffects(vendorCalls).reduce((sum, each) => sum + (isReversal(each) ? -1 : 1), 0)
   const hasSameRows = comparer.compare(actual, whole).every(({ table }) => !actual.rows.has(table))

@@ -107,7 +107,8 @@ const KEY_FIELD = /^(?:(?:event|request|message|delivery)_)?id$|idempoten/
 
 const WEBHOOK_HEADER = /signature|hmac/
 /** `POST /webhooks` and `POST /webhooks/7` usually manage the application's own webhooks. */
-const WEBHOOK_PATH = /hooks?(?:\/[a-z][a-z_.-]*)+\/?$|webhook\/?$|(?:stripe|payments?|billing)[/-]webhooks$/i
+const WEBHOOK_PATH =
+  /hooks?(?:\/[a-z][a-z_.-]*)+\/?$|webhook\/?$|(?:stripe|payments?|billing)[/-]webhooks$/i
 
 /** Matches the type and the first field of an operation. */
 const GRAPHQL = /^\s*(?:(query|mutation)\b[^{]*)?\{\s*(\w+)/
@@ -135,7 +136,14 @@ export function createFlowContext(host: FlowHost): FlowContext {
     client: (contract, options) =>
       createClient(host, contract, { session: `client ${(clients += 1)}`, ...options }),
     fetch: async (pathOrUrl, options = {}) => {
-      assertKnownOptions('fetch', options, ['method', 'headers', 'body', 'json', 'session', 'webhook'])
+      assertKnownOptions('fetch', options, [
+        'method',
+        'headers',
+        'body',
+        'json',
+        'session',
+        'webhook',
+      ])
       const { session = '', ...init } = options
       const response = await host.send(
         await toHttpRequest(host, pathOrUrl, init, jars.get(session)),
@@ -187,7 +195,8 @@ async function toHttpRequest(
   const isWebhook =
     webhook ??
     (method === 'POST' &&
-      (WEBHOOK_PATH.test(url.pathname) || Object.keys(headers).some((name) => WEBHOOK_HEADER.test(name))))
+      (WEBHOOK_PATH.test(url.pathname) ||
+        Object.keys(headers).some((name) => WEBHOOK_HEADER.test(name))))
   return {
     name: operation ? `${operation.contract}.${operation.name}` : route,
     path,

@@ -5,7 +5,12 @@
  * quantities that do not add up, and at rows and effects that nothing has tried to undo.
  */
 import { ON_COMPENSATED } from 'holdfast/internal'
-import { type Difference, formatChanges, formatValue, listQuantities } from '../../checks/data/compare.ts'
+import {
+  type Difference,
+  formatChanges,
+  formatValue,
+  listQuantities,
+} from '../../checks/data/compare.ts'
 import {
   namesCounter,
   namesHold,
@@ -14,7 +19,12 @@ import {
   namesState,
 } from '../../checks/data/names.ts'
 import { identifyRow, type RowChange } from '../../checks/data/snapshot.ts'
-import { type Allow, formatAllowLine, isCallAllowed, withLeftovers } from '../../checks/verdict/allow.ts'
+import {
+  type Allow,
+  formatAllowLine,
+  isCallAllowed,
+  withLeftovers,
+} from '../../checks/verdict/allow.ts'
 import type { Place } from './place.ts'
 import type { Played } from './play.ts'
 import type { Problem } from './problem.ts'
@@ -46,10 +56,7 @@ export function findLeftover(played: Played, allow: Allow = {}): Problem | undef
 }
 
 /** Finds the only command that a request has sent to another service before it was refused. */
-export function findLoneCommand(
-  played: Played,
-  allow: Allow = {},
-): Problem | undefined {
+export function findLoneCommand(played: Played, allow: Allow = {}): Problem | undefined {
   const { sent, places, commits, disturbed } = played
   const { data } = withLeftovers(allow)
   for (const [position, { request, replies }] of disturbed ? [] : sent.entries()) {
@@ -69,7 +76,10 @@ export function findLoneCommand(
     if (rows.length === 0 || /declin|den(?:y|ied)|fail|reject|refus|false/i.test(values)) continue
     return {
       detail: `${request.name} was refused, but nothing has undone its call to ${command.call}`,
-      evidence: [...formatChanges(rows), formatAllowLine({ leftovers: rows.map(({ table }) => table) })],
+      evidence: [
+        ...formatChanges(rows),
+        formatAllowLine({ leftovers: rows.map(({ table }) => table) }),
+      ],
       sites: [{ played, place: command }],
     }
   }

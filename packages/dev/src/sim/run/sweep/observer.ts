@@ -24,6 +24,7 @@ import { findOperationByRoute, findOperationName } from '../../checks/operations
 import { findSourceLine } from '../../checks/verdict/source-line.ts'
 import type { ViolationKind } from '../../checks/violation.ts'
 import { classifyStatement } from '../../database/classify-statement.ts'
+import { OPEN_TRANSACTION_MESSAGE } from '../../database/postgres-wire/pg-pool.ts'
 import type { Query } from '../../database/postgres.ts'
 import type { StatementHooks } from '../../database/server.ts'
 import type { Session } from '../../database/session.ts'
@@ -116,6 +117,7 @@ export class SweepObserver implements RunObserver {
   /** The work with a single attempt that has failed or was interrupted. */
   abandoned: string | undefined
   disturbed: Place | undefined
+  lastUncaught: string | undefined
   /** True if the database has aborted a transaction to end a deadlock. */
   hasDeadlock = false
   request = -1
@@ -161,7 +163,9 @@ export class SweepObserver implements RunObserver {
   }
 
   /** A flow may end while a run still waits for an event, so the sweep judges unfinished work itself. */
-  excuses(kind: ViolationKind): boolean {
+  excuses(kind: ViolationKind, detail: string): boolean {
+    if (detail.includes(OPEN_TRANSACTION_MESSAGE)) return false
+    if (kind === 'uncaught') this.lastUncaught = detail
     const { scheduler, cluster } = this.#run
     // A process that an error has ended is restarted, as after any other crash.
     const restart = (): void => cluster.services.forEach((each) => each.start(DOWN_MS))
@@ -365,7 +369,11 @@ export class SweepObserver implements RunObserver {
   }
 
   /** A commit without a place is the flow's own. Its changes must not count for the next one. */
-  #addCommit(place: Place | undefined, queries: readonly Query[], statements: readonly Place[]): void {
+  #addCommit(
+    place: Place | undefined,
+    queries: readonly Query[],
+    statements: readonly Place[],
+  ): void {
     const before = this.#snapshot
     if (before === undefined) return
     const writes = queries.filter(isOwnStatement).map(summarize)
@@ -377,7 +385,14 @@ export class SweepObserver implements RunObserver {
       this.places[this.places.lastIndexOf(place)] = { ...place, kind: 'commit' }
     const storesWork = queries.some((each) => this.#storesWork(each))
     const changes = listChanges(before, after)
-    this.commits.push({ place, atUs: this.#run.scheduler.nowUs, storesWork, writes, statements, changes })
+    this.commits.push({
+      place,
+      atUs: this.#run.scheduler.nowUs,
+      storesWork,
+      writes,
+      statements,
+      changes,
+    })
   }
 
   #reach(

@@ -252,8 +252,9 @@ class Player {
     for (const action of plan.actions ?? []) await this.#perform(action)
     await this.#perform('timers')
     if (this.#atArrival !== undefined) await arrived.then(async () => this.#perform('timers'))
-    if (plan.endUs !== undefined) 
- for (const untilUs of [plan.endUs, plan.endUs + DAY_US]) await this.#waiter.tryToAdvance(untilUs)
+    if (plan.endUs !== undefined)
+      for (const untilUs of [plan.endUs, plan.endUs + DAY_US])
+        await this.#waiter.tryToAdvance(untilUs)
     // The application may retry on its closed connection for a while before it gives that back.
     if (observer.hasLeak) await this.#perform({ untilUs: run.scheduler.nowUs + RELEASE_US_MAX })
     this.#end = {
@@ -374,7 +375,8 @@ class Player {
     await this.#redeliverWebhooks()
     this.#parts.observer.phase = 'timer'
     if (action === 'timers') return this.#waiter.awaitTimers()
-    if (action === 'next day') return this.#waiter.tryToAdvance(this.#parts.run.scheduler.nowUs + DAY_US)
+    if (action === 'next day')
+      return this.#waiter.tryToAdvance(this.#parts.run.scheduler.nowUs + DAY_US)
     if ('skipToUs' in action) return this.#waiter.skipTo(action.skipToUs)
     const last = this.#sent.at(-1)
     if (last !== undefined) last.pausesUntilUs = action.untilUs
@@ -405,7 +407,11 @@ class Player {
     const { baseline, observer } = this.#parts
     if (!baseline?.places.some(({ request, phase }) => request === index && phase === 'work'))
       return
-    for (let ms = 0; ms < this.#chooseHoldMs('work') && observer.paused?.length === 0; ms += HOLD_MS.request)
+    for (
+      let ms = 0;
+      ms < this.#chooseHoldMs('work') && observer.paused?.length === 0;
+      ms += HOLD_MS.request
+    )
       await this.#waiter.sleep(HOLD_MS.request)
   }
 

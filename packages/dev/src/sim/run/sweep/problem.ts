@@ -2,7 +2,7 @@
  * Describes what is wrong with a run, and where the user's code has caused it.
  */
 import { type Difference, formatDifferences, formatValue } from '../../checks/data/compare.ts'
-import { formatAllowLine } from '../../checks/verdict/allow.ts'
+import { formatAllowLine, nameDifference } from '../../checks/verdict/allow.ts'
 import { VENDOR_SUFFIX } from './differences.ts'
 import type { Disturbance } from './disturbances.ts'
 import type { Place } from './place.ts'
@@ -13,8 +13,8 @@ import { formatStatus, lastReply } from './reply.ts'
 export interface Problem {
   readonly detail: string
   readonly evidence: readonly string[]
-  /** Problems with the same cause are reported together. @defaultValue `detail` */
-  readonly cause?: string
+  /** A problem is listed under an earlier one that has all of its symptoms. @defaultValue `[detail]` */
+  readonly symptoms?: readonly string[]
   /** The calls and statements that have made the wrong result, or that should have made the right one. */
   readonly sites?: readonly Site[]
 }
@@ -32,34 +32,44 @@ export interface Comparison {
   readonly differences: readonly Difference[]
 }
 
+/** The name by which `allow.races` refers to the responses. */
+export const RESPONSES = 'responses'
+
 const SITES_MAX = 4
+
+const LIST = new Intl.ListFormat('en')
 
 /** Describes a result that is none of the right ones. */
 export function describeDifference(disturbance: Disturbance, comparison: Comparison): Problem {
   const { kind, plan, operations } = disturbance
   const { actual, differences } = comparison
   const isRace = plan.at?.fault === 'hold'
-  const subjects = differences.map(({ table }) =>
-    isVendor(actual, table)
-      ? `the effects at ${table.slice(0, -VENDOR_SUFFIX.length)}`
-      : `the rows of ${table}`,
-  )
+  const rows = differences.map(({ table }) => table).filter((table) => !isVendor(actual, table))
+  const vendors = differences
+    .filter(({ table }) => isVendor(actual, table))
+    .map(({ table }) => table.slice(0, -VENDOR_SUFFIX.length))
+  const subjects = [
+    ...(rows.length > 0 ? [`the rows of ${LIST.format(rows)}`] : []),
+    ...(vendors.length > 0 ? [`the effects at ${LIST.format(vendors)}`] : []),
+  ]
   const calls = differences.filter(({ table }) => isVendor(actual, table)).flatMap(listCalls)
   const data = differences
     .filter(({ table }) => !isVendor(actual, table))
     .flatMap(({ table, columns = [] }) =>
       columns.length === 0 ? table : columns.map((column) => `${table}.${column}`),
     )
+  const raced = differences.length === 0 ? [RESPONSES] : [...data, ...calls]
   const names = kind === 'abandon' ? { leftovers: [...data, ...calls] } : { data, calls }
-  const tables = differences.map(({ table }) => table)
   const partial = kind === 'abandon' ? ' from both everything and nothing' : ''
   return {
     detail: `${subjects.join(' and ') || 'the responses'} differ${isRace ? ' from those of every serial order' : partial}`,
-    cause: JSON.stringify([isRace || kind, [...new Set(operations)].toSorted(), tables, calls[0]]),
+    symptoms: listSymptoms(disturbance, comparison),
     evidence: [
       ...formatRequests(disturbance, comparison),
       ...formatDifferences(differences),
-      formatAllowLine(differences.length === 0 ? { responses: operations } : names),
+      formatAllowLine(
+        isRace ? { races: raced.map((each) => nameDifference(operations, each)) } : names,
+      ),
     ],
     sites: listSites(disturbance, comparison),
   }
@@ -74,23 +84,55 @@ export function describeRepeat(
   const { actual } = comparison
   const differences = comparison.differences.filter((each) => listCalls(each).includes(call))
   const own = actual.vendorCalls.filter(({ name }) => name === call)
-  const isKeyless = actual.sent.slice(disturbance.plan.until).some((each) => !each.request.isIdempotent)
+  const isKeyless = actual.sent
+    .slice(disturbance.plan.until)
+    .some((each) => !each.request.isIdempotent)
   const advice = own.some(({ key }) => key !== undefined)
     ? 'The calls have different idempotency keys. Derive the key from something that a retry does not change.'
     : 'The call has no idempotency key. Send one that a retry does not change.'
-  const wasResent = disturbance.kind === 'repeat' || actual.sent.some(({ replies }) => replies.length > 1)
+  const wasResent =
+    disturbance.kind === 'repeat' || actual.sent.some(({ replies }) => replies.length > 1)
   return {
     detail: `the effects at ${own[0]?.vendor} differ, because ${call} is repeated`,
-    cause: JSON.stringify(['repeated', disturbance.operations, call]),
+    symptoms: [nameDifference(disturbance.operations, `repeats ${call}`)],
     evidence: [
       ...formatRequests(disturbance, comparison),
       ...formatDifferences(differences),
       advice,
-      ...(wasResent && isKeyless ? ['The request has no key either, so the client has to send one.'] : []),
+      ...(wasResent && isKeyless
+        ? ['The request has no key either, so the client has to send one.']
+        : []),
       formatAllowLine({ calls: [call] }),
     ],
     sites: listSites(disturbance, { ...comparison, differences }),
   }
+}
+
+/**
+ * A row too many or too few is one symptom, whichever failure has caused it. A wrong value also counts by the kind of
+ * disturbance, because one route can both drop a webhook and apply an outdated one.
+ */
+function listSymptoms(
+  disturbance: Disturbance,
+  { actual, differences }: Comparison,
+): readonly string[] {
+  const { kind, plan } = disturbance
+  const race = plan.at?.fault === 'hold' ? 'race ' : ''
+  const symptoms = differences.flatMap((difference) => {
+    const { table, columns } = difference
+    const isExtra = difference.actual.length > difference.expected.length
+    if (isVendor(actual, table))
+      return listCalls(difference).map((call) =>
+        isExtra && kind !== 'abandon' ? `repeats ${call}` : `${race || kind} ${call}`,
+      )
+    if (columns === undefined) return `${race}${isExtra ? 'adds to' : 'lacks'} ${table}`
+    return columns.map(
+      (column) => `${race || (kind === 'abandon' ? 'fault' : kind)} ${table}.${column}`,
+    )
+  })
+  return (symptoms.length > 0 ? symptoms : [`${race}${differences[0]?.table}`]).map((each) =>
+    nameDifference(disturbance.operations, each),
+  )
 }
 
 /** Formats a request with its responses. */
@@ -107,12 +149,12 @@ export function formatSent(sent: Sent): string {
   return `  ${parts.filter((each) => each !== '').join(' ')}`
 }
 
-function formatRequests(
-  { plan }: Disturbance,
-  { actual, reference }: Comparison,
-): readonly string[] {
-  const [before = [], after = []] = [reference, actual].map(({ sent }) =>
-    sent.slice(plan.until ?? Math.max(0, actual.sent.length - 4)).map(formatSent),
+function formatRequests(disturbance: Disturbance, comparison: Comparison): readonly string[] {
+  const { plan } = disturbance
+  const first =
+    findFirstRequest(disturbance, comparison) ?? Math.max(0, comparison.actual.sent.length - 3)
+  const [before = [], after = []] = [comparison.reference, comparison.actual].map(({ sent }) =>
+    sent.slice(first).map(formatSent),
   )
   const plain =
     before.length === 0 && after.length > 0 ? 'Without the request (-)' : 'Undisturbed (-)'
@@ -122,21 +164,28 @@ function formatRequests(
     : [`${title}:`, ...before, 'Disturbed (+):', ...after]
 }
 
+/** Returns the position of the first request that takes part in a disturbance. A deploy concerns all of them. */
+function findFirstRequest(
+  { kind, plan }: Disturbance,
+  { reference }: Comparison,
+): number | undefined {
+  return plan.until ?? (kind === 'webhook' ? reference.sent.length : undefined)
+}
+
 /** Lists the latest places that have written what differs, in either run. */
-function listSites(
-  { plan }: Disturbance,
-  { actual, reference, differences }: Comparison,
-): readonly Site[] {
-  const lists = differences.map((difference) =>
+function listSites(disturbance: Disturbance, comparison: Comparison): readonly Site[] {
+  const { actual, reference, differences } = comparison
+  const first = findFirstRequest(disturbance, comparison) ?? 0
+  const sites = differences.flatMap((difference) =>
     [actual, reference].flatMap((played) =>
       listWriters(played, difference)
-        .filter(({ request }) => request >= (plan.until ?? 0))
+        .filter(({ request }) => request >= first)
         .map((place) => ({ played, place }))
         .toReversed(),
     ),
   )
-  const byName = Map.groupBy(lists.flat(), ({ place }) => place.name)
-  return [...byName.values()].flatMap((sites) => sites.slice(0, 1)).slice(0, SITES_MAX)
+  const byName = Map.groupBy(sites, ({ place }) => place.name)
+  return [...byName.values()].flatMap((own) => own.slice(0, 1)).slice(0, SITES_MAX)
 }
 
 function listWriters(played: Played, difference: Difference): readonly Place[] {

@@ -28,7 +28,7 @@ export function formatProgress(progress: SweepProgress, elapsedMs: number): stri
   return [
     `[${bar}] ${done} of about ${total}`,
     status,
-    ...(findings === 0 ? [] : [pluralize(findings, 'finding')]),
+    ...(findings.length === 0 ? [] : [pluralize(findings.length, 'finding')]),
     `${seconds < 120 ? `${seconds} s` : `${Math.round(seconds / 60)} min`} left`,
   ].join(', ')
 }
@@ -75,7 +75,11 @@ function formatFinding(
   const lines = [
     `${disturbance}.`,
     ...evidence,
-    ...(others.length === 0 ? [] : [`It also happens with ${pluralize(others.length, 'other disturbance')}${others.length > OTHERS_MAX ? ', such as' : ''}:`]),
+    ...(others.length === 0
+      ? []
+      : [
+          `It also happens with ${pluralize(others.length, 'other disturbance')}${others.length > OTHERS_MAX ? ', such as' : ''}:`,
+        ]),
     ...others.slice(0, OTHERS_MAX).map((each) => `  ${each}.`),
     `Replay it with: ${formatReplay(token)}`,
   ]

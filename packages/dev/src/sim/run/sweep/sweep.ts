@@ -2,7 +2,7 @@
  * Repeats each flow with one disturbance at a time, at every place at which something can go wrong (ADR 0131).
  *
  * PGlite is faster, so it runs everything except races. If PostgreSQL is installed, that runs the races, and has the
- * last word on every cause that PGlite has found, and on every run that PGlite could not emulate.
+ * last word on every new finding of PGlite, and on every run that PGlite could not emulate.
  *
  * Invariants:
  *   findings-ignore-process-count: The findings do not depend on the number of processes or on their speed, unless time
@@ -65,7 +65,7 @@ export interface SweepProgress {
   readonly done: number
   /** An estimate, until the disturbances of the last flow have been listed. */
   readonly total: number
-  readonly findings: number
+  readonly findings: readonly Finding[]
   /** Such as `flow 2 of 3`. */
   readonly status: string
 }
@@ -96,13 +96,17 @@ export async function runSweep(
   return sweep.result
 }
 
+interface Grouped {
+  readonly finding: Finding & { readonly others: string[] }
+  readonly symptoms: readonly string[]
+}
+
 class Sweep {
   readonly #sweepers: readonly [Sweeper, ...Sweeper[]]
   readonly #control: SweepControl
   #engines: Readonly<Record<Group, Engine>> = { faults: 'pglite', races: 'pglite' }
   #flows: readonly string[] = []
-  /** The findings by their cause. */
-  readonly #findings = new Map<string, Finding & { readonly others: string[] }>()
+  readonly #findings: Grouped[] = []
   /** The number of disturbances to run, for each group of a flow that has been listed. */
   readonly #sizes: number[] = []
   readonly #reaches: Reach[] = []
@@ -121,6 +125,7 @@ class Sweep {
   }
   readonly #unchecked: string[] = []
   #isComplete = false
+  #status = 'its start'
 
   constructor(sweepers: readonly [Sweeper, ...Sweeper[]], control: SweepControl) {
     this.#sweepers = sweepers
@@ -147,10 +152,10 @@ class Sweep {
   get result(): SweepResult {
     const rest = this.#isComplete
       ? listUnreached(this.#reaches)
-      : ['the sweep stopped before its end']
+      : [`the sweep stopped before its end, at ${this.#status}`]
     return {
       flows: this.#flows.length,
-      findings: [...this.#findings.values()],
+      findings: this.#findings.map(({ finding }) => finding),
       disturbances: this.#counts,
       skipped: this.#skipped,
       unjudged: this.#unjudged,
@@ -160,23 +165,27 @@ class Sweep {
   }
 
   async runAll(): Promise<void> {
-    let isComplete = true
     for (const flow of this.#flows) {
       for (const group of GROUPS) {
         const { task, survey } = await this.#survey({ flow, group, engine: this.#engines[group] })
         this.#record(task, 'none', survey.verdict)
         await this.#runEach(task, survey.disturbances)
-        if (this.#findings.size > 0 && this.#control.keepGoing === false) return
+        if (this.#findings.length > 0 && this.#control.keepGoing === false) return
         if (survey.reach === undefined) {
-          isComplete = false
+          this.#unchecked.push(`the flow '${flow}' fails by itself, and was not disturbed`)
           break
         }
         this.#reaches.push(survey.reach)
       }
     }
-    this.#isComplete = isComplete
-    if (this.#isComplete && Object.values(this.#counts).every(({ possible }) => possible === 0))
-      this.#unchecked.push('no flow has changed anything, so add a request that writes or calls a vendor')
+    this.#isComplete = true
+    if (
+      this.#findings.length === 0 &&
+      Object.values(this.#counts).every(({ possible }) => possible === 0)
+    )
+      this.#unchecked.push(
+        'no flow has changed anything, so add a request that writes or calls a vendor',
+      )
   }
 
   async replay(token: string): Promise<void> {
@@ -224,7 +233,7 @@ class Sweep {
     const queue = wanted.entries()
     const verdicts: (Verdict | undefined)[] = []
     let recorded = 0
-    const isOver = (): boolean => keepGoing === false && this.#findings.size > 0
+    const isOver = (): boolean => keepGoing === false && this.#findings.length > 0
     // Verdicts are recorded in order (findings-ignore-process-count), by one process at a time.
     let isRecording = false
     const recordNext = async (sweeper: Sweeper): Promise<void> => {
@@ -263,7 +272,7 @@ class Sweep {
     id: string,
     verdict: Verdict,
   ): Promise<readonly [SweepTask, Verdict]> {
-    const isKnown = verdict.status === 'failed' && this.#findings.has(verdict.cause)
+    const isKnown = verdict.status === 'failed' && this.#findGroup(verdict.symptoms) !== undefined
     if (isKnown || !this.#needsPostgres(task, verdict)) return [task, verdict]
     const confirming = { ...task, engine: 'postgres' } as const
     const confirmed = await sweeper.run(confirming, id)
@@ -273,13 +282,14 @@ class Sweep {
   }
 
   #reportProgress({ flow }: SweepTask): void {
+    this.#status = `flow ${this.#flows.indexOf(flow) + 1} of ${this.#flows.length}`
     const listed = this.#sizes.reduce((sum, size) => sum + size, 0)
     const share = this.#sizes.length / (this.#flows.length * GROUPS.length)
     this.#control.onProgress?.({
       done: Object.values(this.#counts).reduce((sum, { run }) => sum + run, 0),
       total: share === 0 ? 0 : Math.round(listed / share),
-      findings: this.#findings.size,
-      status: `flow ${this.#flows.indexOf(flow) + 1} of ${this.#flows.length}`,
+      findings: this.#findings.map(({ finding }) => finding),
+      status: this.#status,
     })
   }
 
@@ -288,13 +298,19 @@ class Sweep {
     return isDoubtful && engine === 'pglite' && this.#engines.races === 'postgres'
   }
 
+  #findGroup(symptoms: readonly string[]): Grouped | undefined {
+    return this.#findings.find((group) => symptoms.every((each) => group.symptoms.includes(each)))
+  }
+
   #record({ flow, group, engine }: SweepTask, id: string, verdict: Verdict): void {
     if (verdict.status === 'failed') {
-      const { status: _, cause, ...found } = verdict
+      const { status: _, symptoms, ...found } = verdict
       const token = `sweep.${shortHash(flow)}.${group}.${id}.${engine}`
-      const known = this.#findings.get(cause)
-      if (known === undefined) this.#findings.set(cause, { flow, ...found, others: [], token })
-      else known.others.push(known.flow === flow ? found.disturbance : `${flow}: ${found.disturbance}`)
+      const known = this.#findGroup(symptoms)?.finding
+      if (known === undefined)
+        this.#findings.push({ finding: { flow, ...found, others: [], token }, symptoms })
+      else
+        known.others.push(known.flow === flow ? found.disturbance : `${flow}: ${found.disturbance}`)
     } else if (verdict.status === 'passed') {
       for (const name of verdict.noise ?? [])
         this.#notes.add(

@@ -88,6 +88,16 @@ export function describeHttpCall(vendor: string, request: OutgoingRequest): Vend
   }
 }
 
+/**
+ * Returns the key by which a call has one effect. A POST to `/subscriptions/sub_1` that is answered with the object
+ * `sub_1` only updates that object, so an equal call changes nothing more, whatever its idempotency key.
+ */
+function findEffectKey({ resource, input, key, output }: VendorCall): string | undefined {
+  const id = isObject(output) ? output['id'] : undefined
+  const isUpdate = typeof id === 'string' && resource.endsWith(`/${id}`)
+  return isUpdate ? `${resource} ${JSON.stringify(input)}` : key
+}
+
 /** A call of a method of a replaced dependency. `path` starts with the name of the dependency. */
 export interface MethodCall {
   readonly path: readonly string[]
@@ -173,7 +183,8 @@ export function listEffects(calls: readonly VendorCall[]): readonly VendorCall[]
   const effects = new Map<unknown, VendorCall>()
   for (const call of calls.filter(({ kind, isAccepted }) => isAccepted && kind !== 'query')) {
     const resource = `${call.vendor} ${call.resource}`
-    const identity = call.key === undefined ? call : `${call.name} ${call.key}`
+    const key = findEffectKey(call)
+    const identity = key === undefined ? call : `${call.name} ${key}`
     if (call.kind !== 'command') effects.set(resource, call)
     else if (!effects.has(identity)) effects.set(identity, call)
   }

@@ -173,10 +173,21 @@ export class Waiter {
   ): Promise<boolean> {
     for (let polls = 0; !isDone() && this.#listFailing().length === 0; polls += 1) {
       if (polls === pollsMax || this.#hasGivenUp) return false
-      if (!this.isHolding) this.#parts.run.skipIdleTime()
+      if (!this.isHolding) this.#skipIdleTime()
       await Promise.race([this.sleep(POLL_MS.max), ...wakeups])
     }
     return true
+  }
+
+  #skipIdleTime(): void {
+    const { run, observer } = this.#parts
+    run.skipIdleTime({
+      // Only Holdfast's own workers have heartbeats.
+      hasNoCrash:
+        run.system.services.length === 0 ||
+        run.cluster.services.every(({ incarnationCount }) => incarnationCount === 1),
+      knowsPolledWork: !observer.queues.isEmpty,
+    })
   }
 
   /** Returns `undefined` if there is other work than timers. */
@@ -202,7 +213,10 @@ export class Waiter {
       .map(([name, errors]) => `${name} keeps failing: ${errors.at(-1)}`)
     const processes = run.cluster.services
       .filter(({ incarnationCount }) => incarnationCount >= STARTS_MAX)
-      .map(({ name, lastExitReason }) => `${name} keeps ending: ${lastExitReason}`)
+      .map(
+        ({ name, lastExitReason }) =>
+          `${name} keeps ending: ${observer.lastUncaught ?? lastExitReason}`,
+      )
     return [...work, ...processes]
   }
 }
