@@ -12,7 +12,6 @@ import type { Faults } from '../kernel/faults/fault.ts'
 import type { Scheduler } from '../kernel/scheduler.ts'
 import type { RoutedRequest } from '../network/exchange.ts'
 import type { Interception } from '../network/interception.ts'
-import type { SkipHints } from './recovery/idle-time.ts'
 import type { DurableTimers } from './recovery/durable-timers.ts'
 
 /** The parts of a run that the sweep uses. */
@@ -30,7 +29,7 @@ export interface RunControls {
   /** Returns `undefined` while a transaction is open. */
   findUnfinishedWork(): UnfinishedWork | undefined
   /** Skips ahead if the system has only waited for a distant timer since the last calls. */
-  skipIdleTime(hints: SkipHints): void
+  skipIdleTime(facts: { readonly hasNoCrash: boolean }): void
   /**
    * Stops every service and program gracefully, and starts it on the current release. `cluster.describeUnavailable()`
    * is empty again when that is done. A release that refuses to start is a violation.

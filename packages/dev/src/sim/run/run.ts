@@ -616,8 +616,8 @@ export class Run {
       databases: this.#databases,
       stepEndings: this.#workflows.endings,
       findUnfinishedWork: () => this.#findUnfinishedWork(),
-      skipIdleTime: (hints) => {
-        if (this.#findUnfinishedWork()?.pending.length === 0) this.#recovery.skipNow(hints)
+      skipIdleTime: (facts) => {
+        if (this.#findUnfinishedWork()?.pending.length === 0) this.#recovery.skipNow(facts)
       },
       deploy: () => {
         this.#hasDeployed = true

@@ -49,6 +49,18 @@ export function isProgramFile(path: string): boolean {
   return files.has(path)
 }
 
+/** Returns the file of a program that is innermost on the stack. It does not format the stack, which is slow. */
+export function findCallingFile(): string | undefined {
+  const format: unknown = Reflect.get(Error, 'prepareStackTrace')
+  Error.prepareStackTrace = (_, frames) =>
+    frames.map((frame) => frame.getFileName() ?? '').find(isProgramFile)
+  try {
+    return new Error('caller').stack
+  } finally {
+    Reflect.set(Error, 'prepareStackTrace', format)
+  }
+}
+
 /** A file of a program, as the user wrote it. */
 export interface OwnSource {
   readonly path: string

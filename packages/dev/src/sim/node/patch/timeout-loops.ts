@@ -7,6 +7,7 @@
 import { currentContext } from 'holdfast/internal'
 import type { ExecutionContext } from '../../kernel/current-process.ts'
 import { Incarnation } from '../../kernel/process.ts'
+import { findCallingFile } from '../loader/compile.ts'
 
 /**
  * What the timeouts of one loop have in common: their delay, or that they are long, and either a program has set them or
@@ -20,14 +21,25 @@ const ROUNDS_MIN = { fixedDelay: 60, housekeeping: 2 }
 /** The time that a program may spend between two timeouts, for example on a query. */
 const GAP_MS_MAX = 1_000
 
-/** A poller often subtracts the duration of its query from its delay, and a cron library waits for each full minute. */
-const DELAY_MS = { exactBelow: 400, step: 100, long: 30_000 }
+/** A cron library waits for each full minute, with delays that differ by a few milliseconds. */
+const LONG_DELAY_MS = 30_000
+
+const JOB_QUEUE = /\/node_modules\/(?:pg-boss|graphile-worker)[^/]*\//
+
+/** A shorter timeout is no poll, and does not prevent a skip for long. */
+const POLL_MS_MIN = 100
 
 /** Returns the key of a loop with this delay. */
 export function toLoopKey(actor: ExecutionContext, delayMs: number): LoopKey {
-  const { exactBelow, step, long } = DELAY_MS
-  if (!isProgram(actor) || delayMs < exactBelow) return delayMs
-  return delayMs < long ? Math.round(delayMs / step) * step : 'housekeeping'
+  return isProgram(actor) && delayMs >= LONG_DELAY_MS ? 'housekeeping' : delayMs
+}
+
+/**
+ * True if pg-boss or Graphile Worker is setting a timer. They poll up to twice a second for each worker, which would be
+ * nearly all the cost of a wait.
+ */
+export function isJobQueueTimer(actor: ExecutionContext, delayMs: number): boolean {
+  return isProgram(actor) && delayMs >= POLL_MS_MIN && JOB_QUEUE.test(findCallingFile() ?? '')
 }
 
 function isProgram(actor: ExecutionContext): boolean {

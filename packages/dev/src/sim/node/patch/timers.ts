@@ -14,6 +14,7 @@ import type { Patch } from './patch.ts'
 import {
   countEarlierRounds,
   isEndless,
+  isJobQueueTimer,
   type LoopKey,
   runRound,
   toLoopKey,
@@ -92,6 +93,7 @@ class SimulatedTimer {
   readonly #actor: ExecutionContext
   readonly #delayMs: number
   readonly #isRepeated: boolean
+  readonly #isPoll: boolean
   readonly #run: () => void
   #loop: LoopKey
   #armedAtMs: number | undefined
@@ -102,6 +104,7 @@ class SimulatedTimer {
     this.#actor = actor
     this.#delayMs = delayMs >= 1 && delayMs <= DELAY_MS_MAX ? delayMs : 1
     this.#isRepeated = isRepeated
+    this.#isPoll = this.#delayMs === idleTimeoutMs || isJobQueueTimer(actor, this.#delayMs)
     this.#run = run
     this.#loop = toLoopKey(actor, this.#delayMs)
     this.#arm()
@@ -161,11 +164,12 @@ class SimulatedTimer {
 
   #arm(): void {
     const actor = this.#actor
-    const { programTimers, intervalTimers = programTimers } = actor
+    const { programTimers, intervalTimers = programTimers, libraryTimers } = actor
     const rounds = countEarlierRounds(actor, this.#loop)
     const recurs =
-      this.#isRepeated || isEndless(this.#loop, rounds) || this.#delayMs === idleTimeoutMs
-    const cancel = (recurs ? intervalTimers : programTimers).after(this.#delayMs, () => {
+      this.#isRepeated || isEndless(this.#loop, rounds)
+    const timers = (this.#isPoll && libraryTimers) || (recurs ? intervalTimers : programTimers)
+    const cancel = timers.after(this.#delayMs, () => {
       if (!this.#isRepeated) return runRound(actor, this.#loop, rounds, this.#run)
       this.#arm()
       this.#run()

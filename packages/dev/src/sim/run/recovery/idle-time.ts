@@ -46,9 +46,6 @@ const POLL_US_MAX = 1_800_000_000
 /** A job's sleep of at most this length contains too few polls to be worth a skip. */
 const JOB_SLEEP_US_MIN = 1_500_000
 
-/** An interval that is at most this long is taken for a poll. */
-const JOB_POLL_US_MAX = 10_000_000
-
 const ELECTION_US_MAX = 600_000_000
 
 /** A time at which the system has something to do. */
@@ -64,14 +61,6 @@ export interface Skip {
   readonly wakeup: Wakeup
   /** The time of the last timer that follows so soon that it gets no skip of its own. */
   readonly lastUs: number
-}
-
-/** What the sweep knows about a run, and a seed does not. */
-export interface SkipHints {
-  /** No process has crashed, so every heartbeat is alive, and none has to be watched first. */
-  readonly hasNoCrash?: boolean
-  /** The caller stops at the due time of each job, so frequent polls need not run in between. */
-  readonly knowsPolledWork?: boolean
 }
 
 /** Decides when idle time is skipped in one run, and skips it. */
@@ -107,17 +96,13 @@ export class IdleTime {
 
   /**
    * Returns the skip that is possible now, if any. Call it periodically while the system has nothing
-   * to do but wait for a timer, and only while no transaction is open.
+   * to do but wait for a timer, and only while no transaction is open. With `hasNoCrash`, every
+   * heartbeat counts as alive, so none has to be watched first.
    */
-  plan({ hasNoCrash = false, knowsPolledWork = false }: SkipHints = {}): Skip | undefined {
+  plan({ hasNoCrash = false }: { readonly hasNoCrash?: boolean } = {}): Skip | undefined {
     this.#hasNoCrash = hasNoCrash
     const { nowUs } = this.#scheduler
-    const events = this.#scheduler
-      .listEvents()
-      .filter(
-        ({ event }) =>
-          !(knowsPolledWork && event.recurs === 'interval' && event.afterUs <= JOB_POLL_US_MAX),
-      )
+    const events = this.#scheduler.listEvents()
     const durable = this.#timers.list()
     for (const each of durable) if (each.isRecurring) this.#periods.observe(each, nowUs)
     const oneShot = [

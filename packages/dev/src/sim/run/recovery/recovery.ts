@@ -15,7 +15,7 @@ import type { SimulateOptions } from '../options.ts'
 import { randomFor } from '../../kernel/prng.ts'
 import type { DurableTimer, DurableTimers } from './durable-timers.ts'
 import { formatSpan } from '../../kernel/format-span.ts'
-import { IdleTime, type Skip, type SkipHints } from './idle-time.ts'
+import { IdleTime, type Skip } from './idle-time.ts'
 import { DEFAULT_DURATIONS } from '../phases.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
 
@@ -121,8 +121,8 @@ export class Recovery {
   }
 
   /** Skips idle time outside of a phase, if that is possible. */
-  skipNow(hints: SkipHints): void {
-    if (this.#context.options.skipIdleTime !== false) this.#skip = this.#idleTime.plan(hints)
+  skipNow(facts: { readonly hasNoCrash: boolean }): void {
+    if (this.#context.options.skipIdleTime !== false) this.#skip = this.#idleTime.plan(facts)
     this.skipIfIdle(Infinity)
   }
 

@@ -7,7 +7,7 @@ import { namesId, namesState } from '../../checks/data/names.ts'
 import { fieldOf, listLeaves } from './json-leaves.ts'
 import { OUTAGE_US } from './observer.ts'
 import type { Place, PlaceFault } from './place.ts'
-import { isAcknowledged, lastReply } from './reply.ts'
+import { isAcceptedWebhook, lastReply } from './reply.ts'
 import type { Action, Plan, Played, Sent } from './play.ts'
 
 /** The kinds of disturbance, in the order in which they are tried. */
@@ -157,10 +157,8 @@ function withoutRetry(fault: Disturbance): Disturbance {
 /** Senders promise no order, and can deliver a webhook again long after it was acknowledged. */
 function listLateWebhooks(baseline: Played): readonly Disturbance[] {
   const commands = listCommands(baseline)
-  const isAccepted = (sent: Sent): boolean =>
-    sent.request.isWebhook === true && isAcknowledged(lastReply(sent))
   return commands.flatMap((first, position) => {
-    if (!isAccepted(first)) return []
+    if (!isAcceptedWebhook(first)) return []
     const late: Disturbance = {
       kind: 'webhook',
       description: `${nameRequest(first)} arrives again after the flow, and a day later`,
@@ -171,7 +169,7 @@ function listLateWebhooks(baseline: Played): readonly Disturbance[] {
     const second = commands[position + 1]
     if (
       second === undefined ||
-      !isAccepted(second) ||
+      !isAcceptedWebhook(second) ||
       findReadyTime(baseline, second) > first.sentAtUs
     )
       return late

@@ -14,44 +14,20 @@
  *   repeated-effects-have-no-excuse: A second effect at a vendor is a finding before any of this is tried.
  */
 import { type Difference, formatValue } from '../../checks/data/compare.ts'
-import { namesIssuedValue } from '../../checks/data/names.ts'
-import { subtract } from '../../checks/data/snapshot.ts'
 import { isCallAllowed, nameDifference, withRace } from '../../checks/verdict/allow.ts'
 import { hasPreviousRelease } from '../../cluster/rolling-deploy.ts'
 import { shortHash } from '../../kernel/faults/fault.ts'
 import { CALLED_FROM, withLongStacks } from '../../kernel/stack.ts'
-import { lastReply, outcomeOf, type Reply } from './reply.ts'
-import { Comparer, isQuantityOff, overwritesNewerState, VENDOR_SUFFIX } from './differences.ts'
-import {
-  type Disturbance,
-  type DisturbanceKind,
-  listCommands,
-  listFaults,
-  listNewStates,
-  listRaces,
-  mustBeIdempotent,
-  nameRequest,
-  replacing,
-} from './disturbances.ts'
-import { findLeftover, findLoneCommand, isAcceptedLeftover, listEnds } from './leftovers.ts'
-import {
-  describeDifference,
-  describeRepeat,
-  formatSent,
-  type Problem,
-  RESPONSES,
-  type Site,
-} from './problem.ts'
-import { type Plan, play, type Played, type Sent, type Stage, StartFailure } from './play.ts'
+import { Comparer } from './differences.ts'
+import { type Disturbance, type DisturbanceKind, listCommands, listFaults, listRaces, nameRequest, replacing } from './disturbances.ts'
+import { findExcuse } from './excuses.ts'
+import { findLeftover, findLoneCommand, isAcceptedLeftover } from './leftovers.ts'
+import { type Plan, play, type Played, type Stage, StartFailure } from './play.ts'
+import { describeDifference, describeRepeat, formatSent, type Problem, RESPONSES, type Site } from './problem.ts'
 import { describeReach, type Reach } from './reach.ts'
-import {
-  findRepeatedCall,
-  findSharedKey,
-  isMessage,
-  isReversal,
-  listEffects,
-  toRow,
-} from './vendor-calls.ts'
+import { lastReply, outcomeOf } from './reply.ts'
+import { fits, hasSameReplies } from './responses.ts'
+import { findRepeatedCall, findSharedKey, isMessage, toRow } from './vendor-calls.ts'
 
 /** The races of a flow can run on another engine than its other disturbances. */
 export type Group = 'faults' | 'races'
@@ -394,7 +370,8 @@ export class FlowSweep {
       references.push(reference)
       if (fitsResponses(reference) && listDifferences(reference).length === 0) return passed
     }
-    const excuse = await this.#findExcuse(disturbance, actual, references, comparer)
+    const baseline = await this.#play({})
+    const excuse = findExcuse({ disturbance, actual, references, baseline, comparer })
     if (excuse !== undefined) return unjudged(excuse)
     let fitting = references.filter(fitsResponses)
     const { at, ...undisturbed } = actual.plan
@@ -418,134 +395,6 @@ export class FlowSweep {
       )
     return failed(disturbance.description, describeDifference(disturbance, closest))
   }
-
-  /** Returns the reason why a difference says nothing about correctness (unjudged-runs-never-pass). */
-  async #findExcuse(
-    disturbance: Disturbance,
-    actual: Played,
-    references: readonly Played[],
-    comparer: Comparer,
-  ): Promise<string | undefined> {
-    const { kind, call } = disturbance
-    const last = actual.sent.at(-1)
-    if (kind === 'deploy' || kind === 'webhook' || last === undefined) return undefined
-    if (kind === 'repeat') {
-      const mustBe = mustBeIdempotent(await this.#play({}), last) && !hasNewTransition(actual)
-      return mustBe
-        ? undefined
-        : `${last.request.name} has no idempotency key, and takes effect each time it is sent`
-    }
-    const isNew = (list: (played: Played) => readonly string[]): boolean =>
-      list(actual).some((each) => !references.flatMap(list).includes(each))
-    if (isNew(listEnds))
-      return 'a workflow has ended at another step, so only its compensation was checked'
-    // A server can turn a request away with a successful status, as in `{ outcome: 'busy' }`.
-    const isSlow = actual.plan.at?.afterMs !== undefined
-    const listOutcomes = ({ sent }: Played): readonly string[] =>
-      sent
-        .map(lastReply)
-        .filter((each) => isSlow || each.kind === 'ok')
-        .map(outcomeOf)
-    if (kind === 'race' && actual.disturbed?.phase === 'request' && isNew(listOutcomes))
-      return 'the application noticed the race, and gave a response that no serial order has'
-    if (actual.plan.at?.fault === 'outage')
-      return references.every(
-        (each) =>
-          each.sent.length < actual.sent.length ||
-          comparer.compare(actual, each).some(isQuantityOff),
-      )
-        ? undefined
-        : 'the result after an outage differs, but not in a quantity'
-    const isRecorded = references.some(
-      (each) =>
-        (each.sent.length === actual.sent.length || lastReply(last).kind !== 'ok') &&
-        comparer.compare(actual, each).every(onlyAddsRows),
-    )
-    if (kind === 'abandon' && isRecorded && wasCleanedUp(actual))
-      return 'background work has closed what a failed request had begun, and has kept a record of it'
-    if (
-      call !== undefined &&
-      references.some(
-        (each) =>
-          fits(disturbance, actual, each) && comparer.compare(actual, each).every(recordsFailure),
-      )
-    )
-      return 'the application has kept a record of the call that failed'
-    if (!isNew(listOperations)) return undefined
-    const reason =
-      'the application noticed the disturbance, and ran code that no undisturbed run reaches'
-    if (kind !== 'fault' && kind !== 'abandon') return reason
-    // It may undo a call whose outcome it does not know, or record an attempt that has failed.
-    const isUndone = isNew(({ vendorCalls }) =>
-      vendorCalls.filter(isReversal).map(({ name }) => name),
-    )
-    return (isUndone && !undoesCommittedWork(actual, references, comparer)) ||
-      (call !== undefined && isRecorded)
-      ? reason
-      : undefined
-  }
-}
-
-/** True if the responses of a run allow it to have the result of a reference. */
-function fits({ kind, plan }: Disturbance, actual: Played, reference: Played): boolean {
-  if (['repeat', 'webhook', 'abandon', 'deploy'].includes(kind)) return true
-  const own = actual.sent.slice(plan.until)
-  const times = reference.sent.slice(plan.until).length
-  if (kind === 'fault')
-    return own.every((each) =>
-      times === 0 ? lastReply(each).kind !== 'ok' : times <= each.replies.length,
-    )
-  if (countRepeatedValues(actual) > countRepeatedValues(reference)) return false
-  const isReversed = times === 2 && reference.sent.at(-1)?.index !== own.at(-1)?.index
-  if (isReversed && overwritesNewerState(actual)) return false
-  // Two copies of one request may both succeed, provided that the result is right.
-  const isCopy = new Set(own.map(({ index }) => index)).size === 1
-  return (isCopy && times === 2) || hasSameReplies(actual, reference, outcomeOf)
-}
-
-/** Counts the responses to different requests of one operation that have issued the same ID or number. */
-function countRepeatedValues({ sent }: Played): number {
-  const accepted = new Map(
-    sent.filter((each) => lastReply(each).kind === 'ok').map((each) => [each.index, each]),
-  )
-  const issued = [...accepted.values()].flatMap((each) =>
-    Object.entries(Object(lastReply(each).body))
-      .filter(([name, value]) => namesIssuedValue(name) && typeof value !== 'object')
-      .map((field) => JSON.stringify([each.request.name, field])),
-  )
-  return issued.length - new Set(issued).size
-}
-
-/** A request that was not accepted may be missing from the reference. */
-function hasSameReplies(
-  actual: Played,
-  reference: Played,
-  describe: (reply: Reply) => string,
-): boolean {
-  const keyOf = (sent: Sent): string => `${sent.index} ${describe(lastReply(sent))}`
-  const unmatched = subtract(actual.sent, reference.sent, keyOf)
-  const isComplete = subtract(reference.sent, actual.sent, keyOf).length === 0
-  return isComplete && unmatched.every((each) => lastReply(each).kind !== 'ok')
-}
-
-/** True if the copy of a request without a key has made another move, as one for the next stage or row does. */
-function hasNewTransition(played: Played): boolean {
-  const { length } = played.sent
-  const further = subtract(
-    listNewStates(played, length - 1),
-    listNewStates(played, length - 2),
-    String,
-  )
-  return played.sent.at(-1)?.request.isIdempotent === false && further.length > 0
-}
-
-function onlyAddsRows({ table, expected }: Difference): boolean {
-  return expected.length === 0 && !table.endsWith(VENDOR_SUFFIX)
-}
-
-function recordsFailure(difference: Difference): boolean {
-  const texts = difference.actual.map((row) => JSON.stringify(Object.values(row)))
-  return onlyAddsRows(difference) && texts.every((text) => /fail|error|\b503\b/i.test(text))
 }
 
 /** A handler that ignores an outdated webhook rightly sends no message about it. */
@@ -562,38 +411,6 @@ function wasRefusedAsStale({ plan, sent }: Played): boolean {
     last !== undefined &&
     [400, 401, 403].includes(lastReply(last).status)
   )
-}
-
-/** True if background work has changed a row after the request had failed. */
-function wasCleanedUp({ commits, disturbed }: Played): boolean {
-  return commits.some(
-    ({ place, atUs, changes }) =>
-      place.phase !== 'request' &&
-      atUs > (disturbed?.atUs ?? 0) &&
-      changes.some(({ before }) => before !== undefined),
-  )
-}
-
-/** True if the rows say that the request has succeeded, although its calls were undone and not made again. */
-function undoesCommittedWork(
-  actual: Played,
-  [whole]: readonly Played[],
-  comparer: Comparer,
-): boolean {
-  if (
-    whole === undefined ||
-    !whole.commits.some(({ place }) => place.request === actual.plan.until)
-  )
-    return false
-  const countNet = ({ vendorCalls }: Played): number =>
-    listEffects(vendorCalls).reduce((sum, each) => sum + (isReversal(each) ? -1 : 1), 0)
-  const hasSameRows = comparer.compare(actual, whole).every(({ table }) => !actual.rows.has(table))
-  return hasSameRows && countNet(actual) < countNet(whole)
-}
-
-function listOperations({ commits, vendorCalls }: Played): readonly string[] {
-  const commands = vendorCalls.filter(({ kind }) => kind !== 'query')
-  return [...commits.flatMap(({ writes }) => writes), ...commands.map(({ name }) => name)]
 }
 
 function findUnreliable({ result }: Played): Judgment | undefined {

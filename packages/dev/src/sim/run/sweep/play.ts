@@ -13,7 +13,7 @@ import type { WorkloadContext } from '../../cluster/workload.ts'
 import type { StepEnding } from '../../features/workflows/cases.ts'
 import { never } from '../../kernel/current-process.ts'
 import { describeErrorWithLocation } from '../../kernel/process.ts'
-import { isAcknowledged, lastReply, type Reply } from './reply.ts'
+import { isAcceptedWebhook, lastReply, type Reply } from './reply.ts'
 import type { RunControls } from '../driver.ts'
 import type { RunOptions } from '../options.ts'
 import type { SeedResult } from '../results.ts'
@@ -476,8 +476,8 @@ class Player {
     for (const [retries, delayMs] of REDELIVERY_DELAYS_MS.entries()) {
       const due = this.#sent.filter((sent) => {
         const usual = baseline?.sent[sent.index]
-        const isExpected = usual?.request.isWebhook === true && isAcknowledged(lastReply(usual))
-        return isExpected && sent.replies.length === retries + 1 && !isAcknowledged(lastReply(sent))
+        const isExpected = usual !== undefined && isAcceptedWebhook(usual)
+        return isExpected && sent.replies.length === retries + 1 && !isAcceptedWebhook(sent)
       })
       if (due.length === 0) continue
       await this.#waiter.tryToAdvance(run.scheduler.nowUs + delayMs * 1_000)

@@ -17,17 +17,23 @@ export interface Reply {
   readonly location?: Readonly<Record<string, string>>
 }
 
+interface Exchange {
+  readonly request: { readonly isWebhook?: boolean }
+  readonly replies: readonly Reply[]
+}
+
 /** The reply to a request that timed out or lost its connection. */
 export const NO_REPLY: Reply = { kind: 'failed', status: 0, body: undefined }
 
 /** Returns the reply to the last attempt of a request. */
-export function lastReply({ replies }: { readonly replies: readonly Reply[] }): Reply {
+export function lastReply({ replies }: Exchange): Reply {
   return replies.at(-1) ?? NO_REPLY
 }
 
-/** True for the only statuses after which the sender of a webhook stops. */
-export function isAcknowledged({ status }: Reply): boolean {
-  return status >= 200 && status < 300
+/** True for a webhook that has got a 2xx status. After any other, its sender repeats it. */
+export function isAcceptedWebhook(sent: Exchange): boolean {
+  const { status } = lastReply(sent)
+  return sent.request.isWebhook === true && status >= 200 && status < 300
 }
 
 /** Parses a response. */

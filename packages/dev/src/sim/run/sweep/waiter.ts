@@ -180,13 +180,12 @@ export class Waiter {
   }
 
   #skipIdleTime(): void {
-    const { run, observer } = this.#parts
+    const { run } = this.#parts
     run.skipIdleTime({
       // Only Holdfast's own workers have heartbeats.
       hasNoCrash:
         run.system.services.length === 0 ||
         run.cluster.services.every(({ incarnationCount }) => incarnationCount === 1),
-      knowsPolledWork: !observer.queues.isEmpty,
     })
   }
 
