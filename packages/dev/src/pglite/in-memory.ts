@@ -139,10 +139,12 @@ export async function openPgliteMemory({
    * Runs `initdb` with a clock and randomness of its own, which are the same on every run. If it is
    * given, the output is cached.
    */
-  readonly runRepeatably?: (initdb: () => Promise<Blob>) => Promise<Blob>
+  readonly runRepeatably?: <T>(work: () => Promise<T>) => Promise<T>
   /** The extension libraries to load. If it is `undefined`, no extension is available. */
   readonly libraries?: readonly string[] | undefined
 }): Promise<PgliteMemory> {
+  // Loading PGlite uses the clock or randomness. The database must be the same whether or not `initdb` has done that.
+  await runRepeatably?.(importPglite)
   const files =
     runRepeatably && (await getCachedInitdbFiles(INITDB_ARGS, () => runRepeatably(runInitdb)))
   return PgliteMemory.open(files, isExact, libraries)
@@ -473,9 +475,12 @@ export class PgliteMemory {
   }
 }
 
+async function importPglite(): Promise<typeof import('@electric-sql/pglite')> {
+  return importInMainRealm('@electric-sql/pglite')
+}
+
 async function create(files: Blob | undefined): Promise<PGlite> {
-  const { PGlite } =
-    await importInMainRealm<typeof import('@electric-sql/pglite')>('@electric-sql/pglite')
+  const { PGlite } = await importPglite()
   const settings = Object.entries(SETTINGS).flatMap(([name, value]) => ['-c', `${name}=${value}`])
   return PGlite.create({
     startParams: [...PGlite.defaultStartParams, ...settings],

@@ -1,6 +1,7 @@
-/** A client that gives up, and a timer that fires during a request. */
+/** The rules that applications without Holdfast have needed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Flow } from 'holdfast-dev/sim'
 import { createClub, FLOWS } from './club.ts'
 import { sweepSome } from './sweep-some.ts'
 
@@ -27,4 +28,52 @@ test('a request that has checked a row before its timer fired must notice that',
   assert.match(broken.findings[0]?.detail ?? 'no finding', /club.lockers differ/)
   assert.deepEqual([correct.findings, correct.unjudged], [[], {}])
   assert.ok(correct.disturbances.timeout.run > 0)
+})
+
+test("an update of a vendor's object may be sent twice", async () => {
+  const { findings, disturbances } = await sweepSome(
+    { scenario: createClub(FLOWS.cancel) },
+    /twice/,
+  )
+
+  assert.deepEqual([findings, disturbances.repeat.run], [[], 1])
+})
+
+test('a webhook does not arrive before the customer has got the payment page', async () => {
+  const scenario = createClub(FLOWS.checkOut)
+
+  const { findings } = await sweepSome({ scenario }, /paid .* arrives while POST \/checkouts/)
+
+  assert.deepEqual(findings, [])
+})
+
+test('a connection that is released inside a transaction is reported', async () => {
+  const scenario = createClub(FLOWS.checkOut, 'stays-in-transaction')
+
+  const { findings } = await sweepSome({ scenario }, /paid .* twice/)
+
+  assert.match(findings[0]?.detail ?? 'no finding', /released with an open transaction/)
+})
+
+test('a program that listens and then exits is reported with its reason', async () => {
+  const { findings } = await sweepSome({ scenario: createClub(FLOWS.cancel, 'exits') }, /./)
+
+  assert.match(JSON.stringify(findings), /club keeps ending: process.exit\(7\) at club\/server/)
+})
+
+function createLedger() {
+  const state = { charges: 0 }
+  return { state, fetch: () => Response.json((state.charges += 1)) }
+}
+
+const countCharges: Flow = async (app) => {
+  await FLOWS.pay(app)
+  assert.deepEqual(app.state('bank.example'), { charges: 1 })
+  assert.throws(() => app.state('mail.example'), /has no vendor 'mail.example'/)
+}
+
+test('a flow reads the state of its vendor', async () => {
+  const scenario = { ...createClub(countCharges), vendors: { 'bank.example': createLedger } }
+
+  assert.deepEqual((await sweepSome({ scenario }, /restarts/)).findings, [])
 })

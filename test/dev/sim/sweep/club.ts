@@ -1,5 +1,5 @@
 /** The scenario of the application in `club/`. */
-import type { Flow, FlowContext, Scenario } from 'holdfast-dev/sim'
+import type { Flow, FlowContext, Scenario, Vendor } from 'holdfast-dev/sim'
 
 const KEYED = { method: 'POST', headers: { 'idempotency-key': 'k1' } }
 
@@ -18,12 +18,21 @@ export const FLOWS = {
     await changePlan(app, 'pro', 1)
     await changePlan(app, 'free', 2)
   },
+  cancel: (app) => app.fetch('/cancellation', { method: 'POST' }),
+  checkOut: async (app) => {
+    await app.fetch('/checkouts', { method: 'POST' })
+    await app.fetch('/webhooks/paid', { method: 'POST' })
+  },
   rent: async (app) => {
     await app.fetch('/lockers/1', { method: 'PUT' })
     await app.fetch('/lockers/1/rent', { method: 'POST' })
     await app.advance('8m')
   },
 } satisfies Record<string, Flow>
+
+function createBank(): Vendor {
+  return { fetch: () => Response.json({ id: 'ch_1', url: 'https://bank.example/pay/1' }) }
+}
 
 export function createClub(flow: Flow, ...bugs: readonly string[]): Scenario {
   return {
@@ -35,7 +44,7 @@ export function createClub(flow: Flow, ...bugs: readonly string[]): Scenario {
         env: { BUG: bugs.join() },
       },
     },
-    vendors: { 'bank.example': () => ({ fetch: () => Response.json({ id: 'ch_1' }) }) },
+    vendors: { 'bank.example': createBank },
     flows: { flow },
   }
 }

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Scenario } from 'holdfast-dev/sim'
-import { isFull } from '../../../support/level.ts'
 import { sweepSome } from './sweep-some.ts'
 
 const createScenario = (hasBug: boolean): Scenario => ({
@@ -31,13 +30,10 @@ test("a signed-in user's charge survives each fault with the key of its job", as
   assert.equal(correct.disturbances.fault.run, 3)
 })
 
-// A finding takes a dozen runs, and each loads these libraries again.
-if (isFull)
-  test('a charge without a key is repeated after a crash', async () => {
-    const [finding] = (
-      await sweepSome({ scenario: createScenario(true) }, /crashes after the call/)
-    ).findings
-    assert.match(finding?.detail ?? '', /the effects at api.stripe.com differ/)
-    // The SDK sends from a callback, so this is the line of `run`. The compiled code has it elsewhere.
-    assert.equal(finding?.line, 'billing/worker.ts:10')
-  })
+test('a charge without a key is repeated after a crash, and names the line that calls the SDK', async () => {
+  const [finding] = (await sweepSome({ scenario: createScenario(true) }, /crashes after the call/))
+    .findings
+  assert.match(finding?.detail ?? '', /the effects at api.stripe.com differ/)
+  // The SDK sends from a callback, whose stack has none of the user's frames.
+  assert.match(finding?.line ?? '', /^billing\/worker.ts:10\b/)
+})

@@ -2,7 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Flow, sweep } from 'holdfast-dev/sim'
-import { runSweep, type Sweeper } from '../../../../packages/dev/src/sim/index.ts'
+import {
+  formatProgress,
+  runSweep,
+  type SweepProgress,
+  type Sweeper,
+} from '../../../../packages/dev/src/sim/index.ts'
 import { createShop, FLOWS } from './shop.ts'
 import { sweepSome } from './sweep-some.ts'
 
@@ -110,4 +115,53 @@ test('a finding is kept if the time runs out while PostgreSQL confirms it', asyn
   }
 
   assert.equal((await runSweep([sweeper], stop)).findings[0]?.detail, 'it pays twice')
+})
+
+/** Each of its disturbances fails, with the tables in its ID as the symptoms. */
+function createFailingSweeper(ids: readonly string[]): Sweeper {
+  return {
+    describe: async () => ({ flows: ['pay'], database: 'pglite' }),
+    survey: async ({ group }) => ({
+      verdict: { status: 'passed' },
+      reach: { expected: {}, reached: [], notes: [] },
+      disturbances:
+        group === 'races' ? [] : ids.map((id) => ({ id, kind: 'fault', description: id })),
+    }),
+    run: async (_, id) => ({
+      status: 'failed',
+      disturbance: id,
+      detail: id,
+      symptoms: id.split(' '),
+      evidence: [],
+    }),
+  }
+}
+
+test('the sweep goes on after a finding, and lists under it only what has no other symptom', async () => {
+  const sweeper = createFailingSweeper(['orders stock', 'stock', 'stock ledger'])
+
+  const all = await runSweep([sweeper, sweeper], {})
+  const first = await runSweep([sweeper, sweeper], { keepGoing: false })
+
+  assert.deepEqual(
+    all.findings.map(({ detail, others }) => [detail, others]),
+    [
+      ['orders stock', ['stock']],
+      ['stock ledger', []],
+    ],
+  )
+  assert.equal(first.findings.length, 1)
+})
+
+test('the progress bar estimates the disturbances that are not listed yet, and the time', async () => {
+  const lines: string[] = []
+  const onProgress = (progress: SweepProgress): void =>
+    void lines.push(formatProgress(progress, 10_000))
+
+  await runSweep([createFailingSweeper(['a', 'b'])], { onProgress })
+
+  assert.deepEqual(lines.slice(0, 2), [
+    'flow 1 of 1, playing it undisturbed',
+    '[#####---------------] 1 of about 4, flow 1 of 1, 1 finding, 30 s left',
+  ])
 })

@@ -134,7 +134,7 @@ export interface OpenOptions {
    * Creates the initial files with virtual time and seeded randomness of their own. So a cached copy
    * can be used, and the database is the same with and without one.
    */
-  readonly runRepeatably: (initdb: () => Promise<Blob>) => Promise<Blob>
+  readonly runRepeatably: <T>(work: () => Promise<T>) => Promise<T>
   /** The extension libraries to load. If it is `undefined`, no extension is available. */
   readonly libraries?: readonly string[] | undefined
 }

@@ -21,7 +21,7 @@ function sweepQueue(queue: string, bug: string, wanted: RegExp) {
 const { queues, wanted } = byLevel({
   push: {
     queues: ['pg-boss', 'graphile-worker'],
-    wanted: /restarts|crashes after the call|gets a 503|work of .* starts/,
+    wanted: /restarts|(crashes after the call .*charges|gets a 503)$/,
   },
   // The job that is added before its order stays behind if the client gives up.
   full: {

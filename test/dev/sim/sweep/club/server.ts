@@ -45,6 +45,29 @@ app.post('/webhooks/tips', async (req, res) => {
   res.json({})
 })
 
+app.post('/cancellation', async (_req, res) => {
+  await fetch('https://bank.example/subscriptions/ch_1', { method: 'POST', body: 'ends=true' })
+  res.json({})
+})
+
+app.post('/checkouts', async (_req, res) => {
+  const { url } = Object(await (await fetch('https://bank.example/checkout')).json())
+  await pool.query(`insert into payments values ('checkout', 0) on conflict do nothing`)
+  await pool.query(`insert into lockers values (2, 'unpaid') on conflict do nothing`)
+  res.json({ url })
+})
+
+app.post('/webhooks/paid', async (_req, res) => {
+  const client = await pool.connect()
+  await client.query('begin')
+  const { rowCount } = await client.query(
+    `update lockers set status = 'paid' where status = 'unpaid'`,
+  )
+  if (rowCount === 1 || !has('stays-in-transaction')) await client.query('commit')
+  client.release()
+  res.json({})
+})
+
 app.put('/lockers/1', async (_req, res) => {
   await pool.query(`insert into lockers values (1, 'held', now() + '5 min') on conflict do nothing`)
   res.json({})
@@ -61,4 +84,4 @@ app.post('/lockers/1/rent', async (_req, res) => {
 const EXPIRE = `update lockers set status = 'expired' where status = 'held' and until < now()`
 setInterval(() => void pool.query(EXPIRE).catch(() => {}), 60_000)
 
-app.listen(3000)
+app.listen(3000, () => has('exits') && setTimeout(() => process.exit(7), 50))

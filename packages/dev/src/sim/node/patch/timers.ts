@@ -166,8 +166,7 @@ class SimulatedTimer {
     const actor = this.#actor
     const { programTimers, intervalTimers = programTimers, libraryTimers } = actor
     const rounds = countEarlierRounds(actor, this.#loop)
-    const recurs =
-      this.#isRepeated || isEndless(this.#loop, rounds)
+    const recurs = this.#isRepeated || isEndless(this.#loop, rounds)
     const timers = (this.#isPoll && libraryTimers) || (recurs ? intervalTimers : programTimers)
     const cancel = timers.after(this.#delayMs, () => {
       if (!this.#isRepeated) return runRound(actor, this.#loop, rounds, this.#run)

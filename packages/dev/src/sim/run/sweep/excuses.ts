@@ -54,7 +54,11 @@ function excuseRace(mismatch: Mismatch): string | undefined {
       .map(lastReply)
       .filter((each) => isSlow || each.kind === 'ok')
       .map(outcomeOf)
-  if (disturbance.kind === 'race' && actual.disturbed?.phase === 'request' && isNew(mismatch, listOutcomes))
+  if (
+    disturbance.kind === 'race' &&
+    actual.disturbed?.phase === 'request' &&
+    isNew(mismatch, listOutcomes)
+  )
     return 'the application noticed the race, and gave a response that no serial order has'
   return isNew(mismatch, listOperations) ? NOTICED : undefined
 }
@@ -72,7 +76,8 @@ function excuseFault(mismatch: Mismatch): string | undefined {
   if (kind === 'abandon' && isRecorded && wasCleanedUp(actual))
     return 'background work has closed what a failed request had begun, and has kept a record of it'
   const hasOnlyRecord = (reference: Played): boolean =>
-    fits(disturbance, actual, reference) && comparer.compare(actual, reference).every(recordsFailure)
+    fits(disturbance, actual, reference) &&
+    comparer.compare(actual, reference).every(recordsFailure)
   if (call !== undefined && references.some(hasOnlyRecord))
     return 'the application has kept a record of the call that failed'
   if (!isNew(mismatch, listOperations)) return undefined
@@ -81,7 +86,10 @@ function excuseFault(mismatch: Mismatch): string | undefined {
 }
 
 /** True if the list of the disturbed run has an item that no reference has. */
-function isNew({ actual, references }: Mismatch, list: (played: Played) => readonly string[]): boolean {
+function isNew(
+  { actual, references }: Mismatch,
+  list: (played: Played) => readonly string[],
+): boolean {
   return list(actual).some((each) => !references.flatMap(list).includes(each))
 }
 

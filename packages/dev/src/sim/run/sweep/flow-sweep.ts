@@ -19,11 +19,26 @@ import { hasPreviousRelease } from '../../cluster/rolling-deploy.ts'
 import { shortHash } from '../../kernel/faults/fault.ts'
 import { CALLED_FROM, withLongStacks } from '../../kernel/stack.ts'
 import { Comparer } from './differences.ts'
-import { type Disturbance, type DisturbanceKind, listCommands, listFaults, listRaces, nameRequest, replacing } from './disturbances.ts'
+import {
+  type Disturbance,
+  type DisturbanceKind,
+  listCommands,
+  listFaults,
+  listRaces,
+  nameRequest,
+  replacing,
+} from './disturbances.ts'
 import { findExcuse } from './excuses.ts'
 import { findLeftover, findLoneCommand, isAcceptedLeftover } from './leftovers.ts'
 import { type Plan, play, type Played, type Stage, StartFailure } from './play.ts'
-import { describeDifference, describeRepeat, formatSent, type Problem, RESPONSES, type Site } from './problem.ts'
+import {
+  describeDifference,
+  describeRepeat,
+  formatSent,
+  type Problem,
+  RESPONSES,
+  type Site,
+} from './problem.ts'
 import { describeReach, type Reach } from './reach.ts'
 import { lastReply, outcomeOf } from './reply.ts'
 import { fits, hasSameReplies } from './responses.ts'

@@ -49,4 +49,3 @@ export function hasSameReplies(
   const isComplete = subtract(reference.sent, actual.sent, keyOf).length === 0
   return isComplete && unmatched.every((each) => lastReply(each).kind !== 'ok')
 }
-
