@@ -19,6 +19,14 @@ test('a charge without its payment is found only if the client gives up, and can
   assert.deepEqual(allowed.findings, [])
 })
 
+test('a pending row and an unused session are no finding if the client gives up', async () => {
+  const scenario = createClub(FLOWS.draft)
+
+  const { findings, unjudged } = await sweepSome({ scenario }, /crashes .* gives up/)
+
+  assert.deepEqual([findings, unjudged], [[], { 'a failed request has left only a record of its attempt': 2 }])
+})
+
 test('a request that has checked a row before its timer fired must notice that', async () => {
   const wanted = /The timer .* fires while POST/
 

@@ -18,6 +18,7 @@ export const FLOWS = {
     await changePlan(app, 'pro', 1)
     await changePlan(app, 'free', 2)
   },
+  draft: (app) => app.fetch('/drafts', { method: 'POST' }),
   cancel: (app) => app.fetch('/cancellation', { method: 'POST' }),
   checkOut: async (app) => {
     await app.fetch('/checkouts', { method: 'POST' })

@@ -35,5 +35,5 @@ test('a charge without a key is repeated after a crash, and names the line that 
     .findings
   assert.match(finding?.detail ?? '', /the effects at api.stripe.com differ/)
   // The SDK sends from a callback, whose stack has none of the user's frames.
-  assert.match(finding?.line ?? '', /^billing\/worker.ts:10\b/)
+  assert.match(finding?.line ?? '', /^billing\/worker.ts:12\b/)
 })

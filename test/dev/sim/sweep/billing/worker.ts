@@ -7,10 +7,9 @@ const stripe = new Stripe('sk_test_1', { telemetry: false })
 const charge = job({
   name: 'charge',
   async run({ input, idempotencyKey }) {
-    await stripe.paymentIntents.create(
-      { amount: 500, currency: 'eur', description: String(input) },
-      process.env['HAS_BUG'] === 'true' ? undefined : { idempotencyKey },
-    )
+    const options = process.env['HAS_BUG'] === 'true' ? undefined : { idempotencyKey }
+    const intent = { amount: 500, currency: 'eur', description: String(input) }
+    await stripe.paymentIntents.create(intent, options)
   },
 })
 

@@ -45,6 +45,13 @@ app.post('/webhooks/tips', async (req, res) => {
   res.json({})
 })
 
+app.post('/drafts', async (_req, res) => {
+  await pool.query(`insert into lockers values (3, 'pending') on conflict do nothing`)
+  await fetch('https://bank.example/sessions', { method: 'POST' })
+  await pool.query(`update lockers set status = 'offered'`)
+  res.json({})
+})
+
 app.post('/cancellation', async (_req, res) => {
   await fetch('https://bank.example/subscriptions/ch_1', { method: 'POST', body: 'ends=true' })
   res.json({})

@@ -9,6 +9,7 @@ import { OUTAGE_US } from './observer.ts'
 import type { Place, PlaceFault } from './place.ts'
 import { isAcceptedWebhook, lastReply } from './reply.ts'
 import type { Action, Plan, Played, Sent } from './play.ts'
+import { listEffects } from './vendor-calls.ts'
 
 /** The kinds of disturbance, in the order in which they are tried. */
 export const DISTURBANCE_KINDS = [
@@ -42,6 +43,8 @@ export interface Disturbance {
   readonly call?: string | undefined
   /** True in the later rounds of a loop, which are not run. */
   readonly isRedundant?: boolean
+  /** True if two things overlap or change places, so that `allow.races` applies. */
+  readonly isRace?: boolean
 }
 
 /** What the list is derived from. */
@@ -60,9 +63,6 @@ const BURST_US = 4_000_000
 /** A request is sent this long before a timer, and is held until as long after it. That exceeds a worker's poll. */
 const TIMER_LEAD_MS = 1_500
 
-/** The most timers that each request is held for. */
-const TIMERS_MAX = 2
-
 /** A call that is this slow stays within the usual deadlines. */
 const SLOW_CALL_MS = 1_000
 
@@ -76,10 +76,9 @@ export function listCommands({ sent, commits, vendorCalls }: Played): readonly S
   return sent.filter(({ index, request }) => !request.isQuery || writers.includes(index))
 }
 
-/** Returns the plan that stops the flow before a request, and does something else until the flow would go on. */
+/** Returns the plan that stops the flow before a request, does something else, and then lets as much time pass as the whole flow. */
 export function replacing(baseline: Played, { index }: Sent, ...actions: readonly Action[]): Plan {
-  const next = listCommands(baseline).find((each) => each.index > index)
-  const pauses = baseline.sent.slice(index, next?.index).flatMap((each) => each.pausesUntilUs ?? [])
+  const pauses = baseline.sent.slice(index).flatMap((each) => each.pausesUntilUs ?? [])
   return {
     until: index,
     actions: [...actions, ...pauses.slice(-1).map((untilUs) => ({ untilUs }))],
@@ -120,7 +119,9 @@ export async function listFaults(source: Source): Promise<readonly Disturbance[]
         operations,
       })
     }
-    const retried = [once, ...(isIdempotent ? [] : [twice]), replacing(baseline, sent)]
+    // A webhook that is refused until its sender stops is lost.
+    const without = isAcceptedWebhook(sent) ? [] : [replacing(baseline, sent)]
+    const retried = [once, ...(isIdempotent ? [] : [twice]), ...without]
     for (const place of places.filter((each) => each.request === index)) {
       if (place.phase === 'timer' && !isNew(`${request.name} ${place.name} ${place.occurrence}`))
         continue
@@ -177,6 +178,7 @@ function listLateWebhooks(baseline: Played): readonly Disturbance[] {
       late,
       {
         ...late,
+        isRace: true,
         description: `${nameRequest(first)} is overtaken by ${nameRequest(second)}`,
         plan: replacing(baseline, first, second.index, 'settle', first.index),
         references: [replacing(baseline, first, first.index, 'settle', second.index)],
@@ -366,14 +368,14 @@ function listTimers(
   earliestUs: number,
 ): readonly Place[] {
   const isTimer = ({ phase, atUs }: Place): boolean => phase === 'timer' && atUs > earliestUs
-  const effects = [...commits.filter(({ changes }) => changes.length > 0), ...vendorCalls]
+  const effects = [...commits.filter(({ changes }) => changes.length > 0), ...listEffects(vendorCalls)]
     .map(({ place }) => place)
     .filter(isTimer)
     .toSorted((one, other) => one.atUs - other.atUs)
   const firsts = effects.filter(({ name, atUs }, index) =>
     effects.slice(0, index).every((each) => each.name !== name && each.atUs < atUs - BURST_US),
   )
-  return firsts.length > 0 ? firsts.slice(0, TIMERS_MAX) : places.filter(isTimer).slice(0, 1)
+  return firsts.length > 0 ? firsts : places.filter(isTimer).slice(0, 1)
 }
 
 function holdRequest(
@@ -384,6 +386,7 @@ function holdRequest(
 ): Omit<Disturbance, 'references'> {
   return {
     kind: 'timeout',
+    isRace: true,
     description: `${event} while ${nameRequest(sent)} is held before ${namePlace(place)}`,
     plan: { ...plan, at: { place: place.id, fault: 'hold', afterMs: 2 * TIMER_LEAD_MS } },
     operations: [sent.request.name],
@@ -415,6 +418,7 @@ function listHolds(race: Race, alone: Played, held: Sent, arriving: Sent): reado
     const at = { place: place.id, fault: 'hold', arrival: arriving.index } as const
     const hold: Disturbance = {
       kind: place.phase === 'timer' ? 'timeout' : 'race',
+      isRace: true,
       description: `${subject} arrives while ${owner}${nameRequest(held)} is held before ${namePlace(place)}`,
       plan: { ...alone.plan, at },
       references:

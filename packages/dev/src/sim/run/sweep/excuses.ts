@@ -1,9 +1,10 @@
 /**
  * The reasons why a difference says nothing about correctness. A run that has one is counted as not judged.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { Difference } from '../../checks/data/compare.ts'
 import { subtract } from '../../checks/data/snapshot.ts'
-import { type Comparer, isQuantityOff, VENDOR_SUFFIX } from './differences.ts'
+import { isQuantityOff, VENDOR_SUFFIX } from './differences.ts'
 import { type Disturbance, listNewStates, mustBeIdempotent } from './disturbances.ts'
 import { listEnds } from './leftovers.ts'
 import type { Played } from './play.ts'
@@ -17,7 +18,7 @@ export interface Mismatch {
   readonly actual: Played
   readonly references: readonly Played[]
   readonly baseline: Played
-  readonly comparer: Comparer
+  readonly listDifferences: (reference: Played) => readonly Difference[]
 }
 
 const NOTICED =
@@ -25,7 +26,7 @@ const NOTICED =
 
 /** Returns the reason why a run cannot be judged, if there is one. */
 export function findExcuse(mismatch: Mismatch): string | undefined {
-  const { disturbance, actual, references, baseline, comparer } = mismatch
+  const { disturbance, actual, references, baseline, listDifferences } = mismatch
   const { kind } = disturbance
   const last = actual.sent.at(-1)
   if (kind === 'deploy' || kind === 'webhook' || last === undefined) return undefined
@@ -38,7 +39,7 @@ export function findExcuse(mismatch: Mismatch): string | undefined {
   if (actual.plan.at?.fault === 'outage')
     return references.every(
       (each) =>
-        each.sent.length < actual.sent.length || comparer.compare(actual, each).some(isQuantityOff),
+        each.sent.length < actual.sent.length || listDifferences(each).some(isQuantityOff),
     )
       ? undefined
       : 'the result after an outage differs, but not in a quantity'
@@ -65,19 +66,19 @@ function excuseRace(mismatch: Mismatch): string | undefined {
 
 /** The application may undo a call whose outcome it does not know, or record an attempt that has failed. */
 function excuseFault(mismatch: Mismatch): string | undefined {
-  const { disturbance, actual, references, comparer } = mismatch
+  const { disturbance, actual, references, listDifferences } = mismatch
   const { kind, call } = disturbance
   const hasFailed = actual.sent.slice(-1).some((each) => lastReply(each).kind !== 'ok')
   const isRecorded = references.some(
     (each) =>
       (each.sent.length === actual.sent.length || hasFailed) &&
-      comparer.compare(actual, each).every(onlyAddsRows),
+      listDifferences(each).every(onlyAddsRows),
   )
-  if (kind === 'abandon' && isRecorded && wasCleanedUp(actual))
-    return 'background work has closed what a failed request had begun, and has kept a record of it'
+  if (kind === 'abandon' && isRecorded && (wasCleanedUp(actual) || leavesOnlyDrafts(mismatch)))
+    return 'a failed request has left only a record of its attempt'
   const hasOnlyRecord = (reference: Played): boolean =>
     fits(disturbance, actual, reference) &&
-    comparer.compare(actual, reference).every(recordsFailure)
+    listDifferences(reference).every(recordsFailure)
   if (call !== undefined && references.some(hasOnlyRecord))
     return 'the application has kept a record of the call that failed'
   if (!isNew(mismatch, listOperations)) return undefined
@@ -122,20 +123,33 @@ function recordsFailure(difference: Difference): boolean {
   return onlyAddsRows(difference) && texts.every((text) => /fail|error|\b503\b/i.test(text))
 }
 
-/** True if background work has changed a row after the request had failed. */
-function wasCleanedUp({ commits, disturbed }: Played): boolean {
-  return commits.some(
-    ({ place, atUs, changes }) =>
-      place.phase !== 'request' &&
-      atUs > (disturbed?.atUs ?? 0) &&
-      changes.some(({ before }) => before !== undefined),
-  )
+/** True if background work has changed a row that the failed request has added. */
+function wasCleanedUp({ commits, plan }: Played): boolean {
+  const added = commits
+    .filter(({ place }) => place.request === plan.until && place.phase === 'request')
+    .flatMap(({ changes }) => changes.filter(({ before }) => before === undefined))
+  return commits
+    .filter(({ place }) => place.request === plan.until && place.phase !== 'request')
+    .flatMap(({ changes }) => changes)
+    .some(({ table, before }) => added.some((each) => each.table === table && isDeepStrictEqual(each.after, before)))
+}
+
+/** True if the request has only added rows that it would have completed later, such as a pending order. */
+function leavesOnlyDrafts({ actual, references, listDifferences }: Mismatch): boolean {
+  const [whole, without] = references
+  if (whole === undefined || without === undefined) return false
+  const completed = whole.commits
+    .filter(({ place }) => place.request === actual.plan.until && place.phase === 'request')
+    .flatMap(({ changes }) => changes)
+    .filter(({ before }) => before !== undefined)
+    .map(({ table }) => table)
+  return listDifferences(without).every((each) => onlyAddsRows(each) && completed.includes(each.table))
 }
 
 /** True if the rows say that the request has succeeded, although its calls were undone and not made again. */
-function undoesCommittedWork({ actual, references: [whole], comparer }: Mismatch): boolean {
+function undoesCommittedWork({ actual, references: [whole], listDifferences }: Mismatch): boolean {
   if (!whole?.commits.some(({ place }) => place.request === actual.plan.until)) return false
-  const hasSameRows = comparer.compare(actual, whole).every(({ table }) => !actual.rows.has(table))
+  const hasSameRows = listDifferences(whole).every(({ table }) => !actual.rows.has(table))
   return hasSameRows && countNetEffects(actual) < countNetEffects(whole)
 }
 

@@ -14,7 +14,7 @@
  *   repeated-effects-have-no-excuse: A second effect at a vendor is a finding before any of this is tried.
  */
 import { type Difference, formatValue } from '../../checks/data/compare.ts'
-import { isCallAllowed, nameDifference, withRace } from '../../checks/verdict/allow.ts'
+import { type Allow, isCallAllowed, nameDifference, withRace } from '../../checks/verdict/allow.ts'
 import { hasPreviousRelease } from '../../cluster/rolling-deploy.ts'
 import { shortHash } from '../../kernel/faults/fault.ts'
 import { CALLED_FROM, withLongStacks } from '../../kernel/stack.ts'
@@ -42,7 +42,7 @@ import {
 import { describeReach, type Reach } from './reach.ts'
 import { lastReply, outcomeOf } from './reply.ts'
 import { fits, hasSameReplies } from './responses.ts'
-import { findRepeatedCall, findSharedKey, isMessage, toRow } from './vendor-calls.ts'
+import { findSharedKey, isMessage, listRepeatedCalls, toRow, type VendorCall } from './vendor-calls.ts'
 
 /** The races of a flow can run on another engine than its other disturbances. */
 export type Group = 'faults' | 'races'
@@ -159,7 +159,8 @@ export class FlowSweep {
       }
     if (judgment.status !== 'failed') return judgment
     const disturbed = actual.disturbed && { played: actual, place: actual.disturbed }
-    return this.#locate(findUnreliable(actual) ?? judgment, disturbed)
+    const { detail, symptoms = [nameDifference(disturbance.operations, detail)] } = judgment
+    return this.#locate(findUnreliable(actual) ?? { ...judgment, symptoms }, disturbed)
   }
 
   async #check(disturbance: Disturbance, actual: Played): Promise<Judgment> {
@@ -188,32 +189,37 @@ export class FlowSweep {
 
   /** See `repeated-effects-have-no-excuse`. */
   async #findRepeat(disturbance: Disturbance, actual: Played): Promise<Judgment | undefined> {
-    const { kind, plan, description, references } = disturbance
-    if (!['repeat', 'webhook', 'fault'].includes(kind) || references[0] === undefined)
-      return undefined
-    const { allow } = this.#stage.options
-    const reference = await this.#play(references[0])
-    // A run that a violation has ended has no effects to compare with.
-    if (reference.result.violations.length > 0) return undefined
+    const { kind, plan, description } = disturbance
+    const allow = this.#allowFor(disturbance)
     const wasResent =
       kind === 'repeat' ||
       (kind === 'fault' && actual.sent.slice(plan.until).some(({ replies }) => replies.length > 1))
     const calls = actual.vendorCalls.filter(({ name }) => !isCallAllowed(allow, name))
-    const call = findRepeatedCall(calls, reference.vendorCalls, { wasResent })
-    if (call === undefined) return undefined
-    // A call that a timer makes again and again is more frequent in the run that has lasted longer.
-    if (call.place.phase === 'timer' && actual.endedAtUs > reference.endedAtUs) {
-      const longer = await this.#play({
-        ...references[0],
-        actions: [...(references[0].actions ?? []), { untilUs: actual.endedAtUs }],
-      })
-      if (findRepeatedCall(calls, longer.vendorCalls, { wasResent }) === undefined) return undefined
+    const listRepeats = (runs: readonly Played[]): readonly VendorCall[] =>
+      listRepeatedCalls(calls, runs.map(({ vendorCalls }) => vendorCalls), { wasResent })
+    // The other references of a fault are the request sent twice, and no request.
+    const plans = disturbance.references.slice(0, kind === 'fault' ? 1 : undefined)
+    const references: Played[] = []
+    for (const each of plans) {
+      if (listRepeats(references).length === 0) return undefined
+      let reference = await this.#play(each)
+      // A timer that calls again and again does so more often in the run that has lasted longer.
+      const isTimed = listRepeats([...references, reference]).some(({ place }) => place.phase === 'timer')
+      if (isTimed && actual.endedAtUs > reference.endedAtUs)
+        reference = await this.#play({ ...each, actions: [...(each.actions ?? []), { untilUs: actual.endedAtUs }] })
+      // A run that a violation has ended has no effects to compare with.
+      if (reference.result.violations.length > 0) return undefined
+      references.push(reference)
     }
+    const [[reference], repeated] = [references, listRepeats(references)]
+    if (reference === undefined || repeated.length === 0) return undefined
     const differences = new Comparer(allow).compare(actual, reference)
-    return failed(
-      description,
-      describeRepeat(disturbance, { actual, reference, differences }, call.name),
-    )
+    return failed(description, describeRepeat(disturbance, { actual, reference, differences }, repeated))
+  }
+
+  #allowFor({ isRace, operations }: Disturbance): Allow | undefined {
+    const { allow } = this.#stage.options
+    return isRace === true ? withRace(allow, operations) : allow
   }
 
   /** Puts the user's frames for the disturbed place and for each site before the evidence. */
@@ -321,9 +327,7 @@ export class FlowSweep {
         ? unjudged(`${left.detail}. It has no cleanup, so an operator has to finish it`)
         : { status: 'passed' }
     }
-    const { allow } = this.#stage.options
-    const isRace = disturbance.plan.at?.fault === 'hold'
-    const comparer = new Comparer(isRace ? withRace(allow, disturbance.operations) : allow)
+    const comparer = new Comparer(this.#allowFor(disturbance))
     const first = await this.#compare(disturbance, actual, comparer)
     if (first.status !== 'failed') return first
     for (const variation of VARIATIONS) {
@@ -366,12 +370,13 @@ export class FlowSweep {
       (actual.plan.at?.fault === 'hold' &&
         reference.sent.length === actual.sent.length &&
         allow?.races?.includes(nameDifference(disturbance.operations, RESPONSES)) === true)
+    const hasFailed =
+      ['fault', 'abandon'].includes(disturbance.kind) &&
+      actual.sent.slice(actual.plan.until).some((each) => lastReply(each).kind !== 'ok')
     const listDifferences = (reference: Played): readonly Difference[] =>
       comparer.compare(actual, reference).filter((each) => {
-        if (disturbance.kind === 'webhook') return !onlyLacksMessages(each, reference)
-        const isWithout =
-          disturbance.kind === 'abandon' && reference.sent.length < actual.sent.length
-        return !(isWithout && isAcceptedLeftover(each, actual, allow))
+        if (disturbance.kind === 'webhook') return !onlyLacksMessages(each, reference) && !isRunningTotal(each, actual)
+        return !(hasFailed && isAcceptedLeftover(each, { actual, reference }, allow))
       })
     const references: Played[] = []
     for (const plan of disturbance.references) {
@@ -386,7 +391,7 @@ export class FlowSweep {
       if (fitsResponses(reference) && listDifferences(reference).length === 0) return passed
     }
     const baseline = await this.#play({})
-    const excuse = findExcuse({ disturbance, actual, references, baseline, comparer })
+    const excuse = findExcuse({ disturbance, actual, references, baseline, listDifferences })
     if (excuse !== undefined) return unjudged(excuse)
     let fitting = references.filter(fitsResponses)
     const { at, ...undisturbed } = actual.plan
@@ -416,6 +421,14 @@ export class FlowSweep {
 function onlyLacksMessages({ actual, expected }: Difference, { vendorCalls }: Played): boolean {
   const messages = vendorCalls.filter(isMessage).map(({ name }) => name)
   return actual.length === 0 && expected.every((row) => messages.includes(String(row['call'])))
+}
+
+/** The totals in a ledger, whose rows are never updated, rightly depend on the order of its entries. */
+function isRunningTotal({ table, columns = [], actual: [row] }: Difference, { commits }: Played): boolean {
+  const isUpdated = commits.some(({ changes }) =>
+    changes.some((each) => each.table === table && each.before !== undefined),
+  )
+  return !isUpdated && columns.length > 0 && columns.every((each) => typeof row?.[each] === 'number')
 }
 
 /** True if the last copy of a webhook was refused with a status that a signature check would give. */

@@ -1,8 +1,10 @@
 /**
  * Reads the jobs of pg-boss and Graphile Worker, so that a run waits for them as it does for Holdfast's own.
  */
+import { CronSlots } from 'holdfast/internal'
 import { JOB_QUEUES_SQL } from '../../checks/data/snapshot.ts'
 import type { DatabaseServer } from '../../database/server.ts'
+import { EPOCH_MS } from '../../kernel/process.ts'
 
 /** For each library, the unfinished jobs. A job that a worker has claimed is due when that claim expires. */
 const UNFINISHED_SQL = {
@@ -14,8 +16,7 @@ const UNFINISHED_SQL = {
         else start_after
       end as due_at
     from ${schema}.job
-    where state in ('created', 'retry', 'active')
-      and not starts_with(name, '__pgboss__')`,
+    where state in ('created', 'retry', 'active')`,
   'graphile-worker': (schema: string) => `
     select locked_at as claimed_at, coalesce(locked_at + interval '4 hours', run_at) as due_at
     from ${schema}._private_jobs
@@ -34,6 +35,12 @@ const RUNNING_US_MAX = 5 * SECOND_US
 
 /** The libraries look for expired claims at intervals of between one and ten minutes. */
 const EXPIRY_US = { retry: 130 * SECOND_US, max: 900 * SECOND_US }
+
+/** pg-boss checks its schedules every 30 seconds, and drops a slot that is more than a minute old. */
+const SLOT_CHECKED_US = 35 * SECOND_US
+
+/** The slots of each schedule that one wait stops for. It misses the others, as in an outage. */
+const SLOTS_MAX = 3
 
 interface Queue {
   readonly server: DatabaseServer
@@ -82,6 +89,27 @@ export class JobQueues {
       return isExpiring ? nowUs + EXPIRY_US.retry : Infinity
     })
     return Math.min(...times)
+  }
+
+  /** Returns the times by which pg-boss has seen the next slots of its schedules. Graphile Worker catches up by itself. */
+  listSlotsUs(nowUs: number): readonly number[] {
+    const schedules = this.#queues
+      .filter(({ server, library }) => library === 'pg-boss' && server.tryMakeIdle())
+      .flatMap(({ server, schema }) =>
+        server.peekCommitted(`
+          select distinct cron, coalesce(timezone, 'UTC') as zone
+          from ${schema}.schedule
+          -- This leaves out recurrence rules.
+          where cron !~ '='`),
+      )
+    return schedules.flatMap(({ cron, zone }) => {
+      const slots = new CronSlots('a schedule of pg-boss', String(cron), String(zone))
+      let slotMs = EPOCH_MS + nowUs / 1_000
+      return Array.from({ length: SLOTS_MAX }, () => {
+        slotMs = slots.nextAfter(slotMs)
+        return (slotMs - EPOCH_MS) * 1_000 + SLOT_CHECKED_US
+      })
+    })
   }
 
   #listJobs(): readonly { readonly claimedAtUs: number | undefined; readonly dueAtUs: number }[] {

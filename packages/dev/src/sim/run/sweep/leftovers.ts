@@ -28,7 +28,7 @@ import {
 import type { Place } from './place.ts'
 import type { Played } from './play.ts'
 import type { Problem } from './problem.ts'
-import { isMessage, isReversal, listEffects, toRow, type VendorCall } from './vendor-calls.ts'
+import { isMessage, isPreparation, isReversal, isUpload, listEffects, toRow, type VendorCall } from './vendor-calls.ts'
 
 type Event = Played['workflowEvents'][number]
 
@@ -37,9 +37,6 @@ interface Write extends RowChange {
   /** The table and the primary key. */
   readonly row: string
 }
-
-/** A call that only creates one of these commits the customer to nothing. */
-const PREPARATION = /[/.](?:session|quote|customer|token)s?(?:\.create)?$/
 
 /** Returns the first thing that a failed run of a workflow has not undone. */
 export function findLeftover(played: Played, allow: Allow = {}): Problem | undefined {
@@ -86,21 +83,21 @@ export function findLoneCommand(played: Played, allow: Allow = {}): Problem | un
   return undefined
 }
 
-/** True if a request that has failed may leave this difference to a run without it. */
+/** True if a request that has failed may end with this difference to the whole request, or to none of it. */
 export function isAcceptedLeftover(
   { table, columns = [], actual, expected }: Difference,
-  { vendorCalls }: Played,
+  runs: { readonly actual: Played; readonly reference: Played },
   { leftovers = [] }: Allow = {},
 ): boolean {
-  const isListed = (column: string): boolean => leftovers.includes(`${table}.${column}`)
-  if (leftovers.includes(table) || (columns.length > 0 && columns.every(isListed))) return true
-  const unused = vendorCalls
-    .filter(
-      ({ name, kind }) =>
-        kind === 'put' || PREPARATION.test(name) || isCallAllowed({ calls: leftovers }, name),
-    )
+  const isWithout = runs.reference.sent.length < runs.actual.sent.length
+  const allowed = isWithout ? leftovers : []
+  const isListed = (column: string): boolean => allowed.includes(`${table}.${column}`)
+  if (allowed.includes(table) || (columns.length > 0 && columns.every(isListed))) return true
+  // A row must not refer to a file that was never stored.
+  const unused = [...runs.actual.vendorCalls, ...runs.reference.vendorCalls]
+    .filter((call) => (isPreparation(call) && (isWithout || !isUpload(call))) || isCallAllowed({ calls: allowed }, call.name))
     .map(({ name }) => name)
-  return expected.length === 0 && actual.every((row) => unused.includes(String(row['call'])))
+  return [...actual, ...expected].every((row) => unused.includes(String(row['call'])))
 }
 
 /** Says where each failed run has ended, in words that are the same in every run that takes this path. */
@@ -245,7 +242,7 @@ class FailedRun {
       const { place, vendor, name } = call
       if (!this.#owns(place) || !this.#isForward(place) || isCallAllowed(this.#allow, name))
         return false
-      if (call.kind !== 'command' || PREPARATION.test(name) || isMessage(call) || isReversal(call))
+      if (call.kind !== 'command' || isPreparation(call) || isMessage(call) || isReversal(call))
         return false
       // A vendor can decline with a successful status, so the last step counts only if the sweep has ended the run.
       const isLast = !this.#events.some(

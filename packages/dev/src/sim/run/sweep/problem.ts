@@ -8,6 +8,7 @@ import type { Disturbance } from './disturbances.ts'
 import type { Place } from './place.ts'
 import type { Played, Sent } from './play.ts'
 import { formatStatus, lastReply } from './reply.ts'
+import type { VendorCall } from './vendor-calls.ts'
 
 /** What is wrong with a run. */
 export interface Problem {
@@ -67,44 +68,51 @@ export function describeDifference(disturbance: Disturbance, comparison: Compari
     evidence: [
       ...formatRequests(disturbance, comparison),
       ...formatDifferences(differences),
-      formatAllowLine(
-        isRace ? { races: raced.map((each) => nameDifference(operations, each)) } : names,
+      formatAllowLine(disturbance.isRace === true ? { races: raced.map((each) => nameDifference(operations, each)) } : names,
       ),
     ],
     sites: listSites(disturbance, comparison),
   }
 }
 
-/** Describes a call that has taken effect more often than in the undisturbed run. */
+/** Describes calls that have taken effect more often than in any right result. */
 export function describeRepeat(
   disturbance: Disturbance,
   comparison: Comparison,
-  call: string,
+  repeated: readonly VendorCall[],
 ): Problem {
+  const { kind, plan, operations } = disturbance
   const { actual } = comparison
-  const differences = comparison.differences.filter((each) => listCalls(each).includes(call))
-  const own = actual.vendorCalls.filter(({ name }) => name === call)
-  const isKeyless = actual.sent
-    .slice(disturbance.plan.until)
-    .some((each) => !each.request.isIdempotent)
-  const advice = own.some(({ key }) => key !== undefined)
-    ? 'The calls have different idempotency keys. Derive the key from something that a retry does not change.'
-    : 'The call has no idempotency key. Send one that a retry does not change.'
-  const wasResent =
-    disturbance.kind === 'repeat' || actual.sent.some(({ replies }) => replies.length > 1)
+  const calls = [...new Set(repeated.map(({ name }) => name))]
+  const vendors = new Set(repeated.map(({ vendor }) => vendor))
+  const differences = comparison.differences.filter((each) =>
+    listCalls(each).some((call) => calls.includes(call)),
+  )
+  const needsKey = actual.sent
+    .slice(plan.until)
+    .some(({ request, replies }) => !request.isIdempotent && (kind === 'repeat' || replies.length > 1))
+  const advice = repeated.map(({ key }) =>
+    key === undefined
+      ? 'The call has no idempotency key. Send one that a retry does not change.'
+      : 'The calls have different idempotency keys. Derive the key from something that a retry does not change.',
+  )
   return {
-    detail: `the effects at ${own[0]?.vendor} differ, because ${call} is repeated`,
-    symptoms: [nameDifference(disturbance.operations, `repeats ${call}`)],
+    detail: `the effects at ${LIST.format(vendors)} differ, because ${LIST.format(calls)} ${calls.length === 1 ? 'is' : 'are'} repeated`,
+    symptoms: repeated.map(({ name, place }) =>
+      nameDifference(operations, `repeats ${name} at ${place.findLine()}`),
+    ),
     evidence: [
       ...formatRequests(disturbance, comparison),
       ...formatDifferences(differences),
-      advice,
-      ...(wasResent && isKeyless
-        ? ['The request has no key either, so the client has to send one.']
-        : []),
-      formatAllowLine({ calls: [call] }),
+      ...new Set(advice),
+      ...(needsKey ? ['The request has no key either, so the client has to send one.'] : []),
+      formatAllowLine(
+        disturbance.isRace === true
+          ? { races: calls.map((each) => nameDifference(operations, each)) }
+          : { calls },
+      ),
     ],
-    sites: listSites(disturbance, { ...comparison, differences }),
+    sites: repeated.slice(0, SITES_MAX).map(({ place }) => ({ played: actual, place })),
   }
 }
 
@@ -121,10 +129,7 @@ function listSymptoms(
   const symptoms = differences.flatMap((difference) => {
     const { table, columns } = difference
     const isExtra = difference.actual.length > difference.expected.length
-    if (isVendor(actual, table))
-      return listCalls(difference).map((call) =>
-        isExtra && kind !== 'abandon' ? `repeats ${call}` : `${race || kind} ${call}`,
-      )
+    if (isVendor(actual, table)) return listCalls(difference).map((call) => `${race || kind} ${call}`)
     if (columns === undefined) return `${race}${isExtra ? 'adds to' : 'lacks'} ${table}`
     return columns.map(
       (column) => `${race || (kind === 'abandon' ? 'fault' : kind)} ${table}.${column}`,

@@ -6,7 +6,6 @@ import { replace, type Replacement } from 'holdfast'
 import type { OutgoingRequest } from 'holdfast/internal'
 import { isObject } from '../../../map/index.ts'
 import { formatNormalized, normalize } from '../../checks/data/compare.ts'
-import { subtract } from '../../checks/data/snapshot.ts'
 import { toWords } from '../../checks/data/names.ts'
 import { fieldOf, listLeaves, mapLeaves } from './json-leaves.ts'
 import { parseBody } from './reply.ts'
@@ -190,31 +189,41 @@ export function listEffects(calls: readonly VendorCall[]): readonly VendorCall[]
   }
   // A repeated upload under a new random name leaves only a file to which nothing refers.
   const alike = Map.groupBy(effects.values(), (each) =>
-    each.kind === 'command' ? each : `${each.name} ${formatNormalized(toRow(each))}`,
+    isUpload(each) || each.kind === 'delete' ? `${each.name} ${formatNormalized(toRow(each))}` : each,
   )
   return [...alike.values()].flatMap((each) => each.slice(0, 1))
 }
 
+/** True for a PUT whose body is a file. One with JSON or a form can move money, like any other call. */
+export function isUpload({ kind, input }: VendorRequest): boolean {
+  return kind === 'put' && !isObject(input)
+}
+
 /**
- * Finds a call that has taken effect more often than in the undisturbed run, and that nothing has undone.
+ * Lists the calls that have taken effect again, more often than in any of the right results, and that nothing has undone.
  *
  * A request that was sent again can put a new ID into its call, so the calls then count by their names. Otherwise they
  * must be equal, because a failure may rightly add another one, such as a mail about it.
  */
-export function findRepeatedCall(
+export function listRepeatedCalls(
   actual: readonly VendorCall[],
-  undisturbed: readonly VendorCall[],
+  references: readonly (readonly VendorCall[])[],
   { wasResent }: { readonly wasResent: boolean },
-): VendorCall | undefined {
+): readonly VendorCall[] {
   const identify = (call: VendorCall): string =>
     wasResent ? call.name : formatNormalized(toRow(call))
-  const usual = listEffects(undisturbed)
-  const extra = subtract(listEffects(actual), usual, identify)
-  const repeated = extra.filter(
-    (call) => call.kind === 'command' && usual.some((each) => identify(each) === identify(call)),
+  const effects = listEffects(actual)
+  const usual = references.map((calls) => Map.groupBy(listEffects(calls), identify))
+  const repeated = [...Map.groupBy(effects, identify)]
+    .flatMap(([identity, calls]) =>
+      calls.slice(Math.max(1, ...usual.map((each) => each.get(identity)?.length ?? 0))),
+    )
+    .filter((call) => !isUpload(call) && call.kind !== 'delete')
+  const usualNames = new Set(references.flat().map(({ name }) => name))
+  const reversals = effects.filter((call) => isReversal(call) && !usualNames.has(call.name))
+  return [...Map.groupBy(repeated, ({ vendor }) => vendor)].flatMap(([vendor, calls]) =>
+    calls.slice(reversals.filter((each) => each.vendor === vendor).length),
   )
-  const reversals = extra.filter((call) => isReversal(call) && !repeated.includes(call))
-  return repeated.length > reversals.length ? repeated.at(-1) : undefined
 }
 
 /** True for a mail, a notification or a line in a log, which cannot be taken back. */
@@ -224,6 +233,15 @@ export function isMessage({ name, input }: VendorRequest): boolean {
     fields.some((field) => each.test(field)),
   )
   return hasText || /mail|sms|message|notif|slack|push|hook|analytic|metric|\blog/i.test(name)
+}
+
+/** True for a call that commits the customer to nothing, because it only prepares a payment or stores a file. */
+export function isPreparation(call: VendorCall): boolean {
+  return (
+    isUpload(call) ||
+    /[/.](?:session|quote|customer|token)s?(?:\.create)?$/.test(call.name) ||
+    listLeaves(call.output).some(([path]) => /^(?:checkout|authorization)_?url$/i.test(fieldOf(path)))
+  )
 }
 
 /** True for a call that undoes an earlier one. */

@@ -98,13 +98,13 @@ export class Waiter {
 
   /** Lets time pass, and returns on time. */
   async skipTo(untilUs: number): Promise<void> {
-    await this.#awaitQueuedJobs(untilUs - HORIZON_US)
+    await this.#awaitQueuedJobs(untilUs - HORIZON_US, this.#listSlotsUs())
     this.#hasGivenUp ||= !(await this.#sleepUntil(untilUs, POLLS_MAX))
   }
 
   /** Like `advance`, but lets less time pass if idle time cannot be skipped. */
   async tryToAdvance(untilUs: number): Promise<void> {
-    await this.#awaitQueuedJobs(untilUs)
+    await this.#awaitQueuedJobs(untilUs, this.#listSlotsUs())
     await this.#sleepUntil(untilUs, POLLS_PER_DAY_MAX)
     await this.settle()
   }
@@ -146,14 +146,20 @@ export class Waiter {
   }
 
   /** The simulator does not know the timers of another queue, so a skip would pass them. */
-  async #awaitQueuedJobs(untilUs: number): Promise<void> {
+  async #awaitQueuedJobs(untilUs: number, slotsUs: readonly number[] = []): Promise<void> {
     const { run, observer } = this.#parts
-    for (let stops = 0; stops < STOPS_MAX; stops += 1) {
-      const nextUs = observer.queues.findNextUs(run.scheduler.nowUs)
+    for (let stops = 0; stops < STOPS_MAX + slotsUs.length; stops += 1) {
+      const { nowUs } = run.scheduler
+      const nextUs = Math.min(observer.queues.findNextUs(nowUs), ...slotsUs.filter((atUs) => atUs > nowUs))
       if (nextUs > untilUs || this.hasLeftJob) return
       this.hasLeftJob = !(await this.#sleepUntil(nextUs, POLLS_MAX))
       await this.settle()
     }
+  }
+
+  #listSlotsUs(): readonly number[] {
+    const { run, observer } = this.#parts
+    return observer.queues.listSlotsUs(run.scheduler.nowUs)
   }
 
   async #sleepUntil(untilUs: number, pollsMax: number): Promise<boolean> {
