@@ -27,6 +27,19 @@ test('a pending row and an unused session are no finding if the client gives up'
   assert.deepEqual([findings, unjudged], [[], { 'a failed request has left only a record of its attempt': 2 }])
 })
 
+test('a timer is disturbed after a request even if the flow waits for it only later', async () => {
+  const wanted = /After PUT .* crashes after the commit of `update lockers set status/
+  const flow: Flow = async (app) => {
+    await app.fetch('/lockers/1', { method: 'PUT' })
+    await FLOWS.cancel(app)
+    await app.advance('8m')
+  }
+
+  const { disturbances } = await sweepSome({ scenario: createClub(flow) }, wanted)
+
+  assert.ok(disturbances.fault.run > 0)
+})
+
 test('a request that has checked a row before its timer fired must notice that', async () => {
   const wanted = /The timer .* fires while POST/
 

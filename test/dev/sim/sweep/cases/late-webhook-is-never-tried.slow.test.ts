@@ -36,6 +36,20 @@ test('a handler that remembers an event for only an hour repeats it the next day
   assert.match(findings[0]?.detail ?? '', /POST \/charges is repeated/)
 })
 
+const creditTwice: Flow = async (app) => {
+  for (const cents of [1, 2])
+    await app.fetch('/webhooks/credits', { method: 'POST', json: { id: `evt_${cents}`, cents } })
+}
+
+test('a webhook that is refused forever is lost, but the totals of a ledger may depend on the order', async () => {
+  const wanted = /1\), the database disconnects|is overtaken/
+
+  const { findings } = await sweepSome({ scenario: createClub(creditTwice) }, wanted)
+
+  assert.equal(findings.length, 1)
+  assert.match(findings[0]?.disturbance ?? '', /the database disconnects/)
+})
+
 const signOnce: Flow = (app) =>
   app.fetch('/webhooks/plans', {
     method: 'POST',

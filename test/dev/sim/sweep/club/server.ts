@@ -45,6 +45,15 @@ app.post('/webhooks/tips', async (req, res) => {
   res.json({})
 })
 
+const begunEvents = new Set<string>()
+
+app.post('/webhooks/credits', async ({ body: { id, cents } }, res) => {
+  if (begunEvents.has(id)) return res.sendStatus(409)
+  begunEvents.add(id)
+  await pool.query('insert into entries select $1, $1 + coalesce(sum(cents), 0)::int from entries', [cents])
+  return res.json({})
+})
+
 app.post('/drafts', async (_req, res) => {
   await pool.query(`insert into lockers values (3, 'pending') on conflict do nothing`)
   await fetch('https://bank.example/sessions', { method: 'POST' })

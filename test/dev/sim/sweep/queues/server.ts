@@ -22,6 +22,9 @@ async function startPgBoss(): Promise<Send> {
   await boss.on('error', () => {}).start()
   await boss.createQueue('charge', { retryLimit: 10, retryDelay: 5 })
   await boss.work('charge', async ([job]: { id: string }[]) => charge(job?.id ?? ''))
+  await boss.createQueue('report')
+  await boss.work('report', async () => fetch('https://bank.example/reports'))
+  if (process.env['CRON'] !== undefined) await boss.schedule('report', process.env['CRON'])
   return async (id) => boss.send('charge', {}, { id })
 }
 
