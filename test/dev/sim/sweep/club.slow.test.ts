@@ -24,18 +24,22 @@ test('a pending row and an unused session are no finding if the client gives up'
 
   const { findings, unjudged } = await sweepSome({ scenario }, /crashes .* gives up/)
 
-  assert.deepEqual([findings, unjudged], [[], { 'a failed request has left only a record of its attempt': 2 }])
+  assert.deepEqual(
+    [findings, unjudged],
+    [[], { 'a failed request has left only a record of its attempt': 2 }],
+  )
 })
 
-test('a timer is disturbed after a request even if the flow waits for it only later', async () => {
-  const wanted = /After PUT .* crashes after the commit of `update lockers set status/
-  const flow: Flow = async (app) => {
+  const waitAtTheEnd: Flow = async (app) => {
     await app.fetch('/lockers/1', { method: 'PUT' })
     await FLOWS.cancel(app)
     await app.advance('8m')
   }
 
-  const { disturbances } = await sweepSome({ scenario: createClub(flow) }, wanted)
+test('a timer is disturbed after a request even if the flow waits for it only later', async () => {
+  const wanted = /After PUT .* crashes after the commit of `update lockers set status/
+
+  const { disturbances } = await sweepSome({ scenario: createClub(waitAtTheEnd) }, wanted)
 
   assert.ok(disturbances.fault.run > 0)
 })

@@ -31,11 +31,20 @@ export function findOwnLine(errors: readonly Error[]): string | undefined {
 
 /** Returns all frames of the user's code, innermost first, as in `src/bank.ts:3 in post, called from src/pay.ts:9`. */
 export function findOwnLines(errors: readonly Error[]): string | undefined {
+  let frames: readonly string[] = []
   for (let stacks = errors; stacks.length > 0; stacks = stacks.flatMap(listCauses)) {
-    const frames = stacks.flatMap(({ stack = '' }) => stack.split('\n')).flatMap(formatOwnFrame)
-    if (frames.length > 0) return [...new Set(frames)].join(CALLED_FROM)
+    const own = stacks.flatMap(({ stack = '' }) => stack.split('\n')).flatMap(formatOwnFrame)
+    if (own.length === 0) continue
+    // V8 omits a caller that has returned the promise of a function without awaiting it. A cause still has that caller.
+    const resumed = frames.findIndex((frame) => isSameFunction(frame, own[0] ?? ''))
+    if (frames.length > 0 && resumed < 0) break
+    frames = frames.length === 0 ? own : frames.toSpliced(resumed + 1, 0, ...own.slice(1))
   }
-  return undefined
+  return [...new Set(frames)].join(CALLED_FROM) || undefined
+}
+
+function isSameFunction(frame: string, other: string): boolean {
+  return frame.includes(' in ') && frame.replace(/:\d+/, '') === other.replace(/:\d+/, '')
 }
 
 function listCauses({ cause }: Error): readonly Error[] {

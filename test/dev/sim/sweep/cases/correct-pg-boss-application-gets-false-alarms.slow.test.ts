@@ -26,7 +26,10 @@ for (const queue of queues) {
   })
 
   test(`${queue} repeats a job once the claim of a crashed worker has expired`, async () => {
-    const { findings } = await sweepQueue({ QUEUE: queue, BUG: 'no-key' }, /crashes after the call .*charges$/)
+    const { findings } = await sweepQueue(
+      { QUEUE: queue, BUG: 'no-key' },
+      /crashes after the call .*charges$/,
+    )
 
     assert.match(findings[0]?.detail ?? 'no finding', /POST \/charges is repeated/)
   })

@@ -10,8 +10,8 @@ test("a finding has all of the user's frames, and none of a call that was sent w
 
   assert.deepEqual(finding?.evidence.slice(0, 4), [
     'The call bank.example POST /charges:',
-    '  at club/bank.ts:4 in send',
-    '  at club/bank.ts:9 in charge',
+    '  at club/bank.ts:5 in send',
+    '  at club/bank.ts:10 in charge',
     '  at club/server.ts:14 in donate',
   ])
   assert.match(finding.line ?? '', /called from club\/server\.ts:14/)

@@ -50,7 +50,10 @@ const begunEvents = new Set<string>()
 app.post('/webhooks/credits', async ({ body: { id, cents } }, res) => {
   if (begunEvents.has(id)) return res.sendStatus(409)
   begunEvents.add(id)
-  await pool.query('insert into entries select $1, $1 + coalesce(sum(cents), 0)::int from entries', [cents])
+  await pool.query(
+    'insert into entries select $1, $1 + coalesce(sum(cents), 0)::int from entries',
+    [cents],
+  )
   return res.json({})
 })
 

@@ -12,6 +12,7 @@ async function charge(id: string): Promise<void> {
   const { rowCount } = await pool.query('select from orders where id = $1', [id])
   if (rowCount === 0 && bug === 'skips-missing-order') return
   if (rowCount === 0) throw new Error('The order does not exist yet.')
+  if (bug === 'always-throws') throw new Error('The card is missing.')
   const headers = bug === 'no-key' ? {} : { 'idempotency-key': id }
   const { ok } = await fetch('https://bank.example/charges', { method: 'POST', headers })
   if (!ok) throw new Error('The bank has failed.')
@@ -20,7 +21,7 @@ async function charge(id: string): Promise<void> {
 async function startPgBoss(): Promise<Send> {
   const boss = new (library.PgBoss ?? library.default)({ connectionString, schema: 'background' })
   await boss.on('error', () => {}).start()
-  await boss.createQueue('charge', { retryLimit: 10, retryDelay: 5 })
+  await boss.createQueue('charge', { retryLimit: 1_000, retryDelay: 2 })
   await boss.work('charge', async ([job]: { id: string }[]) => charge(job?.id ?? ''))
   await boss.createQueue('report')
   await boss.work('report', async () => fetch('https://bank.example/reports'))

@@ -11,7 +11,7 @@ export function toWords(name: string): string {
 }
 
 /** Converts `orderIds` to `order_id`, and `categories` to `category`. */
-export function toSingular(name: string): string {
+function toSingular(name: string): string {
   return toWords(name)
     .replace(/ies$/, 'y')
     .replace(/(?<=ss|x|[cs]h)es$|(?<!s)s$/, '')

@@ -296,7 +296,8 @@ export async function listRaces(source: Source): Promise<readonly Disturbance[]>
       const readyAtUs = findReadyTime(baseline, second)
       const pair = `${first.request.name} ${second.request.name}`
       const isRelated = (): boolean =>
-        !pairs.has(pair) &&
+        // One route takes webhooks of every type.
+        (second.request.isWebhook === true || !pairs.has(pair)) &&
         readyAtUs < (commands[position + 1]?.sentAtUs ?? 0) &&
         shareTable(baseline, first, second)
       if (distance === 0 ? first.request.isDirect === true : distance > 1 && !isRelated()) continue
@@ -368,7 +369,10 @@ function listTimers(
   earliestUs: number,
 ): readonly Place[] {
   const isTimer = ({ phase, atUs }: Place): boolean => phase === 'timer' && atUs > earliestUs
-  const effects = [...commits.filter(({ changes }) => changes.length > 0), ...listEffects(vendorCalls)]
+  const effects = [
+    ...commits.filter(({ changes }) => changes.length > 0),
+    ...listEffects(vendorCalls),
+  ]
     .map(({ place }) => place)
     .filter(isTimer)
     .toSorted((one, other) => one.atUs - other.atUs)

@@ -38,8 +38,7 @@ export function findExcuse(mismatch: Mismatch): string | undefined {
     return 'a workflow has ended at another step, so only its compensation was checked'
   if (actual.plan.at?.fault === 'outage')
     return references.every(
-      (each) =>
-        each.sent.length < actual.sent.length || listDifferences(each).some(isQuantityOff),
+      (each) => each.sent.length < actual.sent.length || listDifferences(each).some(isQuantityOff),
     )
       ? undefined
       : 'the result after an outage differs, but not in a quantity'
@@ -47,7 +46,7 @@ export function findExcuse(mismatch: Mismatch): string | undefined {
 }
 
 function excuseRace(mismatch: Mismatch): string | undefined {
-  const { disturbance, actual } = mismatch
+  const { actual } = mismatch
   // A server can turn a request away with a successful status, as in `{ outcome: 'busy' }`.
   const isSlow = actual.plan.at?.afterMs !== undefined
   const listOutcomes = ({ sent }: Played): readonly string[] =>
@@ -55,11 +54,7 @@ function excuseRace(mismatch: Mismatch): string | undefined {
       .map(lastReply)
       .filter((each) => isSlow || each.kind === 'ok')
       .map(outcomeOf)
-  if (
-    disturbance.kind === 'race' &&
-    actual.disturbed?.phase === 'request' &&
-    isNew(mismatch, listOutcomes)
-  )
+  if (actual.disturbed?.phase === 'request' && isNew(mismatch, listOutcomes))
     return 'the application noticed the race, and gave a response that no serial order has'
   return isNew(mismatch, listOperations) ? NOTICED : undefined
 }
@@ -77,8 +72,7 @@ function excuseFault(mismatch: Mismatch): string | undefined {
   if (kind === 'abandon' && isRecorded && (wasCleanedUp(actual) || leavesOnlyDrafts(mismatch)))
     return 'a failed request has left only a record of its attempt'
   const hasOnlyRecord = (reference: Played): boolean =>
-    fits(disturbance, actual, reference) &&
-    listDifferences(reference).every(recordsFailure)
+    fits(disturbance, actual, reference) && listDifferences(reference).every(recordsFailure)
   if (call !== undefined && references.some(hasOnlyRecord))
     return 'the application has kept a record of the call that failed'
   if (!isNew(mismatch, listOperations)) return undefined
@@ -131,7 +125,9 @@ function wasCleanedUp({ commits, plan }: Played): boolean {
   return commits
     .filter(({ place }) => place.request === plan.until && place.phase !== 'request')
     .flatMap(({ changes }) => changes)
-    .some(({ table, before }) => added.some((each) => each.table === table && isDeepStrictEqual(each.after, before)))
+    .some(({ table, before }) =>
+      added.some((each) => each.table === table && isDeepStrictEqual(each.after, before)),
+    )
 }
 
 /** True if the request has only added rows that it would have completed later, such as a pending order. */
@@ -143,7 +139,9 @@ function leavesOnlyDrafts({ actual, references, listDifferences }: Mismatch): bo
     .flatMap(({ changes }) => changes)
     .filter(({ before }) => before !== undefined)
     .map(({ table }) => table)
-  return listDifferences(without).every((each) => onlyAddsRows(each) && completed.includes(each.table))
+  return listDifferences(without).every(
+    (each) => onlyAddsRows(each) && completed.includes(each.table),
+  )
 }
 
 /** True if the rows say that the request has succeeded, although its calls were undone and not made again. */

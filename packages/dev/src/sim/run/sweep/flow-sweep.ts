@@ -42,7 +42,13 @@ import {
 import { describeReach, type Reach } from './reach.ts'
 import { lastReply, outcomeOf } from './reply.ts'
 import { fits, hasSameReplies } from './responses.ts'
-import { findSharedKey, isMessage, listRepeatedCalls, toRow, type VendorCall } from './vendor-calls.ts'
+import {
+  findSharedKey,
+  isMessage,
+  listRepeatedCalls,
+  toRow,
+  type VendorCall,
+} from './vendor-calls.ts'
 
 /** The races of a flow can run on another engine than its other disturbances. */
 export type Group = 'faults' | 'races'
@@ -89,6 +95,8 @@ export class FlowSweep {
   readonly #stage: Stage
   readonly #kept = new Map<string, Played>()
   readonly #lists = new Map<Group, readonly Disturbance[]>()
+  /** The symptoms that have been located. Only the first run with them is printed in full. */
+  readonly #located = new Set<string>()
   #baseline: Played | undefined
 
   constructor(stage: Omit<Stage, 'layouts'>) {
@@ -196,7 +204,11 @@ export class FlowSweep {
       (kind === 'fault' && actual.sent.slice(plan.until).some(({ replies }) => replies.length > 1))
     const calls = actual.vendorCalls.filter(({ name }) => !isCallAllowed(allow, name))
     const listRepeats = (runs: readonly Played[]): readonly VendorCall[] =>
-      listRepeatedCalls(calls, runs.map(({ vendorCalls }) => vendorCalls), { wasResent })
+      listRepeatedCalls(
+        calls,
+        runs.map(({ vendorCalls }) => vendorCalls),
+        { wasResent },
+      )
     // The other references of a fault are the request sent twice, and no request.
     const plans = disturbance.references.slice(0, kind === 'fault' ? 1 : undefined)
     const references: Played[] = []
@@ -204,9 +216,14 @@ export class FlowSweep {
       if (listRepeats(references).length === 0) return undefined
       let reference = await this.#play(each)
       // A timer that calls again and again does so more often in the run that has lasted longer.
-      const isTimed = listRepeats([...references, reference]).some(({ place }) => place.phase === 'timer')
+      const isTimed = listRepeats([...references, reference]).some(
+        ({ place }) => place.phase === 'timer',
+      )
       if (isTimed && actual.endedAtUs > reference.endedAtUs)
-        reference = await this.#play({ ...each, actions: [...(each.actions ?? []), { untilUs: actual.endedAtUs }] })
+        reference = await this.#play({
+          ...each,
+          actions: [...(each.actions ?? []), { untilUs: actual.endedAtUs }],
+        })
       // A run that a violation has ended has no effects to compare with.
       if (reference.result.violations.length > 0) return undefined
       references.push(reference)
@@ -214,7 +231,10 @@ export class FlowSweep {
     const [[reference], repeated] = [references, listRepeats(references)]
     if (reference === undefined || repeated.length === 0) return undefined
     const differences = new Comparer(allow).compare(actual, reference)
-    return failed(description, describeRepeat(disturbance, { actual, reference, differences }, repeated))
+    return failed(
+      description,
+      describeRepeat(disturbance, { actual, reference, differences }, repeated),
+    )
   }
 
   #allowFor({ isRace, operations }: Disturbance): Allow | undefined {
@@ -226,10 +246,12 @@ export class FlowSweep {
   async #locate(judgment: Judgment, disturbed?: Site): Promise<Verdict> {
     if (judgment.status !== 'failed') return judgment
     const { sites = [], symptoms = [judgment.detail], ...rest } = judgment
+    const isFirst = !this.#located.has(String(symptoms))
+    this.#located.add(String(symptoms))
     const replays = new Map<Played, Played>()
     const titles = new Map<string, string>()
     for (const { played, place } of disturbed ? [disturbed, ...sites] : sites) {
-      if (place.findLine() === undefined && !replays.has(played)) {
+      if (isFirst && !replays.has(played)) {
         const baseline = played === this.#baseline ? undefined : this.#baseline
         replays.set(
           played,
@@ -237,7 +259,7 @@ export class FlowSweep {
         )
       }
       const replayed = replays.get(played)?.places.find(({ id }) => id === place.id)
-      const line = place.findLine() ?? replayed?.findLine() ?? place.findHandler()
+      const line = replayed?.findLine() ?? place.findLine() ?? place.findHandler()
       if (line !== undefined && !titles.has(line)) titles.set(line, place.name)
     }
     const stacks = [...titles].flatMap(([line, title]) => [
@@ -375,7 +397,8 @@ export class FlowSweep {
       actual.sent.slice(actual.plan.until).some((each) => lastReply(each).kind !== 'ok')
     const listDifferences = (reference: Played): readonly Difference[] =>
       comparer.compare(actual, reference).filter((each) => {
-        if (disturbance.kind === 'webhook') return !onlyLacksMessages(each, reference) && !isRunningTotal(each, actual)
+        if (disturbance.kind === 'webhook')
+          return !onlyLacksMessages(each, reference) && !isRunningTotal(each, actual)
         return !(hasFailed && isAcceptedLeftover(each, { actual, reference }, allow))
       })
     const references: Played[] = []
@@ -424,11 +447,16 @@ function onlyLacksMessages({ actual, expected }: Difference, { vendorCalls }: Pl
 }
 
 /** The totals in a ledger, whose rows are never updated, rightly depend on the order of its entries. */
-function isRunningTotal({ table, columns = [], actual: [row] }: Difference, { commits }: Played): boolean {
+function isRunningTotal(
+  { table, columns = [], actual: [row] }: Difference,
+  { commits }: Played,
+): boolean {
   const isUpdated = commits.some(({ changes }) =>
     changes.some((each) => each.table === table && each.before !== undefined),
   )
-  return !isUpdated && columns.length > 0 && columns.every((each) => typeof row?.[each] === 'number')
+  return (
+    !isUpdated && columns.length > 0 && columns.every((each) => typeof row?.[each] === 'number')
+  )
 }
 
 /** True if the last copy of a webhook was refused with a status that a signature check would give. */

@@ -10,7 +10,8 @@ import { EPOCH_MS } from '../../kernel/process.ts'
 const UNFINISHED_SQL = {
   // Version 10 stores an interval, and later versions store seconds.
   'pg-boss': (schema: string) => `
-    select case when state = 'active' then started_on end as claimed_at,
+    select name, retry_count as retries, output ->> 'message' as error,
+      case when state = 'active' then started_on end as claimed_at,
       case when state = 'active'
         then started_on + coalesce(to_jsonb(job) ->> 'expire_in', to_jsonb(job) ->> 'expire_seconds')::interval
         else start_after
@@ -18,8 +19,10 @@ const UNFINISHED_SQL = {
     from ${schema}.job
     where state in ('created', 'retry', 'active')`,
   'graphile-worker': (schema: string) => `
-    select locked_at as claimed_at, coalesce(locked_at + interval '4 hours', run_at) as due_at
+    select identifier as name, attempts as retries, last_error as error,
+      locked_at as claimed_at, coalesce(locked_at + interval '4 hours', run_at) as due_at
     from ${schema}._private_jobs
+    join ${schema}._private_tasks task on task.id = task_id
     where attempts < max_attempts`,
 }
 
@@ -41,6 +44,16 @@ const SLOT_CHECKED_US = 35 * SECOND_US
 
 /** The slots of each schedule that one wait stops for. It misses the others, as in an outage. */
 const SLOTS_MAX = 3
+
+/** A job that has been retried this often is not going to succeed. */
+const RETRIES_MAX = 20
+
+interface Job {
+  readonly claimedAtUs: number | undefined
+  readonly dueAtUs: number
+  /** Set if it keeps failing. */
+  readonly failure: string | undefined
+}
 
 interface Queue {
   readonly server: DatabaseServer
@@ -81,6 +94,11 @@ export class JobQueues {
     )
   }
 
+  /** Describes the jobs that keep failing. */
+  listFailing(): readonly string[] {
+    return this.#listJobs().flatMap(({ failure }) => failure ?? [])
+  }
+
   /** Returns the next time at which a job starts or is retried, or `Infinity`. */
   findNextUs(nowUs: number): number {
     const times = this.#listJobs().map(({ claimedAtUs, dueAtUs }) => {
@@ -112,17 +130,21 @@ export class JobQueues {
     })
   }
 
-  #listJobs(): readonly { readonly claimedAtUs: number | undefined; readonly dueAtUs: number }[] {
+  #listJobs(): readonly Job[] {
     return this.#queues
       .filter(({ server }) => server.tryMakeIdle())
       .flatMap(({ server, schema, library }) => {
         const rows = server.peekCommitted(`
-          select (extract(epoch from claimed_at) * 1000)::float8 as claimed_ms,
+          select name, retries, error, (extract(epoch from claimed_at) * 1000)::float8 as claimed_ms,
             (extract(epoch from due_at) * 1000)::float8 as due_ms
           from (${UNFINISHED_SQL[library](schema)}) jobs`)
-        return rows.map(({ claimed_ms: claimedMs, due_ms: dueMs }) => ({
+        return rows.map(({ claimed_ms: claimedMs, due_ms: dueMs, name, retries, error }) => ({
           claimedAtUs: claimedMs === null ? undefined : server.toSimulatedUs(Number(claimedMs)),
           dueAtUs: server.toSimulatedUs(Number(dueMs)),
+          failure:
+            Number(retries) < RETRIES_MAX
+              ? undefined
+              : `job ${String(name)} keeps failing: ${String(error)}`,
         }))
       })
   }

@@ -28,7 +28,15 @@ import {
 import type { Place } from './place.ts'
 import type { Played } from './play.ts'
 import type { Problem } from './problem.ts'
-import { isMessage, isPreparation, isReversal, isUpload, listEffects, toRow, type VendorCall } from './vendor-calls.ts'
+import {
+  isMessage,
+  isPreparation,
+  isReversal,
+  isUpload,
+  listEffects,
+  toRow,
+  type VendorCall,
+} from './vendor-calls.ts'
 
 type Event = Played['workflowEvents'][number]
 
@@ -95,7 +103,11 @@ export function isAcceptedLeftover(
   if (allowed.includes(table) || (columns.length > 0 && columns.every(isListed))) return true
   // A row must not refer to a file that was never stored.
   const unused = [...runs.actual.vendorCalls, ...runs.reference.vendorCalls]
-    .filter((call) => (isPreparation(call) && (isWithout || !isUpload(call))) || isCallAllowed({ calls: allowed }, call.name))
+    .filter(
+      (call) =>
+        (isPreparation(call) && (isWithout || !isUpload(call))) ||
+        isCallAllowed({ calls: allowed }, call.name),
+    )
     .map(({ name }) => name)
   return [...actual, ...expected].every((row) => unused.includes(String(row['call'])))
 }

@@ -43,6 +43,7 @@ import type { Place, PlaceFault } from './place.ts'
 import {
   describeHttpCall,
   describeMethodCall,
+  findHeaderKey,
   type MethodCall,
   parseContent,
   toJson,
@@ -242,9 +243,12 @@ export class SweepObserver implements RunObserver {
           stateBefore === undefined ? isOk : isOk && stateBefore !== stubs.hashState(callee)
         const output = isVendor && parseContent(response.body, response.headers)
         if (isOk) this.succeeded.add(name)
+        // Few vendors take a key in the body. A fake with a state shows whether this one does.
+        const key = stateBefore === undefined ? described.key : findHeaderKey(request)
         // A fake may fail on purpose, and correct code then throws.
         this.expectsErrors ||= isVendor && (response.status >= 500 || response.status === 429)
-        if (isVendor) this.vendorCalls.push({ ...described, name, kind, place, output, isAccepted })
+        if (isVendor)
+          this.vendorCalls.push({ ...described, name, kind, key, place, output, isAccepted })
         const verdict = inner?.onResponse?.(response) ?? 'deliver'
         if (fault === 'crash') this.#crash(from)
         return fault === 'crash' || fault === 'lost-response' ? 'reset' : verdict

@@ -95,6 +95,8 @@ export interface Played
   readonly plan: Plan
   readonly sent: readonly Sent[]
   readonly atArrival: State | undefined
+  /** The time at which a hold has ended. */
+  readonly releasedAtUs: number | undefined
   readonly endings: readonly StepEnding[]
   /** Describes the work that keeps failing, or needs an operator. */
   readonly stuck: readonly string[]
@@ -225,6 +227,7 @@ class Player {
   #queue: Promise<unknown> = Promise.resolve()
   #stopWatching: (() => void) | undefined
   #atArrival: State | undefined
+  #releasedAtUs: number | undefined
   #error: string | undefined
   #hasDeployed = false
   #wasSerialized = false
@@ -297,6 +300,7 @@ class Player {
       hasDeadlock: observer.hasDeadlock,
       sent: this.#sent,
       atArrival: this.#atArrival,
+      releasedAtUs: this.#releasedAtUs,
       endings: run.stepEndings,
       error: this.#error,
       hasDeployed: this.#hasDeployed,
@@ -498,6 +502,7 @@ class Player {
     this.#wasSerialized = [...this.#parts.observer.serialized.values()].some(
       (sinceUs) => sinceUs < longAgoUs,
     )
+    this.#releasedAtUs = this.#parts.run.scheduler.nowUs
     this.#released.resolve()
     await replied
     this.#waiter.isHolding = false

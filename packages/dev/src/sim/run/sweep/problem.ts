@@ -36,7 +36,7 @@ export interface Comparison {
 /** The name by which `allow.races` refers to the responses. */
 export const RESPONSES = 'responses'
 
-const SITES_MAX = 4
+const SITES_MAX = 5
 
 const LIST = new Intl.ListFormat('en')
 
@@ -68,7 +68,10 @@ export function describeDifference(disturbance: Disturbance, comparison: Compari
     evidence: [
       ...formatRequests(disturbance, comparison),
       ...formatDifferences(differences),
-      formatAllowLine(disturbance.isRace === true ? { races: raced.map((each) => nameDifference(operations, each)) } : names,
+      formatAllowLine(
+        disturbance.isRace === true
+          ? { races: raced.map((each) => nameDifference(operations, each)) }
+          : names,
       ),
     ],
     sites: listSites(disturbance, comparison),
@@ -90,7 +93,9 @@ export function describeRepeat(
   )
   const needsKey = actual.sent
     .slice(plan.until)
-    .some(({ request, replies }) => !request.isIdempotent && (kind === 'repeat' || replies.length > 1))
+    .some(
+      ({ request, replies }) => !request.isIdempotent && (kind === 'repeat' || replies.length > 1),
+    )
   const advice = repeated.map(({ key }) =>
     key === undefined
       ? 'The call has no idempotency key. Send one that a retry does not change.'
@@ -129,7 +134,8 @@ function listSymptoms(
   const symptoms = differences.flatMap((difference) => {
     const { table, columns } = difference
     const isExtra = difference.actual.length > difference.expected.length
-    if (isVendor(actual, table)) return listCalls(difference).map((call) => `${race || kind} ${call}`)
+    if (isVendor(actual, table))
+      return listCalls(difference).map((call) => `${race || kind} ${call}`)
     if (columns === undefined) return `${race}${isExtra ? 'adds to' : 'lacks'} ${table}`
     return columns.map(
       (column) => `${race || (kind === 'abandon' ? 'fault' : kind)} ${table}.${column}`,
@@ -189,8 +195,17 @@ function listSites(disturbance: Disturbance, comparison: Comparison): readonly S
         .toReversed(),
     ),
   )
-  const byName = Map.groupBy(sites, ({ place }) => place.name)
+  const byName = Map.groupBy([...findRival(actual), ...sites], ({ place }) => place.name)
   return [...byName.values()].flatMap((own) => own.slice(0, 1)).slice(0, SITES_MAX)
+}
+
+/** Returns the last place that the other request of a race has reached before the held one went on. */
+function findRival(played: Played): readonly Site[] {
+  const { plan, places, releasedAtUs } = played
+  const last = places.findLast(
+    ({ atUs, phase }) => phase === 'request' && atUs < (releasedAtUs ?? 0),
+  )
+  return plan.at?.arrival === undefined || last === undefined ? [] : [{ played, place: last }]
 }
 
 function listWriters(played: Played, difference: Difference): readonly Place[] {

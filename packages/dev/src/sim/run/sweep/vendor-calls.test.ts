@@ -20,7 +20,10 @@ function listRepeats(actual: VendorCall[], ...references: VendorCall[][]): reado
 test('every repeated call is listed, unless one of the right results has it as often', () => {
   const actual = [charge(), mail(), charge(), mail()]
 
-  assert.deepEqual(listRepeats(actual, [charge(), mail()]), ['bank POST /charges', 'mail POST /send'])
+  assert.deepEqual(listRepeats(actual, [charge(), mail()]), [
+    'bank POST /charges',
+    'mail POST /send',
+  ])
   assert.deepEqual(listRepeats(actual, [charge()], [mail(), mail()]), ['bank POST /charges'])
 })
 

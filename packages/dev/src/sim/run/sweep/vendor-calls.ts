@@ -67,12 +67,18 @@ export function parseContent(
   return isForm ? Object.fromEntries(new URLSearchParams(text)) : parseBody(text)
 }
 
+/** Returns the idempotency key in the headers of a request. */
+export function findHeaderKey({ withheldHeaders, headers }: OutgoingRequest): string | undefined {
+  return Object.entries({ ...withheldHeaders, ...headers }).find(([name]) =>
+    KEY_HEADER.test(name),
+  )?.[1]
+}
+
 /** Describes a request on the network. */
 export function describeHttpCall(vendor: string, request: OutgoingRequest): VendorRequest {
   const { method, path, body } = request
   const headers = { ...request.withheldHeaders, ...request.headers }
   const input = parseContent(body, headers)
-  const [, header] = Object.entries(headers).find(([name]) => KEY_HEADER.test(name)) ?? []
   const [, field] = listLeaves(input).find(([at]) => /idempoten|dedup/i.test(fieldOf(at))) ?? []
   const name = `${vendor} ${method} ${toRoute(path)}`
   return {
@@ -83,7 +89,7 @@ export function describeHttpCall(vendor: string, request: OutgoingRequest): Vend
 
     resource: path,
     input,
-    key: header ?? field?.toString(),
+    key: findHeaderKey(request) ?? field?.toString(),
   }
 }
 
@@ -189,7 +195,9 @@ export function listEffects(calls: readonly VendorCall[]): readonly VendorCall[]
   }
   // A repeated upload under a new random name leaves only a file to which nothing refers.
   const alike = Map.groupBy(effects.values(), (each) =>
-    isUpload(each) || each.kind === 'delete' ? `${each.name} ${formatNormalized(toRow(each))}` : each,
+    isUpload(each) || each.kind === 'delete'
+      ? `${each.name} ${formatNormalized(toRow(each))}`
+      : each,
   )
   return [...alike.values()].flatMap((each) => each.slice(0, 1))
 }
@@ -240,7 +248,9 @@ export function isPreparation(call: VendorCall): boolean {
   return (
     isUpload(call) ||
     /[/.](?:session|quote|customer|token)s?(?:\.create)?$/.test(call.name) ||
-    listLeaves(call.output).some(([path]) => /^(?:checkout|authorization)_?url$/i.test(fieldOf(path)))
+    listLeaves(call.output).some(([path]) =>
+      /^(?:checkout|authorization)_?url$/i.test(fieldOf(path)),
+    )
   )
 }
 

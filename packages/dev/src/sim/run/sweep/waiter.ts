@@ -150,7 +150,10 @@ export class Waiter {
     const { run, observer } = this.#parts
     for (let stops = 0; stops < STOPS_MAX + slotsUs.length; stops += 1) {
       const { nowUs } = run.scheduler
-      const nextUs = Math.min(observer.queues.findNextUs(nowUs), ...slotsUs.filter((atUs) => atUs > nowUs))
+      const nextUs = Math.min(
+        observer.queues.findNextUs(nowUs),
+        ...slotsUs.filter((atUs) => atUs > nowUs),
+      )
       if (nextUs > untilUs || this.hasLeftJob) return
       this.hasLeftJob = !(await this.#sleepUntil(nextUs, POLLS_MAX))
       await this.settle()
@@ -222,7 +225,7 @@ export class Waiter {
         ({ name, lastExitReason }) =>
           `${name} keeps ending: ${observer.lastUncaught ?? lastExitReason}`,
       )
-    return [...work, ...processes]
+    return [...work, ...observer.queues.listFailing(), ...processes]
   }
 }
 
