@@ -44,5 +44,8 @@ test('an unknown host is reported with its line and the option that maps it', as
 
   const { violations } = await run(entry, 'http://other.example.com/inner')
 
-  assert.match(violations[0]?.detail ?? '', /hosts: { 'other\.example\.com': 'NAME' }.*app\.js:4/)
+  assert.match(
+    violations[0]?.detail ?? '',
+    /'other\.example\.com' to the scenario's `vendors`.*app\.js:4/,
+  )
 })

@@ -30,11 +30,11 @@ test('a pending row and an unused session are no finding if the client gives up'
   )
 })
 
-  const waitAtTheEnd: Flow = async (app) => {
-    await app.fetch('/lockers/1', { method: 'PUT' })
-    await FLOWS.cancel(app)
-    await app.advance('8m')
-  }
+const waitAtTheEnd: Flow = async (app) => {
+  await app.fetch('/lockers/1', { method: 'PUT' })
+  await FLOWS.cancel(app)
+  await app.advance('8m')
+}
 
 test('a timer is disturbed after a request even if the flow waits for it only later', async () => {
   const wanted = /After PUT .* crashes after the commit of `update lockers set status/

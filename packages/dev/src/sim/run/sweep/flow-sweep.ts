@@ -32,10 +32,12 @@ import { findExcuse } from './excuses.ts'
 import { findLeftover, findLoneCommand, isAcceptedLeftover } from './leftovers.ts'
 import { type Plan, play, type Played, type Stage, StartFailure } from './play.ts'
 import {
+  combineProblems,
   describeDifference,
   describeRepeat,
   formatSent,
   type Problem,
+  type Repeat,
   RESPONSES,
   type Site,
 } from './problem.ts'
@@ -158,8 +160,7 @@ export class FlowSweep {
         reason:
           'a job was not waited for, because the application keeps setting short timeouts. Poll with setInterval',
       }
-    const judgment =
-      (await this.#findRepeat(disturbance, actual)) ?? (await this.#check(disturbance, actual))
+    const judgment = await this.#judgeAll(disturbance, actual)
     if (judgment.status === 'passed' && actual.wasSerialized)
       return {
         status: 'unreliable',
@@ -171,7 +172,20 @@ export class FlowSweep {
     return this.#locate(findUnreliable(actual) ?? { ...judgment, symptoms }, disturbed)
   }
 
-  async #check(disturbance: Disturbance, actual: Played): Promise<Judgment> {
+  /** A repeated call may be harmless, so the rest of the result is also judged, as if that call were allowed. */
+  async #judgeAll(disturbance: Disturbance, actual: Played): Promise<Judgment> {
+    const { allow: own = {} } = this.#stage.options
+    const allow = disturbance.isRace === true ? withRace(own, disturbance.operations) : own
+    const repeat = await this.#findRepeat(disturbance, actual, allow)
+    const calls = [...(allow.calls ?? []), ...(repeat?.calls ?? [])]
+    const rest = await this.#check(disturbance, actual, { ...allow, calls })
+    if (repeat === undefined) return rest
+    const { calls: _, ...alone } = repeat
+    const problem = rest.status === 'failed' ? combineProblems(repeat, rest) : alone
+    return failed(disturbance.description, problem)
+  }
+
+  async #check(disturbance: Disturbance, actual: Played, allow: Allow): Promise<Judgment> {
     const { kind, plan, description } = disturbance
     // The same fault has been tried with a client that retries.
     if (
@@ -186,7 +200,7 @@ export class FlowSweep {
     if (typeof plan.deployAfter === 'number' && !actual.hasDeployed)
       return unjudged('the previous release does not pass the flow up to the deploy')
     const judgment =
-      this.#checkAlone(actual, description) ?? (await this.#judge(disturbance, actual))
+      this.#checkAlone(actual, description) ?? (await this.#judge(disturbance, actual, allow))
     return judgment.status === 'passed' && kind === 'webhook' && wasRefusedAsStale(actual)
       ? {
           status: 'unreliable',
@@ -196,9 +210,12 @@ export class FlowSweep {
   }
 
   /** See `repeated-effects-have-no-excuse`. */
-  async #findRepeat(disturbance: Disturbance, actual: Played): Promise<Judgment | undefined> {
-    const { kind, plan, description } = disturbance
-    const allow = this.#allowFor(disturbance)
+  async #findRepeat(
+    disturbance: Disturbance,
+    actual: Played,
+    allow: Allow,
+  ): Promise<Repeat | undefined> {
+    const { kind, plan } = disturbance
     const wasResent =
       kind === 'repeat' ||
       (kind === 'fault' && actual.sent.slice(plan.until).some(({ replies }) => replies.length > 1))
@@ -231,15 +248,7 @@ export class FlowSweep {
     const [[reference], repeated] = [references, listRepeats(references)]
     if (reference === undefined || repeated.length === 0) return undefined
     const differences = new Comparer(allow).compare(actual, reference)
-    return failed(
-      description,
-      describeRepeat(disturbance, { actual, reference, differences }, repeated),
-    )
-  }
-
-  #allowFor({ isRace, operations }: Disturbance): Allow | undefined {
-    const { allow } = this.#stage.options
-    return isRace === true ? withRace(allow, operations) : allow
+    return describeRepeat(disturbance, { actual, reference, differences }, repeated)
   }
 
   /** Puts the user's frames for the disturbed place and for each site before the evidence. */
@@ -341,7 +350,7 @@ export class FlowSweep {
     return problem && (findUnreliable(played) ?? failed(disturbance, problem))
   }
 
-  async #judge(disturbance: Disturbance, actual: Played): Promise<Judgment> {
+  async #judge(disturbance: Disturbance, actual: Played, allow: Allow): Promise<Judgment> {
     if (disturbance.kind === 'ending') {
       // This is what would be reported if the run had failed by itself.
       const left = findLeftover({ ...actual, plan: {} }, this.#stage.options.allow)
@@ -349,7 +358,7 @@ export class FlowSweep {
         ? unjudged(`${left.detail}. It has no cleanup, so an operator has to finish it`)
         : { status: 'passed' }
     }
-    const comparer = new Comparer(this.#allowFor(disturbance))
+    const comparer = new Comparer(allow)
     const first = await this.#compare(disturbance, actual, comparer)
     if (first.status !== 'failed') return first
     for (const variation of VARIATIONS) {

@@ -20,6 +20,11 @@ export interface Problem {
   readonly sites?: readonly Site[]
 }
 
+/** A problem with the names of the calls that were repeated. */
+export interface Repeat extends Required<Problem> {
+  readonly calls: readonly string[]
+}
+
 /** A place in one of the runs. */
 export interface Site {
   readonly played: Played
@@ -83,7 +88,7 @@ export function describeRepeat(
   disturbance: Disturbance,
   comparison: Comparison,
   repeated: readonly VendorCall[],
-): Problem {
+): Repeat {
   const { kind, plan, operations } = disturbance
   const { actual } = comparison
   const calls = [...new Set(repeated.map(({ name }) => name))]
@@ -102,6 +107,7 @@ export function describeRepeat(
       : 'The calls have different idempotency keys. Derive the key from something that a retry does not change.',
   )
   return {
+    calls,
     detail: `the effects at ${LIST.format(vendors)} differ, because ${LIST.format(calls)} ${calls.length === 1 ? 'is' : 'are'} repeated`,
     symptoms: repeated.map(({ name, place }) =>
       nameDifference(operations, `repeats ${name} at ${place.findLine()}`),
@@ -118,6 +124,16 @@ export function describeRepeat(
       ),
     ],
     sites: repeated.slice(0, SITES_MAX).map(({ place }) => ({ played: actual, place })),
+  }
+}
+
+/** Describes a run that has repeated a call and has another problem too. */
+export function combineProblems(repeat: Repeat, other: Problem): Problem {
+  return {
+    detail: `${repeat.detail}, and ${other.detail}`,
+    symptoms: [...repeat.symptoms, ...(other.symptoms ?? [other.detail])],
+    evidence: [...repeat.evidence, 'Apart from that:', ...other.evidence],
+    sites: [...repeat.sites, ...(other.sites ?? [])],
   }
 }
 

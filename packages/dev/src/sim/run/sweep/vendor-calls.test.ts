@@ -35,6 +35,13 @@ test('only a reversal at the same vendor, which no right result has, undoes a re
   assert.equal(listRepeats([...twice, forget()], [charge(), forget()]).length, 1)
 })
 
+test('a refund that is repeated does not undo itself', () => {
+  const refunds = [call('bank POST /refunds'), call('bank POST /refunds')]
+
+  assert.equal(listRepeats(refunds).length, 1)
+  assert.equal(listRepeats(refunds, []).length, 1)
+})
+
 test('a PUT under a new name is a repeat if it has JSON, but not if it has a file', () => {
   assert.deepEqual(listRepeats([put(), put()], [put()]), ['bank PUT /items/:id'])
   assert.deepEqual(listRepeats([put('GIF89a'), put('GIF89a')], [put('GIF89a')]), [])

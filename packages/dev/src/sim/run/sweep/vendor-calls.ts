@@ -227,8 +227,10 @@ export function listRepeatedCalls(
       calls.slice(Math.max(1, ...usual.map((each) => each.get(identity)?.length ?? 0))),
     )
     .filter((call) => !isUpload(call) && call.kind !== 'delete')
-  const usualNames = new Set(references.flat().map(({ name }) => name))
-  const reversals = effects.filter((call) => isReversal(call) && !usualNames.has(call.name))
+  // Without a reference, it is not known yet which reversals are usual.
+  if (references.length === 0) return repeated
+  const explained = new Set([...references.flat(), ...repeated].map(({ name }) => name))
+  const reversals = effects.filter((call) => isReversal(call) && !explained.has(call.name))
   return [...Map.groupBy(repeated, ({ vendor }) => vendor)].flatMap(([vendor, calls]) =>
     calls.slice(reversals.filter((each) => each.vendor === vendor).length),
   )
