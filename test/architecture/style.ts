@@ -93,9 +93,9 @@ export const exportsAreNamed: Rule = {
   check: forbid(codeOf, /\bexport default\b|\bas default\b/g, 'use a named export'),
 }
 
-// "Shared database" and "shared transaction" are the names of failure modes.
+// "Shared database" and "shared transaction" are the names of failure modes, and one case is about an "HTTP helper".
 const GENERIC_NAME =
-  /(^|[/-])(utils?|helpers?|common|misc|managers?|shared(?!-(?:database|transaction)\.))(-|\/|\.)/
+  /(^|[/-])(utils?|(?<!the-http-)helpers?|common|misc|managers?|shared(?!-(?:database|transaction)\.))(-|\/|\.)/
 
 /** A file is named after what it contains. */
 export const fileNamesAreSpecific: Rule = {

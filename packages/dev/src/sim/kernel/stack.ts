@@ -1,5 +1,4 @@
 /** Captures stacks, and finds the user's line in them. */
-import { promiseHooks } from 'node:v8'
 import { findUserLocation } from 'holdfast/internal'
 
 /** A query builder can put many frames between the handler and the executor. */
@@ -58,23 +57,7 @@ function formatOwnFrame(frame: string): readonly string[] {
   return [name === undefined ? location : `${location} in ${name}`]
 }
 
-/**
- * Runs `work` while each captured stack has, as its `cause`, the stack that has created the running promise.
- *
- * An SDK or an ORM often does its I/O in a later tick, from which V8 finds no way back to the caller. This captures a
- * stack for every promise, so use it only to explain a run.
- */
-export async function withLongStacks<T>(work: () => Promise<T>): Promise<T> {
-  const creators = new WeakMap<Promise<unknown>, Error>()
-  const stop = promiseHooks.createHook({
-    init: (promise) => void creators.set(promise, captureStack()),
-    before: (promise) => void (runningCause = creators.get(promise)),
-    after: () => void (runningCause = undefined),
-  })
-  try {
-    return await work()
-  } finally {
-    stop()
-    runningCause = undefined
-  }
+/** Sets the `cause` of the stacks that are captured from now on. */
+export function setRunningCause(cause: Error | undefined): void {
+  runningCause = cause
 }

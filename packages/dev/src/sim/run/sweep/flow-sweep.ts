@@ -17,7 +17,8 @@ import { type Difference, formatValue } from '../../checks/data/compare.ts'
 import { type Allow, isCallAllowed, nameDifference, withRace } from '../../checks/verdict/allow.ts'
 import { hasPreviousRelease } from '../../cluster/rolling-deploy.ts'
 import { shortHash } from '../../kernel/faults/fault.ts'
-import { CALLED_FROM, withLongStacks } from '../../kernel/stack.ts'
+import { CALLED_FROM } from '../../kernel/stack.ts'
+import { withLongStacks } from '../../node/long-stacks.ts'
 import { Comparer } from './differences.ts'
 import {
   type Disturbance,

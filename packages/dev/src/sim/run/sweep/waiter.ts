@@ -37,6 +37,7 @@ const POLLS_PER_DAY_MAX = 400
 /** The most jobs of another queue that one wait stops for. A job can add itself again without end. */
 const STOPS_MAX = 25
 
+/** A day, in microseconds. */
 export const DAY_US: number = 86_400 * SECOND_US
 
 /** The time that a schedule or a poller gets to repair something. */
