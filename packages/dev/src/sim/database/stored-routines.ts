@@ -38,7 +38,13 @@ const USER_FUNCTIONS_SQL = `select oid, proname::text as name, provolatile = 'v'
 const USER_RULES_SQL = `select ev_class from pg_rewrite where oid >= ${FIRST_USER_OID} and ev_type <> '1'`
 
 const WRITERS_SQL = `
-  select array(select distinct name from (${USER_FUNCTIONS_SQL}) own where may_write order by 1 limit ${NAMES_MAX}) as names`
+  select array(
+    select distinct name
+    from (${USER_FUNCTIONS_SQL}) own
+    where may_write
+    order by 1
+    limit ${NAMES_MAX}
+  ) as names`
 
 /** Checks whether any routines exist. Most databases have none, so the larger query is skipped. */
 const HAS_ROUTINES_SQL = `select exists (${USER_FUNCTIONS_SQL}) or exists (${USER_RULES_SQL}) as any`

@@ -35,8 +35,11 @@ export interface ExecutionContext {
   readonly programTimers: Timers
   /** The timers behind `setInterval`, if they differ from `programTimers`. */
   readonly intervalTimers?: Timers
-  /** The timers with which a job queue polls, or a pool closes idle connections. They may run late when idle time is skipped. */
-  readonly libraryTimers?: Timers
+  /**
+   * The timers with which a job queue polls, or a pool closes idle connections. They may run late when idle
+   * time is skipped.
+   */
+  readonly packageTimers?: Timers
   /** Counts its events, if it keeps a count. */
   eventCount?: number
   /**

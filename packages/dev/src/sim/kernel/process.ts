@@ -103,7 +103,7 @@ export class Incarnation implements ExecutionContext {
   readonly world: World
   readonly programTimers: Timers
   readonly intervalTimers: Timers
-  readonly libraryTimers: Timers
+  readonly packageTimers: Timers
   /** The timers of background work that may run late when idle time is skipped. */
   readonly pollTimers: Timers
   /** The simulated time at which the incarnation started. */
@@ -128,7 +128,7 @@ export class Incarnation implements ExecutionContext {
       createTimers(scheduler, this, process.clockError, { label, recurs })
     this.programTimers = bindTimers(timers(PROGRAM_TIMER))
     this.intervalTimers = bindTimers(timers(PROGRAM_TIMER, 'interval'))
-    this.libraryTimers = bindTimers(timers(PROGRAM_TIMER, 'poll'))
+    this.packageTimers = bindTimers(timers(PROGRAM_TIMER, 'poll'))
     this.pollTimers = timers('timer', 'poll')
     this.world = {
       clock: createClock(scheduler, process.clockError),

@@ -7,7 +7,10 @@ const FRAMES_MAX = 40
 /** Separates the frames that `findOwnLines` returns. */
 export const CALLED_FROM = ', called from '
 
-/** The name of a frame's function or method. For a callback, V8 makes up a name such as `app.use.limit`, which is left out. */
+/**
+ * The name of a frame's function or method. For a callback, V8 makes up a name such as `app.use.limit`, which
+ * is left out.
+ */
 const FUNCTION_NAME = /^\s*at (?:async )?(?:Object\.|Module\.)?((?:[A-Z][\w$]*\.)?[\w$#]+) [([]/
 
 /** During `withLongStacks`, the stack that has created the promise whose reaction is running. */

@@ -6,7 +6,10 @@
 import { promiseHooks } from 'node:v8'
 import { captureStack, setRunningCause } from '../kernel/stack.ts'
 
-/** Runs `work` while stacks have their `cause`. It captures a stack for every promise, so use it only to explain a run. */
+/**
+ * Runs `work` while stacks have their `cause`. It captures a stack for every promise, so use it only to
+ * explain a run.
+ */
 export async function withLongStacks<T>(work: () => Promise<T>): Promise<T> {
   const creators = new WeakMap<Promise<unknown>, Error>()
   const stop = promiseHooks.createHook({

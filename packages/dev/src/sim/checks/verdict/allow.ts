@@ -62,8 +62,8 @@ export interface Allow {
    */
   readonly calls?: readonly string[]
   /**
-   * Tables, columns and calls, named as in `data` and `calls`, in which a request or a workflow that has failed may leave
-   * something behind. They are still compared after every other disturbance.
+   * Tables, columns and calls, named as in `data` and `calls`, in which a request or a workflow that has
+   * failed may leave something behind. They are still compared after every other disturbance.
    *
    * @defaultValue none
    */

@@ -10,8 +10,8 @@ import { Incarnation } from '../../kernel/process.ts'
 import { findCallingFile } from '../loader/compile.ts'
 
 /**
- * What the timeouts of one loop have in common: their delay, or that they are long, and either a program has set them or
- * they do not keep the process alive. The delay of the latter is often random.
+ * What the timeouts of one loop have in common: their delay, or that they are long, and either a program has
+ * set them or they do not keep the process alive. The delay of the latter is often random.
  */
 export type LoopKey = number | 'housekeeping'
 

@@ -164,10 +164,10 @@ class SimulatedTimer {
 
   #arm(): void {
     const actor = this.#actor
-    const { programTimers, intervalTimers = programTimers, libraryTimers } = actor
+    const { programTimers, intervalTimers = programTimers, packageTimers } = actor
     const rounds = countEarlierRounds(actor, this.#loop)
     const recurs = this.#isRepeated || isEndless(this.#loop, rounds)
-    const timers = (this.#isPoll && libraryTimers) || (recurs ? intervalTimers : programTimers)
+    const timers = (this.#isPoll && packageTimers) || (recurs ? intervalTimers : programTimers)
     const cancel = timers.after(this.#delayMs, () => {
       if (!this.#isRepeated) return runRound(actor, this.#loop, rounds, this.#run)
       this.#arm()

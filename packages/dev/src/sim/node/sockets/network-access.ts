@@ -19,7 +19,10 @@ export function onNetworkAccess(
   listeners.set(context, listener)
 }
 
-/** Calls the listener of `context`, if it has one. Call it before a request for `path` is sent, or a socket is opened. */
+/**
+ * Calls the listener of `context`, if it has one. Call it before a request for `path` is sent, or a socket is
+ * opened.
+ */
 export function reportNetworkAccess(
   context: ExecutionContext,
   urlOrHost: string,

@@ -252,7 +252,10 @@ function listExtensions(
     .map(([name, days]) => [name, { rows: [{ daysAdded: Math.round(days) }], key: [], serial: [] }])
 }
 
-/** express-session and Better Auth store a session apart from other writes. If that fails, the user only signs in again. */
+/**
+ * express-session and Better Auth store a session apart from other writes. If that fails, the user only signs
+ * in again.
+ */
 function holdsSessions({ rows: [row = {}] }: Table): boolean {
   return [
     ['sid', 'sess'],

@@ -76,7 +76,10 @@ export function listCommands({ sent, commits, vendorCalls }: Played): readonly S
   return sent.filter(({ index, request }) => !request.isQuery || writers.includes(index))
 }
 
-/** Returns the plan that stops the flow before a request, does something else, and then lets as much time pass as the whole flow. */
+/**
+ * Returns the plan that stops the flow before a request, does something else, and then lets as much time pass
+ * as the whole flow.
+ */
 export function replacing(baseline: Played, { index }: Sent, ...actions: readonly Action[]): Plan {
   const pauses = baseline.sent.slice(index).flatMap((each) => each.pausesUntilUs ?? [])
   return {

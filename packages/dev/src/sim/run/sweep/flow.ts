@@ -64,7 +64,10 @@ export interface FlowContext extends Pick<
    * @throws TypeError if no response arrives within 30 seconds of virtual time
    */
   readonly fetch: (pathOrUrl: string, request?: FlowRequestInit) => Promise<Response>
-  /** Returns the `state` of a vendor's fake or of a stub, which the flow may change, for example to complete a payment. */
+  /**
+   * Returns the `state` of a vendor's fake or of a stub, which the flow may change, for example to complete a
+   * payment.
+   */
   readonly state: WorkloadContext['state'] & ((vendor: string) => unknown)
   /** Lets virtual time pass. Timers and schedules run, and idle time is skipped. */
   advance(by: Duration): Promise<void>

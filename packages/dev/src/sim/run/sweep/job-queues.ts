@@ -109,7 +109,10 @@ export class JobQueues {
     return Math.min(...times)
   }
 
-  /** Returns the times by which pg-boss has seen the next slots of its schedules. Graphile Worker catches up by itself. */
+  /**
+   * Returns the times by which pg-boss has seen the next slots of its schedules. Graphile Worker catches up
+   * by itself.
+   */
   listSlotsUs(nowUs: number): readonly number[] {
     const schedules = this.#queues
       .filter(({ server, library }) => library === 'pg-boss' && server.tryMakeIdle())

@@ -67,8 +67,9 @@ export function describeDifference(disturbance: Disturbance, comparison: Compari
   const raced = differences.length === 0 ? [RESPONSES] : [...data, ...calls]
   const names = kind === 'abandon' ? { leftovers: [...data, ...calls] } : { data, calls }
   const partial = kind === 'abandon' ? ' from both everything and nothing' : ''
+  const comparedTo = isRace ? ' from those of every serial order' : partial
   return {
-    detail: `${subjects.join(' and ') || 'the responses'} differ${isRace ? ' from those of every serial order' : partial}`,
+    detail: `${subjects.join(' and ') || 'the responses'} differ${comparedTo}`,
     symptoms: listSymptoms(disturbance, comparison),
     evidence: [
       ...formatRequests(disturbance, comparison),
@@ -106,9 +107,10 @@ export function describeRepeat(
       ? 'The call has no idempotency key. Send one that a retry does not change.'
       : 'The calls have different idempotency keys. Derive the key from something that a retry does not change.',
   )
+  const subject = `${LIST.format(calls)} ${calls.length === 1 ? 'is' : 'are'}`
   return {
     calls,
-    detail: `the effects at ${LIST.format(vendors)} differ, because ${LIST.format(calls)} ${calls.length === 1 ? 'is' : 'are'} repeated`,
+    detail: `the effects at ${LIST.format(vendors)} differ, because ${subject} repeated`,
     symptoms: repeated.map(({ name, place }) =>
       nameDifference(operations, `repeats ${name} at ${place.findLine()}`),
     ),

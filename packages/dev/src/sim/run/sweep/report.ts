@@ -19,7 +19,10 @@ const OTHERS_MAX = 3
 
 const BAR_CHARS = 20
 
-/** Formats a bar with the time that remains, such as `[#####---------------] 20 of about 80, flow 1 of 2, 30 s left`. */
+/**
+ * Formats a bar with the time that remains, such as `[#####---------------] 20 of about 80, flow 1 of 2, 30 s
+ * left`.
+ */
 export function formatProgress(progress: SweepProgress, elapsedMs: number): string {
   const { done, total, findings, status } = progress
   if (done === 0) return `${status}, playing it undisturbed`
@@ -72,14 +75,13 @@ function formatFinding(
   formatReplay: (token: string) => string,
 ): readonly string[] {
   const { flow, disturbance, detail, evidence, others, token } = finding
+  const more = others.length > OTHERS_MAX ? ', such as' : ''
   const lines = [
     `${disturbance}.`,
     ...evidence,
     ...(others.length === 0
       ? []
-      : [
-          `It also happens with ${pluralize(others.length, 'other disturbance')}${others.length > OTHERS_MAX ? ', such as' : ''}:`,
-        ]),
+      : [`It also happens with ${pluralize(others.length, 'other disturbance')}${more}:`]),
     ...others.slice(0, OTHERS_MAX).map((each) => `  ${each}.`),
     `Replay it with: ${formatReplay(token)}`,
   ]

@@ -208,7 +208,8 @@ export function isUpload({ kind, input }: VendorRequest): boolean {
 }
 
 /**
- * Lists the calls that have taken effect again, more often than in any of the right results, and that nothing has undone.
+ * Lists the calls that have taken effect again, more often than in any of the right results, and that nothing
+ * has undone.
  *
  * A request that was sent again can put a new ID into its call, so the calls then count by their names. Otherwise they
  * must be equal, because a failure may rightly add another one, such as a mail about it.
