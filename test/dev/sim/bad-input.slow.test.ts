@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
@@ -34,11 +34,14 @@ interface BadProgram {
 /** Long enough for the watchdog to notice the program and inspect its stack. */
 const HEAVY_CPU_MS = CPU_MS_MAX + 4 * SAMPLE_INTERVAL_MS
 
-/** This program is valid, because the CPU limit does not apply while a module loads. */
-const HEAVY_PROGRAM: BadProgram = {
+/** Uses that much CPU time, but only once in the host process. */
+const HEAVY_CODE = `for (const end = readCpuMs() + takeHeavyMs(); readCpuMs() < end; ) for (let n = 0; n < 1e7; n += 1);`
+
+/** Such a program is valid, because the CPU limit is higher while a module loads, and inside a package. */
+const HEAVY: BadProgram = {
   // A program cannot read the real CPU time itself.
-  outside: `const { cpuUsage } = process; Reflect.set(globalThis, 'readCpuMs', () => cpuUsage().user / 1_000)`,
-  top: `const { readCpuMs } = globalThis as any; for (const end = readCpuMs() + ${HEAVY_CPU_MS}; readCpuMs() < end; ) for (let n = 0; n < 1e7; n += 1);`,
+  outside: `const { cpuUsage } = process; const heavyMs = [${HEAVY_CPU_MS}]
+Object.assign(globalThis, { readCpuMs: () => cpuUsage().user / 1_000, takeHeavyMs: () => heavyMs.pop() ?? 0 })`,
   output: /no check failed, but the workload wrote nothing/,
   exit: 0,
 }
@@ -90,7 +93,13 @@ const BAD_PROGRAMS: Readonly<Record<string, BadProgram>> = {
     output: /fails is down: exited: TypeError: no configuration \(\S+\/fails\.ts:2\)/,
     exit: 1,
   },
-  ...byLevel({ push: {}, full: { heavy: HEAVY_PROGRAM } }),
+  ...byLevel({
+    push: {},
+    full: {
+      heavy: { ...HEAVY, top: HEAVY_CODE },
+      hashes: { ...HEAVY, top: `import hash from 'hash'`, body: 'hash()' },
+    },
+  }),
   loops: {
     body: `for (;;) {}`,
     output:
@@ -115,6 +124,11 @@ suite('bad input', () => {
     const names = Object.keys(BAD_PROGRAMS)
     await Promise.all(names.map(async (name) => write(folder, name)))
     await writeFile(join(folder, 'lonely.ts'), '')
+    await mkdir(join(folder, 'node_modules'))
+    await writeFile(
+      join(folder, 'node_modules/hash.js'),
+      `module.exports = () => { ${HEAVY_CODE} }`,
+    )
     ;({ output, exit } = await run(
       folder,
       ['lonely', ...names].map((name) => `${name}.ts`),

@@ -75,8 +75,8 @@ const READERS_SQL = `
     union select uses.id from readers join uses on uses.what = readers.id)
   select array(select distinct name from named join readers on id = oid order by 1 limit ${NAMES_MAX}) as names`
 
-/** Matches nothing. */
-const NO_NAME = /(?!)/
+/** Matches nothing. The anchor saves a search through the whole text. */
+const NO_NAME = /^(?!)/
 
 /** The user-defined routines in one database. */
 export class StoredRoutines {

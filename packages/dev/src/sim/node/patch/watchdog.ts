@@ -8,8 +8,8 @@
  * Invariants:
  *   slow-machine-raises-no-alarm: A slow, overloaded or suspended machine causes no alarm: the limits are in CPU time,
  *     or in samples during which the process had nothing to run.
- *   cpu-without-awaiting-is-bounded: A simulated process may use `CPU_MS_MAX` without awaiting, and `LOADING_FACTOR`
- *     times as much while its modules load. All other code may use `BUSY_CPU_MS_MAX`.
+ *   cpu-without-awaiting-is-bounded: A simulated process may use `CPU_MS_MAX` without awaiting, and `HEAVY_FACTOR`
+ *     times as much while its modules load or inside a package. All other code may use `BUSY_CPU_MS_MAX`.
  *   stalls-are-always-reported: A stalled wait rejects. If the thread never returns to the event loop, nothing can be
  *     rejected, so the stall is reported and the process exits with a non-zero status.
  *   watchdog-is-opt-in: Nothing is watched outside of `withWatchdog`, or while a debugger can attach.
@@ -37,7 +37,7 @@ import {
 } from './watchdog-thread.ts'
 
 const STDERR = 2
-const LOADING_FACTOR = 5
+const HEAVY_FACTOR = 5
 const EXIT_GRACE_MS = 2_000
 const ACTIVITY_BYTES_MAX = 512
 
@@ -181,7 +181,10 @@ function inspectStack(compiledStack: string, { cause, ...atRequest }: PauseReque
 function loopError(stack: string, cpuMs: number): HoldfastError | undefined {
   const found = findStalledProcess(stack)
   const isLoading = /at node:internal\/modules\/|\/sim\/node\/loader\/registry\./.test(stack)
-  if (found === undefined || (isLoading && cpuMs < LOADING_FACTOR * CPU_MS_MAX)) return undefined
+  // A password hash in JavaScript can be 20 times slower here, because the loader's imports are getters.
+  const isInPackage = /^(?:at node:.*\n)*.*\/node_modules\//.test(stack)
+  const limitMs = CPU_MS_MAX * (isLoading || isInPackage ? HEAVY_FACTOR : 1)
+  if (found === undefined || cpuMs < limitMs) return undefined
   const { processName, location, seed } = found
   return new HoldfastError('HF_SIM_STALLED', {
     detail: `${processName} has run for ${cpuMs / 1_000} s of CPU time without awaiting anything at ${location} (seed ${seed})`,
