@@ -30,6 +30,23 @@ test('a pending row and an unused session are no finding if the client gives up'
   )
 })
 
+test('a heartbeat does not count as the cleanup of half a request', async () => {
+  const scenario = createClub(FLOWS.checkOut, 'registers-instance', 'beats')
+
+  const { findings } = await sweepSome({ scenario }, /disconnects .* lockers .* gives up/)
+
+  assert.match(findings[0]?.detail ?? 'no finding', /club.payments differ from both/)
+})
+
+const join: Flow = (app) => app.fetch('/memberships', { method: 'POST' })
+
+test('a call that is repeated on two lines has a finding for each', async () => {
+  const { findings } = await sweepSome({ scenario: createClub(join) }, /charges.* is lost$/)
+
+  const lines = new Set(findings.map(({ line }) => line))
+  assert.deepEqual([findings.length, lines.size], [2, 2])
+})
+
 const waitAtTheEnd: Flow = async (app) => {
   await app.fetch('/lockers/1', { method: 'PUT' })
   await FLOWS.cancel(app)

@@ -3,5 +3,5 @@ insert into members values ('ada', 'free');
 
 create table payments (key text primary key, cents int not null);
 create table lockers (id int primary key, status text not null, until timestamptz);
-create table instances (id serial primary key);
+create table instances (id serial primary key, seen_at timestamptz);
 create table entries (cents int not null, total int not null);

@@ -22,6 +22,12 @@ app.post('/payments', async (req, res) => {
   res.json({})
 })
 
+app.post('/memberships', async (_req, res) => {
+  await bank.charge()
+  await bank.charge()
+  res.json({})
+})
+
 app.post('/webhooks/plans', async (req, res) => {
   if (Math.abs(Date.now() - Number(req.get('signature') ?? Date.now())) > 300_000)
     return res.sendStatus(401)
@@ -102,5 +108,8 @@ app.post('/lockers/1/rent', async (_req, res) => {
 
 const EXPIRE = `update lockers set status = 'expired' where status = 'held' and until < now()`
 setInterval(() => void pool.query(EXPIRE).catch(() => {}), 60_000)
+
+const HEARTBEAT = `update instances set seen_at = now()`
+if (has('beats')) setInterval(() => void pool.query(HEARTBEAT).catch(() => {}), 300)
 
 app.listen(3000, () => has('exits') && setTimeout(() => process.exit(7), 50))
