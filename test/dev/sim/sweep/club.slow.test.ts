@@ -38,10 +38,39 @@ test('a heartbeat does not count as the cleanup of half a request', async () => 
   assert.match(findings[0]?.detail ?? 'no finding', /club.payments differ from both/)
 })
 
-const join: Flow = (app) => app.fetch('/memberships', { method: 'POST' })
+const holdAndWait: Flow = async (app) => {
+  await app.fetch('/lockers/1', { method: 'PUT' })
+  await app.advance('8m')
+}
+
+test('a row that a timer cleans up is no finding if the client gives up', async () => {
+  const scenario = createClub(holdAndWait, 'takes-deposit')
+
+  const { findings, unjudged } = await sweepSome({ scenario }, /crashes .* lockers .* gives up/)
+
+  assert.deepEqual(
+    [findings, unjudged],
+    [[], { 'a failed request has left only a record of its attempt': 1 }],
+  )
+})
+
+test('a record of the call that has failed is no finding', async () => {
+  const { findings, unjudged } = await sweepSome({ scenario: createClub(FLOWS.renew) }, /503$/)
+
+  assert.deepEqual(
+    [findings, unjudged],
+    [[], { 'the application has kept a record of the call that failed': 1 }],
+  )
+})
+
+test('a repeated call does not hide a repeated row', async () => {
+  const { findings } = await sweepSome({ scenario: createClub(FLOWS.give) }, /twice/)
+
+  assert.match(findings[0]?.detail ?? 'no finding', /is repeated, and the rows of club.entries/)
+})
 
 test('a call that is repeated on two lines has a finding for each', async () => {
-  const { findings } = await sweepSome({ scenario: createClub(join) }, /charges.* is lost$/)
+  const { findings } = await sweepSome({ scenario: createClub(FLOWS.join) }, /charges.* is lost$/)
 
   const lines = new Set(findings.map(({ line }) => line))
   assert.deepEqual([findings.length, lines.size], [2, 2])
@@ -84,9 +113,9 @@ test("an update of a vendor's object may be sent twice", async () => {
 test('a webhook does not arrive before the customer has got the payment page', async () => {
   const scenario = createClub(FLOWS.checkOut)
 
-  const { findings } = await sweepSome({ scenario }, /paid .* arrives while POST \/checkouts/)
+  const { disturbances } = await sweepSome({ scenario }, /paid .* arrives while POST \/checkouts/)
 
-  assert.deepEqual(findings, [])
+  assert.equal(disturbances.race.possible, 0)
 })
 
 test('a connection that is released inside a transaction is reported', async () => {

@@ -13,6 +13,9 @@ export const FLOWS = {
   donate: (app) => app.fetch('/donations', KEYED),
   donateWithoutKey: (app) => app.fetch('/donations', { method: 'POST' }),
   pay: (app) => app.fetch('/payments', KEYED),
+  give: (app) => app.fetch('/gifts', KEYED),
+  renew: (app) => app.fetch('/renewals', KEYED),
+  join: (app) => app.fetch('/memberships', { method: 'POST' }),
   tip: (app) => app.fetch('/webhooks/tips', { method: 'POST', json: { id: 'evt_1' } }),
   joinAndLeave: async (app) => {
     await changePlan(app, 'pro', 1)

@@ -21,6 +21,14 @@ test('a handler that ignores older events passes, although it answers a failure 
   assert.deepEqual([disturbances.webhook.run, disturbances.abandon.run, unjudged], [3, 0, {}])
 })
 
+test('a handler that ignores an overtaken webhook need not send a message about it', async () => {
+  const scenario = createClub(FLOWS.joinAndLeave, 'notifies')
+
+  const { findings, disturbances } = await sweepSome({ scenario }, /is overtaken/)
+
+  assert.deepEqual([findings, disturbances.webhook.run], [[], 1])
+})
+
 test('a webhook that is acknowledged although its write has failed is lost', async () => {
   const scenario = createClub(FLOWS.joinAndLeave, 'acknowledges-failure')
 

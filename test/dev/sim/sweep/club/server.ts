@@ -28,13 +28,30 @@ app.post('/memberships', async (_req, res) => {
   res.json({})
 })
 
+app.post('/gifts', async (_req, res) => {
+  await bank.charge()
+  await pool.query('insert into entries values (500, 500)')
+  res.json({})
+})
+
+app.post('/renewals', async (req, res) => {
+  const outcome = await bank.charge(req.get('idempotency-key')).then(
+    () => 'paid',
+    () => 'failed',
+  )
+  await pool.query('insert into payments values ($1, 500) on conflict do nothing', [outcome])
+  res.sendStatus(outcome === 'paid' ? 204 : 503)
+})
+
 app.post('/webhooks/plans', async (req, res) => {
   if (Math.abs(Date.now() - Number(req.get('signature') ?? Date.now())) > 300_000)
     return res.sendStatus(401)
   const { plan, created } = req.body
   const update = 'update members set plan = $1, changed_at = $2 where changed_at < $2 or $3'
   try {
-    await pool.query(update, [plan, created, has('trusts-order')])
+    const { rowCount } = await pool.query(update, [plan, created, has('trusts-order')])
+    if (rowCount === 1 && has('notifies'))
+      await fetch('https://bank.example/messages', { method: 'POST', body: plan })
     return res.json({})
   } catch {
     return res.sendStatus(has('acknowledges-failure') ? 200 : 400)
@@ -95,6 +112,7 @@ app.post('/webhooks/paid', async (_req, res) => {
 
 app.put('/lockers/1', async (_req, res) => {
   await pool.query(`insert into lockers values (1, 'held', now() + '5 min') on conflict do nothing`)
+  if (has('takes-deposit')) await pool.query(`insert into payments values ('deposit', 500)`)
   res.json({})
 })
 
