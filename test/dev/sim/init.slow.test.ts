@@ -31,12 +31,13 @@ test('the scenario of a project with Knex migrations runs, has no secrets, and i
     'package.json':
       '{"name":"@acme/Shop_API","type":"commonjs","scripts":{"start":"node -r dotenv/config src/server"}}',
     '.env':
-      'JWT_SECRET=do-not-copy\nSMTP_HOST=do-not-copy\nCREDIT_URL=https://me:do-not-copy@api.credits.example/v1\nSELF_URL=http://localhost:3000',
+      'GOOGLE_CLIENT_ID=\nAPI_KEY_LIMIT=5\nJWT_SECRET=do-not-copy\nSMTP_HOST=do-not-copy\nCREDIT_URL=https://me:do-not-copy@api.credits.example/v1\nSELF_URL=http://localhost:3000',
     'knexfile.js': "module.exports = { client: 'pg', connection: process.env.DATABASE_URL }",
     'migrations/1_items.js':
       "exports.up = (knex) => knex.schema.createTable('items', (t) => t.increments())\nexports.down = () => {}",
     'src/server.js': `const knex = require('knex')(require('../knexfile'))
 if (!process.env.JWT_SECRET || !process.env.DATABASE_URL) throw new Error('not configured')
+if (!process.env.GOOGLE_CLIENT_ID || process.env.API_KEY_LIMIT !== '5') throw new Error('misconfigured')
 require('net').connect(587, process.env.SMTP_HOST).on('error', () => {})
 require('express')().post('/', async (_, response) => response.json(await knex('items').insert({}, 'id'))).listen(process.env.PORT)`,
   })

@@ -54,6 +54,41 @@ test('a row that a timer cleans up is no finding if the client gives up', async 
   )
 })
 
+const reserveAndWait: Flow = async (app) => {
+  await FLOWS.reserve(app)
+  await app.advance('2m')
+}
+
+test('a request that a timer has completed is compared with the whole request', async () => {
+  const scenario = createClub(reserveAndWait, 'reconciles')
+
+  const { findings } = await sweepSome({ scenario }, /crashes after the call .* gives up/)
+
+  assert.match(findings[0]?.evidence.at(-1) ?? '', /allow: \{ data: \['club.payments.key'\] \}/)
+})
+
+test('a request that fails for good is allowed only as a leftover', async () => {
+  const scenario = createClub(FLOWS.reserve)
+
+  const { findings } = await sweepSome({ scenario }, /crashes after the call .*charges$/)
+
+  assert.match(findings[0]?.detail ?? 'no finding', /from both everything and nothing/)
+  assert.match(findings[0]?.evidence.at(-1) ?? '', /allow: \{ leftovers: \[/)
+})
+
+const reserveAndCancel: Flow = async (app) => {
+  await FLOWS.reserve(app)
+  await app.fetch('/cancellation?locker=locker_4', { method: 'POST' })
+}
+
+test('a client does not learn an ID from a call to a vendor', async () => {
+  const wanted = /cancellation .* arrives while POST \/reservations/
+
+  const { disturbances } = await sweepSome({ scenario: createClub(reserveAndCancel) }, wanted)
+
+  assert.equal(disturbances.race.possible, 0)
+})
+
 test('a record of the call that has failed is no finding', async () => {
   const { findings, unjudged } = await sweepSome({ scenario: createClub(FLOWS.renew) }, /503$/)
 
@@ -74,6 +109,16 @@ test('a call that is repeated on two lines has a finding for each', async () => 
 
   const lines = new Set(findings.map(({ line }) => line))
   assert.deepEqual([findings.length, lines.size], [2, 2])
+})
+
+test("a statement's stack has no line of the statements before it", async () => {
+  const { findings } = await sweepSome({ scenario: createClub(FLOWS.give) }, /twice/)
+
+  const evidence = findings[0]?.evidence.join('\n') ?? ''
+  assert.deepEqual(evidence.match(/(?<= in )(?:addEntry|withClient)$/gm), [
+    'addEntry',
+    'withClient',
+  ])
 })
 
 const waitAtTheEnd: Flow = async (app) => {
@@ -99,6 +144,23 @@ test('a request that has checked a row before its timer fired must notice that',
   assert.match(broken.findings[0]?.detail ?? 'no finding', /club.lockers differ/)
   assert.deepEqual([correct.findings, correct.unjudged], [[], {}])
   assert.ok(correct.disturbances.timeout.run > 0)
+})
+
+const rentAndWaitLong: Flow = async (app) => {
+  await FLOWS.rent(app)
+  await app.advance('1d')
+}
+
+test('a request may come before an interval that is overdue after skipped time', async () => {
+  const wanted = /rent .* arrives while the timer after PUT/
+
+  const { findings, unjudged, disturbances } = await sweepSome(
+    { scenario: createClub(rentAndWaitLong) },
+    wanted,
+  )
+
+  assert.deepEqual([findings, unjudged], [[], {}])
+  assert.ok(disturbances.timeout.run > 0)
 })
 
 test("an update of a vendor's object may be sent twice", async () => {

@@ -16,6 +16,7 @@ export const FLOWS = {
   give: (app) => app.fetch('/gifts', KEYED),
   renew: (app) => app.fetch('/renewals', KEYED),
   join: (app) => app.fetch('/memberships', { method: 'POST' }),
+  reserve: (app) => app.fetch('/reservations', { method: 'POST' }),
   tip: (app) => app.fetch('/webhooks/tips', { method: 'POST', json: { id: 'evt_1' } }),
   joinAndLeave: async (app) => {
     await changePlan(app, 'pro', 1)

@@ -60,7 +60,7 @@ export interface SweepFlags extends Pick<SweepControl, 'flow' | 'replay'> {
 /** Sweeps for a command, and prints the report unless JSON is wanted. The exit code is 1 after a finding. */
 export async function sweepForCommand(target: SimTarget, flags: SweepFlags): Promise<SweepResult> {
   const { durationMs, progress, workers } = flags
-  const startedMs = nodeClock.monotonicMs()
+  let startedMs = nodeClock.monotonicMs()
   let announced = 0
   const onProgress = (state: SweepProgress): void => {
     for (const { flow, detail } of state.findings.slice(announced)) {
@@ -68,6 +68,8 @@ export async function sweepForCommand(target: SimTarget, flags: SweepFlags): Pro
       print(`Found in '${flow}': ${detail}`, process.stderr)
     }
     announced = state.findings.length
+    // The start takes as long as many disturbances, and would inflate the estimate.
+    if (state.done <= 1) startedMs = nodeClock.monotonicMs()
     if (progress) progress.status = formatProgress(state, nodeClock.monotonicMs() - startedMs)
   }
   let signal: AbortSignal | undefined

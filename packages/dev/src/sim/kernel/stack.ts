@@ -33,15 +33,17 @@ export function findOwnLine(errors: readonly Error[]): string | undefined {
 
 /** Returns all frames of the user's code, innermost first, as in `src/bank.ts:3 in post, called from src/pay.ts:9`. */
 export function findOwnLines(errors: readonly Error[]): string | undefined {
-  let frames: readonly string[] = []
-  for (let stacks = errors; stacks.length > 0; stacks = stacks.flatMap(listCauses)) {
-    const own = stacks.flatMap(({ stack = '' }) => stack.split('\n')).flatMap(formatOwnFrame)
-    if (own.length === 0) continue
-    // V8 omits a caller that has returned the promise of a function without awaiting it. A cause still has that caller.
-    const resumed = frames.findIndex((frame) => isSameFunction(frame, own[0] ?? ''))
-    if (frames.length > 0 && resumed < 0) break
-    frames = frames.length === 0 ? own : frames.toSpliced(resumed + 1, 0, ...own.slice(1))
-  }
+  let frames: readonly string[] = errors.flatMap(listOwnFrames)
+  for (const error of errors)
+    for (let { cause } = error; cause instanceof Error; cause = cause.cause) {
+      const own = listOwnFrames(cause)
+      if (own.length === 0) continue
+      // V8 omits a caller that has returned a function's promise without awaiting it. A cause still has that caller.
+      const resumed = frames.findIndex((frame) => isSameFunction(frame, own[0] ?? ''))
+      if (frames.length > 0 && resumed < 0) break
+      // The first frame of a cause is an earlier line of the function that has resumed.
+      frames = frames.length === 0 ? own : frames.toSpliced(resumed + 1, 0, ...own.slice(1))
+    }
   return [...new Set(frames)].join(CALLED_FROM) || undefined
 }
 
@@ -49,8 +51,8 @@ function isSameFunction(frame: string, other: string): boolean {
   return frame.includes(' in ') && frame.replace(/:\d+/, '') === other.replace(/:\d+/, '')
 }
 
-function listCauses({ cause }: Error): readonly Error[] {
-  return cause instanceof Error ? [cause] : []
+function listOwnFrames({ stack = '' }: Error): readonly string[] {
+  return stack.split('\n').flatMap(formatOwnFrame)
 }
 
 function formatOwnFrame(frame: string): readonly string[] {

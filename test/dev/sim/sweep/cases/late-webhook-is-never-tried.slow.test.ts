@@ -35,6 +35,7 @@ test('a webhook that is acknowledged although its write has failed is lost', asy
   const { findings } = await sweepSome({ scenario }, /1\), the database disconnects/)
 
   assert.equal(findings[0]?.detail, 'the rows of club.members differ')
+  assert.match(findings[0].evidence.join('\n'), /POST \/webhooks\/plans .* → 200/)
 })
 
 test('a handler that remembers an event for only an hour repeats it the next day', async () => {

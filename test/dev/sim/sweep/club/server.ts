@@ -28,11 +28,42 @@ app.post('/memberships', async (_req, res) => {
   res.json({})
 })
 
-app.post('/gifts', async (_req, res) => {
+async function withClient(work: (client: pg.PoolClient) => Promise<void>): Promise<void> {
+  const client = await pool.connect()
+  await work(client)
+  client.release()
+}
+
+async function addEntry(client: pg.PoolClient): Promise<void> {
+  for (let reads = 0; reads < 5; reads += 1) await client.query('select from entries')
+  await client.query('insert into entries values ($1, $1)', [500])
+}
+
+app.post('/gifts', async function give(_req, res) {
   await bank.charge()
-  await pool.query('insert into entries values (500, 500)')
+  await withClient(addEntry)
   res.json({})
 })
+
+async function confirm(by: string): Promise<void> {
+  await pool.query(
+    `with confirmed as (update lockers set status = 'confirmed' where status = 'new' returning id)
+     insert into payments select $1, 500 from confirmed`,
+    [by],
+  )
+}
+
+app.post('/reservations', async (_req, res) => {
+  const { rowCount } = await pool.query(
+    `insert into lockers values (4, 'new') on conflict do nothing`,
+  )
+  if (rowCount === 0) return res.sendStatus(409)
+  await fetch('https://bank.example/charges', { method: 'POST', body: '{"lockerId":"locker_4"}' })
+  await confirm('by the request')
+  return res.json({ id: 'locker_4' })
+})
+
+if (has('reconciles')) setInterval(() => void confirm('by the reconciler').catch(() => {}), 60_000)
 
 app.post('/renewals', async (req, res) => {
   const outcome = await bank.charge(req.get('idempotency-key')).then(
@@ -54,7 +85,7 @@ app.post('/webhooks/plans', async (req, res) => {
       await fetch('https://bank.example/messages', { method: 'POST', body: plan })
     return res.json({})
   } catch {
-    return res.sendStatus(has('acknowledges-failure') ? 200 : 400)
+    return res.status(has('acknowledges-failure') ? 200 : 400).json({})
   }
 })
 

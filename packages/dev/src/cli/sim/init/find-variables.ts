@@ -37,7 +37,7 @@ const VALUES: readonly (readonly [RegExp, string])[] = [
   [/^NODE_ENV$/, 'development'],
   [/EXPIR/, '3600'],
   [/ROUNDS/, '4'],
-  [/SECRET(?!.*(?:PATH|FILE))|(?:JWT|TOKEN|API|SESSION|STRIPE)_?KEY/, SECRET],
+  [/SECRET(?!.*(?:PATH|FILE))|(?:JWT|TOKEN|API|SESSION|STRIPE)_?KEYS?$|CLIENT_?ID$/, SECRET],
 ]
 
 const VARIABLE =

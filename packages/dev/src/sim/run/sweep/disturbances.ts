@@ -9,7 +9,7 @@ import { OUTAGE_US } from './observer.ts'
 import type { Place, PlaceFault } from './place.ts'
 import { isAcceptedWebhook, lastReply } from './reply.ts'
 import type { Action, Plan, Played, Sent } from './play.ts'
-import { listEffects } from './vendor-calls.ts'
+import { isMessage, listEffects } from './vendor-calls.ts'
 
 /** The kinds of disturbance, in the order in which they are tried. */
 export const DISTURBANCE_KINDS = [
@@ -460,8 +460,14 @@ function listOrdersAroundTimer(
   let startUs = held.atUs
   for (const { atUs, phase } of places.toReversed())
     if (phase === 'timer' && atUs < startUs && atUs > startUs - BURST_US) startUs = atUs
-  const orders = [startUs - BURST_US, startUs].map((untilUs) => [{ untilUs }, second.index])
-  return [[], ...orders].map((actions) => replacing(baseline, first, first.index, ...actions))
+  const orders: Action[][] = [
+    [],
+    [{ untilUs: startUs - BURST_US }, second.index],
+    [{ untilUs: startUs }, second.index],
+    // After skipped time, an overdue interval runs before the request in both of those.
+    ['settle', second.index],
+  ]
+  return orders.map((actions) => replacing(baseline, first, first.index, ...actions))
 }
 
 function namePlace({ name, occurrence }: Place): string {
@@ -492,9 +498,13 @@ function findReadyTime(baseline: Played, sent: Sent): number {
     })),
     ...baseline.vendorCalls
       .filter(({ place }) => place.atUs < sent.sentAtUs)
-      .map(({ place, input, output }) => ({
-        atUs: place.atUs + 1,
-        ids: listIds([input, output]),
+      .map((call) => ({
+        // What the application tells a vendor reaches a client only in a message, or once the request has ended.
+        atUs:
+          sent.request.isWebhook === true || isMessage(call)
+            ? call.place.atUs + 1
+            : Math.max(call.place.atUs + 1, baseline.sent[call.place.request]?.repliedAtUs ?? 0),
+        ids: listIds([call.input, call.output]),
         isOwn: false,
       })),
   ].toSorted((one, other) => one.atUs - other.atUs)

@@ -118,7 +118,7 @@ function recordsFailure(difference: Difference): boolean {
 }
 
 /** True if background work has changed a row that the failed request has added. */
-function wasCleanedUp({ commits, plan }: Played): boolean {
+export function wasCleanedUp({ commits, plan }: Played): boolean {
   const added = commits
     .filter(({ place }) => place.request === plan.until && place.phase === 'request')
     .flatMap(({ changes }) => changes.filter(({ before }) => before === undefined))

@@ -48,7 +48,7 @@ const LIST = new Intl.ListFormat('en')
 /** Describes a result that is none of the right ones. */
 export function describeDifference(disturbance: Disturbance, comparison: Comparison): Problem {
   const { kind, plan, operations } = disturbance
-  const { actual, differences } = comparison
+  const { actual, reference, differences } = comparison
   const isRace = plan.at?.fault === 'hold'
   const rows = differences.map(({ table }) => table).filter((table) => !isVendor(actual, table))
   const vendors = differences
@@ -65,8 +65,10 @@ export function describeDifference(disturbance: Disturbance, comparison: Compari
       columns.length === 0 ? table : columns.map((column) => `${table}.${column}`),
     )
   const raced = differences.length === 0 ? [RESPONSES] : [...data, ...calls]
-  const names = kind === 'abandon' ? { leftovers: [...data, ...calls] } : { data, calls }
-  const partial = kind === 'abandon' ? ' from both everything and nothing' : ''
+  const isLeftover =
+    ['fault', 'abandon'].includes(kind) && reference.sent.length < actual.sent.length
+  const names = isLeftover ? { leftovers: [...data, ...calls] } : { data, calls }
+  const partial = kind === 'abandon' || isLeftover ? ' from both everything and nothing' : ''
   const comparedTo = isRace ? ' from those of every serial order' : partial
   return {
     detail: `${subjects.join(' and ') || 'the responses'} differ${comparedTo}`,
@@ -104,7 +106,7 @@ export function describeRepeat(
     )
   const advice = repeated.map(({ key }) =>
     key === undefined
-      ? 'The call has no idempotency key. Send one that a retry does not change.'
+      ? 'The call has no idempotency key. Send one that a retry does not change. If the vendor ignores a repeat anyway, give its fake a `state`.'
       : 'The calls have different idempotency keys. Derive the key from something that a retry does not change.',
   )
   const subject = `${LIST.format(calls)} ${calls.length === 1 ? 'is' : 'are'}`
@@ -188,9 +190,11 @@ function formatRequests(disturbance: Disturbance, comparison: Comparison): reado
   const plain =
     before.length === 0 && after.length > 0 ? 'Without the request (-)' : 'Undisturbed (-)'
   const title = plan.at?.fault === 'hold' ? 'In the closest serial order (-)' : plain
-  return String(before) === String(after)
-    ? [`${title}, and disturbed (+):`]
-    : [`${title}:`, ...before, 'Disturbed (+):', ...after]
+  if (String(before) !== String(after)) return [`${title}:`, ...before, 'Disturbed (+):', ...after]
+  // That a disturbed request has got its usual response is often the bug.
+  const responses =
+    comparison.actual.disturbed?.phase === 'request' ? ['In both runs:', ...after] : []
+  return [...responses, `${title}, and disturbed (+):`]
 }
 
 /** Returns the position of the first request that takes part in a disturbance. A deploy concerns all of them. */

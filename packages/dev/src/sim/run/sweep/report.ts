@@ -21,13 +21,13 @@ const BAR_CHARS = 20
 
 /**
  * Formats a bar with the time that remains, such as `[#####---------------] 20 of about 80, flow 1 of 2, 30 s
- * left`.
+ * left`. `elapsedMs` counts from the end of the first disturbance.
  */
 export function formatProgress(progress: SweepProgress, elapsedMs: number): string {
   const { done, total, findings, status } = progress
-  if (done === 0) return `${status}, playing it undisturbed`
+  if (done < 2) return `${status}, playing it undisturbed`
   const bar = '#'.repeat(Math.floor((BAR_CHARS * done) / total)).padEnd(BAR_CHARS, '-')
-  const seconds = Math.ceil(((total - done) * elapsedMs) / done / 1_000)
+  const seconds = Math.ceil(((total - done) * elapsedMs) / (done - 1) / 1_000)
   return [
     `[${bar}] ${done} of about ${total}`,
     status,
