@@ -76,12 +76,20 @@ test('a request that fails for good is allowed only as a leftover', async () => 
   assert.match(findings[0]?.evidence.at(-1) ?? '', /allow: \{ leftovers: \[/)
 })
 
+test('a request that a timer has ended in another state is compared with no request', async () => {
+  const scenario = createClub(reserveAndWait, 'reconciles', 'expires-instead')
+
+  const { findings } = await sweepSome({ scenario }, /crashes after the call .* gives up/)
+
+  assert.match(findings[0]?.evidence.at(-1) ?? '', /allow: \{ leftovers: \[/)
+})
+
 const reserveAndCancel: Flow = async (app) => {
   await FLOWS.reserve(app)
-  await app.fetch('/cancellation?locker=locker_4', { method: 'POST' })
+  await app.fetch('/cancellation?locker=4', { method: 'POST' })
 }
 
-test('a client does not learn an ID from a call to a vendor', async () => {
+test('a client learns the ID of a new row from the response, and not from a call to a vendor', async () => {
   const wanted = /cancellation .* arrives while POST \/reservations/
 
   const { disturbances } = await sweepSome({ scenario: createClub(reserveAndCancel) }, wanted)
@@ -144,23 +152,6 @@ test('a request that has checked a row before its timer fired must notice that',
   assert.match(broken.findings[0]?.detail ?? 'no finding', /club.lockers differ/)
   assert.deepEqual([correct.findings, correct.unjudged], [[], {}])
   assert.ok(correct.disturbances.timeout.run > 0)
-})
-
-const rentAndWaitLong: Flow = async (app) => {
-  await FLOWS.rent(app)
-  await app.advance('1d')
-}
-
-test('a request may come before an interval that is overdue after skipped time', async () => {
-  const wanted = /rent .* arrives while the timer after PUT/
-
-  const { findings, unjudged, disturbances } = await sweepSome(
-    { scenario: createClub(rentAndWaitLong) },
-    wanted,
-  )
-
-  assert.deepEqual([findings, unjudged], [[], {}])
-  assert.ok(disturbances.timeout.run > 0)
 })
 
 test("an update of a vendor's object may be sent twice", async () => {

@@ -33,16 +33,19 @@ export function findOwnLine(errors: readonly Error[]): string | undefined {
 
 /** Returns all frames of the user's code, innermost first, as in `src/bank.ts:3 in post, called from src/pay.ts:9`. */
 export function findOwnLines(errors: readonly Error[]): string | undefined {
-  let frames: readonly string[] = errors.flatMap(listOwnFrames)
+  const frames = errors.flatMap(listOwnFrames)
   for (const error of errors)
     for (let { cause } = error; cause instanceof Error; cause = cause.cause) {
-      const own = listOwnFrames(cause)
-      if (own.length === 0) continue
+      const [resumed, ...callers] = listOwnFrames(cause)
+      if (resumed === undefined) continue
+      if (frames.length === 0) frames.push(resumed)
+      let index = frames.findIndex((frame) => frame === resumed || isSameFunction(frame, resumed))
+      if (index < 0) break
       // V8 omits a caller that has returned a function's promise without awaiting it. A cause still has that caller.
-      const resumed = frames.findIndex((frame) => isSameFunction(frame, own[0] ?? ''))
-      if (frames.length > 0 && resumed < 0) break
-      // The first frame of a cause is an earlier line of the function that has resumed.
-      frames = frames.length === 0 ? own : frames.toSpliced(resumed + 1, 0, ...own.slice(1))
+      for (const caller of callers) {
+        if (!frames.includes(caller)) frames.splice(index + 1, 0, caller)
+        index = frames.indexOf(caller)
+      }
     }
   return [...new Set(frames)].join(CALLED_FROM) || undefined
 }

@@ -45,11 +45,11 @@ app.post('/gifts', async function give(_req, res) {
   res.json({})
 })
 
-async function confirm(by: string): Promise<void> {
+async function confirm(by: string, status = 'confirmed'): Promise<void> {
   await pool.query(
-    `with confirmed as (update lockers set status = 'confirmed' where status = 'new' returning id)
+    `with confirmed as (update lockers set status = $2 where status = 'new' returning id)
      insert into payments select $1, 500 from confirmed`,
-    [by],
+    [by, status],
   )
 }
 
@@ -58,12 +58,14 @@ app.post('/reservations', async (_req, res) => {
     `insert into lockers values (4, 'new') on conflict do nothing`,
   )
   if (rowCount === 0) return res.sendStatus(409)
-  await fetch('https://bank.example/charges', { method: 'POST', body: '{"lockerId":"locker_4"}' })
+  await fetch('https://bank.example/charges', { method: 'POST', body: '{"lockerId":4}' })
   await confirm('by the request')
-  return res.json({ id: 'locker_4' })
+  return res.json({ id: 4 })
 })
 
-if (has('reconciles')) setInterval(() => void confirm('by the reconciler').catch(() => {}), 60_000)
+const reconcile = async () =>
+  confirm('by the reconciler', has('expires-instead') ? 'expired' : undefined)
+if (has('reconciles')) setInterval(() => void reconcile().catch(() => {}), 60_000)
 
 app.post('/renewals', async (req, res) => {
   const outcome = await bank.charge(req.get('idempotency-key')).then(

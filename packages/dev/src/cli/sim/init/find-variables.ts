@@ -37,7 +37,7 @@ const VALUES: readonly (readonly [RegExp, string])[] = [
   [/^NODE_ENV$/, 'development'],
   [/EXPIR/, '3600'],
   [/ROUNDS/, '4'],
-  [/SECRET(?!.*(?:PATH|FILE))|(?:JWT|TOKEN|API|SESSION|STRIPE)_?KEYS?$|CLIENT_?ID$/, SECRET],
+  [/SECRET(?!.*(?:PATH|FILE))|(?:JWT|TOKEN|API|SESSION|STRIPE)_?KEY|CLIENT_?ID$/, SECRET],
 ]
 
 const VARIABLE =
@@ -74,6 +74,8 @@ function isUsable(given: string | undefined, suggested: string): boolean {
   if (/^\d+$/.test(suggested)) return /^\d/.test(given)
   if (suggested.startsWith('postgres://'))
     return given.startsWith('postgres') && URL.canParse(given)
+  // A small number is a setting, such as `API_KEY_LIMIT`.
+  if (suggested === SECRET && /^\d{1,4}$/.test(given)) return true
   // Applications often reject a short secret, and a vendor's key without its prefix, such as `sk_`.
   if (suggested === SECRET)
     return (

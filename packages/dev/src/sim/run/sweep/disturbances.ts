@@ -9,7 +9,7 @@ import { OUTAGE_US } from './observer.ts'
 import type { Place, PlaceFault } from './place.ts'
 import { isAcceptedWebhook, lastReply } from './reply.ts'
 import type { Action, Plan, Played, Sent } from './play.ts'
-import { isMessage, listEffects } from './vendor-calls.ts'
+import { listEffects } from './vendor-calls.ts'
 
 /** The kinds of disturbance, in the order in which they are tried. */
 export const DISTURBANCE_KINDS = [
@@ -460,14 +460,8 @@ function listOrdersAroundTimer(
   let startUs = held.atUs
   for (const { atUs, phase } of places.toReversed())
     if (phase === 'timer' && atUs < startUs && atUs > startUs - BURST_US) startUs = atUs
-  const orders: Action[][] = [
-    [],
-    [{ untilUs: startUs - BURST_US }, second.index],
-    [{ untilUs: startUs }, second.index],
-    // After skipped time, an overdue interval runs before the request in both of those.
-    ['settle', second.index],
-  ]
-  return orders.map((actions) => replacing(baseline, first, first.index, ...actions))
+  const orders = [startUs - BURST_US, startUs].map((untilUs) => [{ untilUs }, second.index])
+  return [[], ...orders].map((actions) => replacing(baseline, first, first.index, ...actions))
 }
 
 function namePlace({ name, occurrence }: Place): string {
@@ -498,21 +492,18 @@ function findReadyTime(baseline: Played, sent: Sent): number {
     })),
     ...baseline.vendorCalls
       .filter(({ place }) => place.atUs < sent.sentAtUs)
-      .map((call) => ({
-        // What the application tells a vendor reaches a client only in a message, or once the request has ended.
-        atUs:
-          sent.request.isWebhook === true || isMessage(call)
-            ? call.place.atUs + 1
-            : Math.max(call.place.atUs + 1, baseline.sent[call.place.request]?.repliedAtUs ?? 0),
-        ids: listIds([call.input, call.output]),
+      .map(({ place, input, output }) => ({
+        atUs: place.atUs + 1,
+        ids: listIds([input, output]),
         isOwn: false,
       })),
   ].toSorted((one, other) => one.atUs - other.atUs)
   const firsts = listSentIds(sent).map((id) => appearances.find(({ ids }) => ids.includes(id)))
-  const handover =
+  const handover = earlier.findLast((each) =>
     sent.request.isWebhook === true
-      ? earlier.findLast((each) => sendsToVendor(baseline, each))
-      : undefined
+      ? sendsToVendor(baseline, each)
+      : listNewIds(baseline, each).some((id) => listSentIds(sent).includes(id)),
+  )
   return Math.max(
     handover?.repliedAtUs ?? 0,
     ...firsts.map((each) => (each?.isOwn === false ? each.atUs : 0)),
@@ -534,6 +525,18 @@ function sendsToVendor({ vendorCalls }: Played, sent: Sent): boolean {
         text.includes(String(value)) ||
         (Boolean(location?.['id']) && String(value).includes(`/${location?.['id']}`)),
     )
+}
+
+/** Lists the IDs of the rows that a request has added and returned. A vendor may learn them earlier, but no client. */
+function listNewIds({ commits }: Played, sent: Sent): readonly string[] {
+  const { body, location } = lastReply(sent)
+  const added = commits
+    .filter(({ place }) => place.request === sent.index && place.phase === 'request')
+    .flatMap(({ changes }) => changes.filter(({ before }) => before === undefined))
+    .map(({ after }) => String(after?.['id']))
+  return listIds([body, location]).filter(
+    (id) => added.includes(id) && !listSentIds(sent).includes(id),
+  )
 }
 
 function listSentIds({ request: { path = '', input } }: Sent): readonly string[] {

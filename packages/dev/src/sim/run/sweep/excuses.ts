@@ -3,6 +3,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Difference } from '../../checks/data/compare.ts'
+import { namesState } from '../../checks/data/names.ts'
 import { subtract } from '../../checks/data/snapshot.ts'
 import { isQuantityOff, VENDOR_SUFFIX } from './differences.ts'
 import { type Disturbance, listNewStates, mustBeIdempotent } from './disturbances.ts'
@@ -118,7 +119,7 @@ function recordsFailure(difference: Difference): boolean {
 }
 
 /** True if background work has changed a row that the failed request has added. */
-export function wasCleanedUp({ commits, plan }: Played): boolean {
+function wasCleanedUp({ commits, plan }: Played): boolean {
   const added = commits
     .filter(({ place }) => place.request === plan.until && place.phase === 'request')
     .flatMap(({ changes }) => changes.filter(({ before }) => before === undefined))
@@ -128,6 +129,16 @@ export function wasCleanedUp({ commits, plan }: Played): boolean {
     .some(({ table, before }) =>
       added.some((each) => each.table === table && isDeepStrictEqual(each.after, before)),
     )
+}
+
+/**
+ * True if background work has continued a failed request, up to the effects, the rows, the states and the quantities of
+ * the whole request. `differences` are those to that result.
+ */
+export function wasCompleted(actual: Played, differences: readonly Difference[]): boolean {
+  const isDetail = (each: Difference): boolean =>
+    actual.rows.has(each.table) && each.columns?.some(namesState) === false && !isQuantityOff(each)
+  return wasCleanedUp(actual) && differences.every(isDetail)
 }
 
 /** True if the request has only added rows that it would have completed later, such as a pending order. */

@@ -29,7 +29,7 @@ import {
   nameRequest,
   replacing,
 } from './disturbances.ts'
-import { findExcuse, wasCleanedUp } from './excuses.ts'
+import { findExcuse, wasCompleted } from './excuses.ts'
 import { findLeftover, findLoneCommand, isAcceptedLeftover } from './leftovers.ts'
 import { type Plan, play, type Played, type Stage, StartFailure } from './play.ts'
 import {
@@ -439,8 +439,11 @@ export class FlowSweep {
     else if (at?.fault === 'hold' && fitting.length > 0)
       tables = comparer.findRaced(actual, fitting, await this.#play(undisturbed))
     if (tables?.length === 0) return passed
-    // What the request has left behind says more than what it has not done, unless other work has continued it.
-    if (disturbance.kind === 'abandon' && !wasCleanedUp(actual)) fitting = references.slice(-1)
+    // What the request has left behind says more than what it has not done, unless other work has completed it.
+    if (disturbance.kind === 'abandon') {
+      const isCompleted = wasCompleted(actual, listDifferences(references[0] ?? baseline))
+      fitting = isCompleted ? references.slice(0, 1) : references.slice(-1)
+    }
     const closest = (fitting.length > 0 ? fitting : references.slice(0, 1))
       .map((reference) => ({ actual, reference, differences: listDifferences(reference) }))
       .reduce((best, each) =>
