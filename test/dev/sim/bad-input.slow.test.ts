@@ -35,7 +35,8 @@ interface BadProgram {
 const HEAVY_CPU_MS = CPU_MS_MAX + 4 * SAMPLE_INTERVAL_MS
 
 /** Uses that much CPU time, but only once in the host process. */
-const HEAVY_CODE = `for (const end = readCpuMs() + takeHeavyMs(); readCpuMs() < end; ) for (let n = 0; n < 1e7; n += 1);`
+const HEAVY_CODE = `for (const end = readCpuMs() + takeHeavyMs(); readCpuMs() < end; )
+  for (let n = 0; n < 1e7; n += 1);`
 
 /** Such a program is valid, because the CPU limit is higher while a module loads, and inside a package. */
 const HEAVY: BadProgram = {

@@ -106,7 +106,8 @@ export function describeRepeat(
     )
   const advice = repeated.map(({ key }) =>
     key === undefined
-      ? 'The call has no idempotency key. Send one that a retry does not change. If the vendor ignores a repeat anyway, give its fake a `state`.'
+      ? 'The call has no idempotency key. Send one that a retry does not change. ' +
+        'If the vendor ignores a repeat anyway, give its fake a `state`.'
       : 'The calls have different idempotency keys. Derive the key from something that a retry does not change.',
   )
   const subject = `${LIST.format(calls)} ${calls.length === 1 ? 'is' : 'are'}`
