@@ -39,6 +39,6 @@ test('the sweep passes a job that commits through Prisma, and finds the write of
   assert.equal((await sweepJob('record')).disturbances.fault.run, 3)
   await assert.rejects(
     sweepJob('recordUnsafely'),
-    /the rows of app.orders differ[^]*At prisma\/worker.js:\d+/,
+    /the rows of app.orders differ[^]* at prisma\/worker.js:\d+/,
   )
 })

@@ -22,7 +22,8 @@ import {
 test('a correct workflow passes with faults at its steps, and the coverage counts their cases', async () => {
   const result = await simulate(createCheckout(), {
     ...scenario,
-    seeds: byLevel({ push: 5, full: 20 }),
+    // The late cases need the rounds of up to 32 seeds (consecutive-seeds-shift-cases).
+    seeds: byLevel({ push: 5, full: 4 + 8 + 16 + 32 }),
     faults: WORKFLOW_FAULTS,
   })
 
