@@ -102,7 +102,7 @@ function main(): void {
   install(folder)
   for (const path of replaced) rmSync(join(folder, path), { force: true })
   console.log(`\nAdded Holdfast to ${folder}. Commit its vendor folder.`)
-  console.log(`Next: ${join(ROOT, 'docs/start/library.md')}`)
+  console.log(`Next: ${join(ROOT, 'docs/library/README.md')}`)
 }
 
 try {

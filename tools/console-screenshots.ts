@@ -57,7 +57,7 @@ try {
     await page.emulateMedia({ colorScheme: 'dark' })
     await openView(page, `map?edge=${AUTHORIZE_EDGE}`)
     await page.locator('.chart-total').first().waitFor({ state: 'attached' })
-    await saveWebp(page, 'docs/operate/console.webp')
+    await saveWebp(page, 'docs/services/console.webp')
   } else {
     mkdirSync(folder, { recursive: true })
     for (const [name, address] of Object.entries(await listViews(market))) {
@@ -95,7 +95,7 @@ async function captureFailedPayout(): Promise<void> {
   await page.getByRole('link', { name: 'Latest run' }).click()
   await page.locator('.step-row', { hasText: 'Parked' }).waitFor()
   await page.mouse.move(0, 0)
-  await saveWebp(page, 'docs/operate/console-run.webp')
+  await saveWebp(page, 'docs/library/console-run.webp')
 }
 
 /** Playwright itself writes only PNG and JPEG. */

@@ -37,8 +37,8 @@ export async function marketPages(): Promise<Readonly<Record<string, string>>> {
     ['```text', ...renderText(map), '```'].join('\n'),
   ]
   return {
-    'docs/start/market.svg': renderSvg(map),
-    'docs/start/market.md': `${page.join('\n\n')}\n`,
+    'examples/market/map.svg': renderSvg(map),
+    'examples/market/map.md': `${page.join('\n\n')}\n`,
   }
 }
 

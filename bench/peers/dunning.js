@@ -1,4 +1,4 @@
-// The DBOS program of docs/start/comparison.md.
+// The DBOS program of docs/library/comparison.md.
 import { DBOS } from '@dbos-inc/dbos-sdk'
 import express from 'express'
 import pg from 'pg'

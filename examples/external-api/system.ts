@@ -35,7 +35,7 @@ const database = sql({ migrations: new URL('./migrations/', import.meta.url) })
 
 const refundsService = service(refunds, database, {
   uses: [providerEdge],
-  // A real service would check the caller. See docs/build/authentication.md.
+  // A real service would check the caller. See docs/services/authentication.md.
   authorize: { create: 'anyone' },
   handlers: {
     create: withPrepare(

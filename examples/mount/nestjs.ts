@@ -1,6 +1,6 @@
 /**
  * The shop in NestJS. Node.js cannot run decorators without a compiler, so this file calls them as
- * functions. docs/build/nestjs.md shows the usual form.
+ * functions. docs/library/nestjs.md shows the usual form.
  */
 /* oxlint-disable no-extraneous-class -- NestJS identifies a module by its class. */
 import type { IncomingMessage } from 'node:http'

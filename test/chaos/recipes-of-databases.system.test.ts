@@ -17,8 +17,8 @@ import { createServers } from '../support/postgres-servers.ts'
 import { recipe, runShell } from '../support/recipes.ts'
 import { place, waitForRow } from '../support/shop/shop.ts'
 
-const BACKUP = 'operate/backup-and-restore.md'
-const ROLES = recipe('operate/postgres.md', '-- One role for migrations')
+const BACKUP = 'library/backup-and-restore.md'
+const ROLES = recipe('services/postgres.md', '-- One role for migrations')
 
 selectSimulatorPrograms()
 
@@ -136,7 +136,7 @@ test('the dump of a schema that another tool owns works in the simulator', async
   const url = await freshPostgresUrl()
   await (await start({ orders: url })).drain()
 
-  await runShell(recipe('build/migrations.md', '> schema.sql'), folder.path, { URL: url })
+  await runShell(recipe('services/migrations.md', '> schema.sql'), folder.path, { URL: url })
 
   const migrations = pathToFileURL(join(folder.path, 'schema.sql'))
   const shop = shopWith({ migrations, migratedBy: 'external' })
@@ -155,7 +155,7 @@ test('the statements and settings for operators work', async () => {
 
   assert.equal((await column(database, byKey)).length, 1)
   assert.equal(Number(await column(database, byCommand)), 1)
-  assert.ok((await column(database, recipe('operate/runbooks.md', 'pg_blocking_pids'))).length > 0)
+  assert.ok((await column(database, recipe('reference/runbooks.md', 'pg_blocking_pids'))).length > 0)
   assert.deepEqual(await column(database, 'show plan_cache_mode'), ['force_custom_plan'])
   await queryOnce(urls.orders, recipe(BACKUP, 'hf.shard_bucket').repeat(2))
 })

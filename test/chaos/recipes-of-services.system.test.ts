@@ -10,7 +10,7 @@ import { freePorts } from '../support/free-ports.ts'
 import { recipe, runShell } from '../support/recipes.ts'
 import { RedisServer } from '../support/redis-server.ts'
 
-const LOGIN = 'build/authentication.md'
+const LOGIN = 'services/authentication.md'
 
 /** Inside the repository, so that the project finds the packages. */
 async function createProject(files: Readonly<Record<string, string>>) {
@@ -35,7 +35,7 @@ async function runAgainst(folder: string, name: string, script: string): Promise
   const port = await freePorts(2)
   const whole = `
     node() { "${process.execPath}" --conditions=holdfast-src "$@" >&2 & trap "kill $!" EXIT; }
-    ${recipe('operate/mutual-tls.md', 'node main.ts')}
+    ${recipe('services/mutual-tls.md', 'node main.ts')}
     curl --fail --retry 90 --retry-delay 1 --retry-all-errors localhost:4000/readyz >&2
     ${script}`
   return runShell(
@@ -81,7 +81,7 @@ test('a user logs in with the right password, and logging out ends the session',
 
 test('curl uploads a file in both ways, and reaches the internal port with a certificate', async () => {
   await using project = await createProject({
-    'service.ts': recipe('build/files.md', '// file: service.ts'),
+    'service.ts': recipe('services/files.md', '// file: service.ts'),
     'migrations/0001_scans.sql': 'create table scans (id uuid primary key, title text, size int)',
     'lease.pdf': 'lease;',
   })
@@ -89,8 +89,8 @@ test('curl uploads a file in both ways, and reaches the internal port with a cer
   const output = await runAgainst(
     project.path,
     'scansService',
-    `{ ${recipe('build/files.md', 'curl')} } | grep -Eo '[0-9a-f-]{36}' | xargs -I ID curl localhost:4000/scans/ID
-     ${recipe('operate/mutual-tls.md', 'curl').replace('orders', 'scans').trim()} --fail >&2`,
+    `{ ${recipe('services/files.md', 'curl')} } | grep -Eo '[0-9a-f-]{36}' | xargs -I ID curl localhost:4000/scans/ID
+     ${recipe('services/mutual-tls.md', 'curl').replace('orders', 'scans').trim()} --fail >&2`,
   )
 
   assert.equal(output, 'lease;lease;')
@@ -104,7 +104,7 @@ test('redis-cli creates and saves the Redis users', async (t) => {
 
   const output = await runShell(
     `redis-cli() { "${program}" -p ${new URL(redis.url).port} "$@"; }
-     ${recipe('build/access-control.md', 'redis-permissions').replace('CONFIG REWRITE', 'ACL SAVE <<< secret')}
+     ${recipe('services/access-control.md', 'redis-permissions').replace('CONFIG REWRITE', 'ACL SAVE <<< secret')}
      cat "${project.path}/users.acl"`,
     'test/support/in-flight',
   )

@@ -1,5 +1,5 @@
 /**
- * Tests the recipe in `docs/build/multi-tenancy.md` on PostgreSQL, with real ports and tokens.
+ * Tests the recipe in `docs/services/multi-tenancy.md` on PostgreSQL, with real ports and tokens.
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'

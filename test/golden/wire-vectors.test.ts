@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { edge } from 'holdfast/services'
-import vectors from '../../docs/reference/wire-vectors.json' with { type: 'json' }
+import vectors from '../../docs/services/reference/wire-vectors.json' with { type: 'json' }
 import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
 import { EdgeSender } from '../../packages/holdfast/src/core/events/delivery/edge-sender.ts'

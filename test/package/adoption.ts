@@ -19,9 +19,9 @@ async function post(url: string, body: object): Promise<Response> {
   return fetch(url, { method: 'POST', headers, body: JSON.stringify(body) })
 }
 
-/** Runs the first program of `docs/start/library.md`, with only the runtime package installed. */
+/** Runs the first program of `docs/library/README.md`, with only the runtime package installed. */
 export async function checkFirstJob(): Promise<void> {
-  const page = readFileSync(join(ROOT, 'docs/start/library.md'), 'utf8')
+  const page = readFileSync(join(ROOT, 'docs/library/README.md'), 'utf8')
   const { text = '' } = blocksOf(page).find((each) => each.text.includes('express()')) ?? {}
   assert.ok(text.trimEnd().split('\n').length <= 12, 'The first job has more than 12 lines.')
   const project = emptyProject()

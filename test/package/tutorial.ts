@@ -1,5 +1,5 @@
 /**
- * Follows `docs/start/tutorial.md` in a new project, block by block.
+ * Follows `docs/services/tutorial.md` in a new project, block by block.
  *
  * A block that starts with `file: PATH` is written to that file, or applied to it if it is a diff.
  * Shell commands are run, and the comment after a `curl` is its output. The commands of a block
@@ -14,7 +14,7 @@ import { type DevServer, type Project, ROOT } from './project.ts'
 
 /** `project` must be the result of the tutorial's first block. */
 export async function followTutorial(project: Project): Promise<void> {
-  const page = readFileSync(join(ROOT, 'docs/start/tutorial.md'), 'utf8')
+  const page = readFileSync(join(ROOT, 'docs/services/tutorial.md'), 'utf8')
   const [create, ...blocks] = blocksOf(page)
   assert.match(create?.text ?? '', /npm run create -- \.\.\/shop --db sql\n/)
   let dev: DevServer | undefined

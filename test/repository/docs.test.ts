@@ -118,7 +118,7 @@ test('the configuration reference lists exactly the environment variables that a
 
 test('the simulation guide needs nothing from this repository', () => {
   assert.doesNotMatch(
-    page('docs/test/simulation.md'),
+    page('docs/services/simulation.md'),
     /npm run |`(packages|test)\/|this repository/i,
   )
 })
@@ -133,7 +133,7 @@ test("the newcomer's path has at most 8,000 words, and its pages teach no advanc
   const steps = linksOf(sectionsOf(page('README.md')).get('Learn it in an hour') ?? '').slice(0, 5)
   const words = ['README.md', ...steps].flatMap((path) => page(path).trim().split(/\s+/))
 
-  assert.equal(steps.at(-1), 'docs/operate/deploy.md')
+  assert.equal(steps.at(-1), 'docs/services/deploy.md')
   assert.ok(words.length <= 8_000, `The path has ${words.length} words.`)
   for (const path of steps)
     assert.doesNotMatch(page(path), /shard|leader|event.sourcing|reconcil|broker|kafka/i, path)
@@ -221,5 +221,5 @@ test('each mutant names a test that exists', () => {
 })
 
 test('the guide to workflows has at most 2,500 words', () => {
-  assert.ok(page('docs/build/workflows.md').trim().split(/\s+/).length <= 2_500)
+  assert.ok(page('docs/library/workflows.md').trim().split(/\s+/).length <= 2_500)
 })

@@ -34,7 +34,7 @@ test('no document, message or template fetches one of our names', () => {
   assert.deepEqual(
     found,
     [],
-    'Write `npx --no-install holdfast`, or refer to docs/start/install.md.',
+    'Write `npx --no-install holdfast`, or refer to docs/library/install.md.',
   )
 })
 

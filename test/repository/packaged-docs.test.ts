@@ -32,7 +32,7 @@ function findDeadLinks(files: Files): readonly string[] {
 }
 
 test('every link in the packaged documentation leads to a packaged file and heading', () => {
-  assert.ok(linksOf(String(packaged.get('README.md'))).includes('docs/start/tutorial.md'))
+  assert.ok(linksOf(String(packaged.get('README.md'))).includes('docs/services/tutorial.md'))
   assert.deepEqual(findDeadLinks(packaged), [])
 })
 
@@ -76,7 +76,7 @@ test('the READMEs of the other packages link only to their license, and name the
       ['LICENSE', ''],
     ])
     assert.deepEqual(findDeadLinks(files), [], path)
-    assert.ok(text.includes('`node_modules/holdfast-dev/docs/start/tutorial.md`'), path)
+    assert.ok(text.includes('`node_modules/holdfast-dev/docs/services/tutorial.md`'), path)
   }
 })
 

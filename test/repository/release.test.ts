@@ -68,7 +68,7 @@ test('the documentation and the types call the same exports experimental', () =>
   const linesOf = (title: string): readonly string[] =>
     surface.find(([heading]) => heading.startsWith(title))?.[1].match(/^\S+ \w+$/gm) ??
     assert.fail(title)
-  const rows = rowsOf(sectionsOf(read('docs/operate/upgrades.md')).get('What is stable') ?? '')
+  const rows = rowsOf(sectionsOf(read('docs/library/upgrades.md')).get('What is stable') ?? '')
   const isListed = (name: string) => rows.some((row) => row.at(-1)?.includes(`\`${name}\``))
   // The entry point for clocks also exports the core's error, for browsers.
   const values = linesOf('Exported values').filter((line) => !line.endsWith('HoldfastError'))

@@ -1,10 +1,10 @@
-/** Sets up roles and schemas with the statements of docs/operate/postgres.md, so that they are tested. */
+/** Sets up roles and schemas with the statements of docs/services/postgres.md, so that they are tested. */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { queryOnce } from './postgres-cluster.ts'
 
-const GUIDE = readFileSync(new URL('../../docs/operate/postgres.md', import.meta.url), 'utf8')
+const GUIDE = readFileSync(new URL('../../docs/services/postgres.md', import.meta.url), 'utf8')
 
 /** The URLs of a service's roles. `migrator` exists only if it was requested. */
 export interface RoleUrls {
@@ -20,7 +20,7 @@ export async function createRoles(
 ): Promise<RoleUrls> {
   const title = hasMigrator ? '-- One role for migrations' : '-- One role for the service'
   const documented = new RegExp(`${title}[^\`]+`).exec(GUIDE)?.[0]
-  assert.ok(documented !== undefined, `docs/operate/postgres.md has no block '${title}'`)
+  assert.ok(documented !== undefined, `docs/services/postgres.md has no block '${title}'`)
   // Roles belong to the server, which other tests share.
   const prefix = `${service}_${randomBytes(4).toString('hex')}`
   const database = new URL(url).pathname.slice(1)

@@ -1,4 +1,4 @@
-// The caller's side of docs/reference/wire-protocol.md.
+// The caller's side of docs/services/reference/wire-protocol.md.
 
 package main
 

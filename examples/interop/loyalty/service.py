@@ -1,4 +1,4 @@
-"""The loyalty service: docs/reference/wire-protocol.md with only Python's standard library.
+"""The loyalty service: docs/services/reference/wire-protocol.md with only Python's standard library.
 
 Each request runs in one transaction, which commits its effect together with its idempotency key or
 event ID. SQLite runs one such transaction at a time, so concurrent copies wait for the first one.

@@ -2,7 +2,7 @@
  * The profiles service: stores the profile of each signed-in customer.
  *
  * The handlers contain nothing about replicas. The contract declares the level of `get`, and
- * Holdfast chooses the server (docs/build/consistency.md).
+ * Holdfast chooses the server (docs/services/consistency.md).
  */
 import { requirePrincipal, service, sql } from 'holdfast/services'
 import { authenticate } from '../user.ts'

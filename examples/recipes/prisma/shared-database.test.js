@@ -1,5 +1,5 @@
 /**
- * Follows "A schema per service" in `docs/build/migrations.md` with restricted roles. The migration
+ * Follows "A schema per service" in `docs/services/migrations.md` with restricted roles. The migration
  * comes from the WebAssembly build of Prisma's schema engine, because the CLI downloads its native one.
  */
 import assert from 'node:assert/strict'
@@ -100,7 +100,7 @@ test('models without a schema need the schema as an option of the adapter', asyn
 test('models that name the schema work with the search paths of production and development', async () => {
   const generated = await generateMigration(NAMED)
   const sql = generated.replace(CREATE_SCHEMA, () =>
-    recipe('build/migrations.md', 'to_regnamespace'),
+    recipe('services/migrations.md', 'to_regnamespace'),
   )
   const Client = await generateClient(NAMED)
   const production = await deploy('named', sql)

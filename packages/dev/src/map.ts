@@ -1,5 +1,5 @@
 /**
- * `holdfast-dev/map`: builds, checks and renders the map of a system. See `docs/test/map.md`.
+ * `holdfast-dev/map`: builds, checks and renders the map of a system. See `docs/services/map.md`.
  */
 import type { System } from 'holdfast/services'
 import { buildMap as build, type MapOptions, type SystemMap } from './map/index.ts'

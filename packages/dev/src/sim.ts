@@ -86,7 +86,7 @@ export interface SweepOptions {
  * and vendor call, with and without a retry by the client, each request twice and while other work is held, each
  * webhook late and overtaken, each step failing or canceled, and a deploy.
  * After the last timer, the rows and the effects at vendors must be those of an undisturbed run, as in Line-Up
- * (Burckhardt et al., PLDI 2010). It prints what it has checked (docs/test/sweep.md).
+ * (Burckhardt et al., PLDI 2010). It prints what it has checked (docs/sweep/README.md).
  *
  * @param target - The path or URL of a `*.sim.ts` file, which is swept on all cores, or a scenario, which is swept in
  *   this process. A scenario for services also names their `system`.

@@ -1,5 +1,5 @@
 /**
- * `holdfast/auth`: who may call a service (docs/build/authentication.md). `holdfast/jwt` verifies tokens.
+ * `holdfast/auth`: who may call a service (docs/services/authentication.md). `holdfast/jwt` verifies tokens.
  */
 export {
   apiKey,

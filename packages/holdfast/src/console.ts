@@ -1,5 +1,5 @@
 /**
- * `holdfast/console`: the web console, which an application mounts behind its own login (docs/operate/console.md).
+ * `holdfast/console`: the web console, which an application mounts behind its own login (docs/library/console.md).
  */
 export {
   type ConsoleOptions,

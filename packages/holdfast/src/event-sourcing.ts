@@ -1,5 +1,5 @@
 /**
- * `holdfast/event-sourcing`: streams of events, and their projections (docs/build/event-sourcing.md).
+ * `holdfast/event-sourcing`: streams of events, and their projections (docs/services/event-sourcing.md).
  */
 export {
   type DeclaredEvent,

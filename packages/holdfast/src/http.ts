@@ -1,5 +1,5 @@
 /**
- * `holdfast/http`: paging, files, server-sent events and raw routes on a service's public port (docs/build/http-api.md).
+ * `holdfast/http`: paging, files, server-sent events and raw routes on a service's public port (docs/services/http-api.md).
  */
 export type { ExternalResponse } from './core/base/errors/error.ts'
 export type { CookieOptions, HttpResponse } from './services/model/http-response.ts'

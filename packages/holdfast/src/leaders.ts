@@ -1,5 +1,5 @@
 /**
- * `holdfast/leaders`: work that one instance does at a time (docs/build/leaders.md).
+ * `holdfast/leaders`: work that one instance does at a time (docs/services/leaders.md).
  */
 export { acceptToken } from './core/db/leases/fence.ts'
 export {

@@ -1,5 +1,5 @@
 /**
- * `holdfast/reconciliation`: finds and repairs differences between two owners' records (docs/build/reconciliation.md).
+ * `holdfast/reconciliation`: finds and repairs differences between two owners' records (docs/services/reconciliation.md).
  */
 export {
   type ComparedRecord,

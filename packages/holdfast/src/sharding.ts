@@ -1,5 +1,5 @@
 /**
- * `holdfast/sharding`: spreads a service's data over several PostgreSQL servers (docs/build/sharding.md).
+ * `holdfast/sharding`: spreads a service's data over several PostgreSQL servers (docs/services/sharding.md).
  */
 export {
   type ScatterContext,

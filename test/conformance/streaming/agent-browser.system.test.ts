@@ -13,7 +13,7 @@ import { launchBrowser } from '../../support/browser.ts'
 import { NODE_FLAGS } from '../../support/node-options.ts'
 import { recipe } from '../../support/recipes.ts'
 
-const PAGE = `${recipe('build/watch.md', 'new EventSource')}
+const PAGE = `${recipe('library/watch.md', 'new EventSource')}
 <script>events.addEventListener('end', () => document.title = 'ended')</script>`
 
 test('after a killed worker and a reload, the page shows one complete reply', async () => {

@@ -38,7 +38,7 @@ for (const engine of engines)
       "the guide's trigger survives a new version, and an invalid input is parked",
       async () => {
         const trigger = /## Enqueue from SQL.*?```sql(.*?)```/s.exec(
-          readFileSync('docs/build/jobs.md', 'utf8'),
+          readFileSync('docs/library/jobs.md', 'utf8'),
         )?.[1]
         await script(
           rig.db,

@@ -1,5 +1,5 @@
 /**
- * Tests the table of unique keys in `docs/build/jobs.md`: each mode, for each state of the earlier job.
+ * Tests the table of unique keys in `docs/library/jobs.md`: each mode, for each state of the earlier job.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'

@@ -29,7 +29,7 @@ const queries = read('docs/**/*.md')
   .flatMap(({ text }) => text.trim().split('\n'))
 
 test('every alert names the runbook that describes it', () => {
-  const sections = [...sectionsOf(readFileSync('docs/operate/runbooks.md', 'utf8'))]
+  const sections = [...sectionsOf(readFileSync('docs/reference/runbooks.md', 'utf8'))]
   const alerts = [notebook, mirror, shardedShop]
     .flatMap((system): readonly { rules: Rule[] }[] => parse(generateAlertRules(system)).groups)
     .flatMap(({ rules }) => rules.filter(({ alert }) => alert !== undefined))
@@ -40,7 +40,7 @@ test('every alert names the runbook that describes it', () => {
     const [anchor] = anchorsOf(`## ${title}`)
     assert.equal(
       annotations?.runbook,
-      `node_modules/holdfast-dev/docs/operate/runbooks.md#${anchor}`,
+      `node_modules/holdfast-dev/docs/reference/runbooks.md#${anchor}`,
     )
   }
 })

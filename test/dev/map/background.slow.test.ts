@@ -180,8 +180,8 @@ test('the diagrams show workflows, awaited events, schedules and the protection 
   assert.ok(renderMermaid(map).includes('30 2 #42; #42; #42;'))
 })
 
-test('the examples in docs/test/map.md match the actual output', () => {
-  const page = readFileSync('docs/test/map.md', 'utf8')
+test('the examples in docs/services/map.md match the actual output', () => {
+  const page = readFileSync('docs/services/map.md', 'utf8')
   const example = /```text\n(schedules\n.*?)```/s.exec(page)?.[1] ?? 'missing'
 
   for (const part of example.split('…\n'))

@@ -9,7 +9,7 @@ import { marketPages } from '../../../tools/market-map.ts'
 test('the market pages are up to date and show every edge with declared and observed values', async () => {
   const pages = await marketPages()
 
-  const { 'docs/start/market.md': page = '' } = pages
+  const { 'examples/market/map.md': page = '' } = pages
   assert.match(
     page,
     /payments +==authorize==> +provider +deadline 2 s, up to 3 attempts.*; observed: p50 /,

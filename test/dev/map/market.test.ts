@@ -85,8 +85,8 @@ function side([ax, ay]: Point, [bx, by]: Point, [cx, cy]: Point): number {
   return (bx - ax) * (cy - ay) - (by - ay) * (cx - ax)
 }
 
-test('docs/reference/findings.md has exactly one row for each finding code', () => {
-  const page = readFileSync('docs/reference/findings.md', 'utf8')
+test('docs/services/reference/findings.md has exactly one row for each finding code', () => {
+  const page = readFileSync('docs/services/reference/findings.md', 'utf8')
   const sections = [...page.matchAll(/^\| `([a-z-]+)` +\| (?:error|warning|note)/gm)].map(
     ([, code]) => code,
   )
@@ -98,8 +98,8 @@ test('docs/reference/findings.md has exactly one row for each finding code', () 
   assert.equal(sections.length, codes.length)
 })
 
-test('the map of the market in docs/test/map.md matches the actual output', () => {
-  const page = readFileSync('docs/test/map.md', 'utf8')
+test('the map of the market in docs/services/map.md matches the actual output', () => {
+  const page = readFileSync('docs/services/map.md', 'utf8')
   const text = renderText(map)
 
   const shown = /```text\n(market {2}[\s\S]*?)\n```/.exec(page)?.[1]?.split('\n') ?? []

@@ -48,7 +48,7 @@ test('the OpenAPI validator rejects an operation with no responses and a paramet
 })
 
 test("the map's JSON matches its published schema with declared, observed and unbounded values", () => {
-  const schema = JSON.parse(readFileSync('docs/reference/map.schema.json', 'utf8'))
+  const schema = JSON.parse(readFileSync('docs/services/reference/map.schema.json', 'utf8'))
   const isValid = new Ajv2020({ strict: true, allErrors: true, allowUnionTypes: true }).compile(
     schema,
   )

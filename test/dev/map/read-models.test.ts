@@ -101,7 +101,7 @@ test("a query's staleness includes the follower's lag, and the history has no la
 
 test('the diagrams and the JSON have the follower', () => {
   const map = buildLibrary({ mine: 'read-your-writes' })
-  const schema = JSON.parse(readFileSync('docs/reference/map.schema.json', 'utf8'))
+  const schema = JSON.parse(readFileSync('docs/services/reference/map.schema.json', 'utf8'))
   const isValid = new Ajv2020({ allowUnionTypes: true }).compile(schema)
   const json = JSON.parse(JSON.stringify(toJson(map)))
 

@@ -1,5 +1,5 @@
 /**
- * Checks the promises of `docs/operate/upgrades.md` with the packages of the previous minor version, on PostgreSQL.
+ * Checks the promises of `docs/library/upgrades.md` with the packages of the previous minor version, on PostgreSQL.
  *
  * An order starts jobs, runs and events, which a vendor's outage holds in each of their states. The test then replaces
  * the instance, ends the outage, and expects each effect once. Version 0.3 cannot work beside this one,

@@ -16,7 +16,7 @@ import { exampleModulesOf, findTypeErrors, type Module, modulesOf } from './type
 import { openTemplate } from '../../support/pglite-template.ts'
 
 /** `npm run test:package` applies, compiles and runs its blocks in a new project. */
-const TUTORIAL = 'docs/start/tutorial.md'
+const TUTORIAL = 'docs/services/tutorial.md'
 
 const pages = read('*.md', 'docs/**/*.md', 'examples/**/*.md')
 const blocks = pages.flatMap(({ path, text }) =>
@@ -49,12 +49,12 @@ test('TypeScript blocks and examples in comments compile', async () => {
 
 /** Generates the client that the HTTP guide exports from its own contract. */
 async function ticketsClient(modules: readonly Module[]): Promise<Module> {
-  const contract = modules.find(({ file }) => file === 'docs/build/http-api/contract.ts')
+  const contract = modules.find(({ file }) => file === 'docs/services/http-api/contract.ts')
   const path = resolve('.holdfast/compile/tickets.ts')
   mkdirSync(dirname(path), { recursive: true })
   writeFileSync(path, contract?.text ?? '')
   const { tickets } = await import(path)
-  return { file: 'docs/build/http-api/tickets-client.ts', text: generateClient(tickets) }
+  return { file: 'docs/services/http-api/tickets-client.ts', text: generateClient(tickets) }
 }
 
 test('type errors are reported in blocks, in fragments and in indented blocks', () => {

@@ -10,7 +10,7 @@ import { read } from '../../architecture/source.ts'
 import { rowsOf, sectionsOf, withoutBlocks } from './page.ts'
 
 /** These pages describe earlier versions or other products. */
-const UNCHECKED_PAGES = /^(CHANGELOG|STYLE|docs\/adr\/|docs\/start\/comparison)/
+const UNCHECKED_PAGES = /^(CHANGELOG|STYLE|docs\/adr\/|docs\/library\/comparison)/
 /** Names and paths of other software, or of the reader's own project, that no source contains. */
 const FOREIGN = new Set(
   `
@@ -81,7 +81,7 @@ test('the names that pages use exist, and the guides and the reference name no p
   const functions = new Set(product.match(/(?<=^export (?:async )?function )\w+/gm))
 
   const wrong = pages.flatMap(({ path, text }) => {
-    const isForUsers = /^(README|docs\/(start|build|test|operate|reference)\/)/.test(path)
+    const isForUsers = /^(README|docs\/(library|sweep|services|reference)\/)/.test(path)
     const inBlocks = new Set(namesOf(blocksText(text)))
     return [...new Set(spansOf(text).flatMap(namesOf))]
       .filter((name) => !inBlocks.has(name) && !FOREIGN.has(name))

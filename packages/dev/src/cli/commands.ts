@@ -131,7 +131,7 @@ Environment:
   HOLDFAST_ADMIN_TOKEN       a read-write token that the instances accept
   HOLDFAST_ADMIN_READ_TOKEN  a read-only token
 
-Guide: node_modules/holdfast-dev/docs/operate/console.md`
+Guide: node_modules/holdfast-dev/docs/library/console.md`
 
 function addConsoleCommands(cli: Command): void {
   addConsoleCommand(cli)
@@ -306,7 +306,7 @@ function addAnalysisCommands(cli: Command): void {
 
 const DEPLOY_SETTINGS = `
 Settings are read from holdfast.deploy.json, next to system.ts or else package.json.
-Guides: containers.md and kubernetes.md in node_modules/holdfast-dev/docs/operate`
+Guides: containers.md and kubernetes.md in node_modules/holdfast-dev/docs/services`
 
 function addDeploymentCommands(cli: Command): void {
   for (const [target, description] of [

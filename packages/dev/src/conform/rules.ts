@@ -1,5 +1,5 @@
 /**
- * The rules of docs/reference/wire-protocol.md that a caller can check.
+ * The rules of docs/services/reference/wire-protocol.md that a caller can check.
  *
  * A rule counts effects before it judges a response, because a wrong effect is the more serious fault.
  */

@@ -1,6 +1,6 @@
 /**
  * Generates a Compose file that runs a system on one machine, with PostgreSQL and one container per
- * service and worker (docs/operate/containers.md).
+ * service and worker (docs/services/containers.md).
  */
 import { type System, toEnvName } from 'holdfast/internal'
 import { countConnections, POOL_SIZE_DEFAULT } from './connection-budget.ts'

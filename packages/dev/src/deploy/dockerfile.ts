@@ -55,7 +55,7 @@ export function generateDockerfile(read: ReadFile, entry: string): GeneratedFile
   if (!mayBeBuilt && read(entry) === undefined) {
     throw new HoldfastError('HF_USAGE', {
       detail: `the entry point ${entry} does not exist`,
-      fix: 'Create it as node_modules/holdfast-dev/docs/operate/deploy.md shows, or set `entry` in holdfast.deploy.json. A compiled entry point, such as dist/main.js, needs a `build` script.',
+      fix: 'Create it as node_modules/holdfast-dev/docs/services/deploy.md shows, or set `entry` in holdfast.deploy.json. A compiled entry point, such as dist/main.js, needs a `build` script.',
     })
   }
   const buildStage = build && [

@@ -1,6 +1,6 @@
 /**
  * Generates the Kubernetes manifests of a system, in four files that are applied in order
- * (docs/operate/kubernetes.md).
+ * (docs/services/kubernetes.md).
  */
 import { createHash } from 'node:crypto'
 import type { System } from 'holdfast/internal'

@@ -1,5 +1,5 @@
 /**
- * Generates the nginx locations that send each public route to its service (docs/reference/deployment.md).
+ * Generates the nginx locations that send each public route to its service (docs/services/reference/deployment.md).
  */
 import { isStreamed, type System, uploadBodyBytesMax, uploadTimeoutMs } from 'holdfast/internal'
 import { listProxyPaths, type ProxyPath } from './proxy-paths.ts'

@@ -48,7 +48,7 @@ export function generateAlertRules(system: System): string {
 
 /** A path and not a URL, because the documentation has no public address. */
 function runbook(anchor: string): string {
-  return `node_modules/holdfast-dev/docs/operate/runbooks.md#${anchor}`
+  return `node_modules/holdfast-dev/docs/reference/runbooks.md#${anchor}`
 }
 
 function recorded(what: 'bad_ratio' | 'bad_events', periodMs: number): string {

@@ -23,6 +23,6 @@ export async function loadStub({ name, stub: url }: ExternalService): Promise<St
   if (matching.length === 1) return matching[0]
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `${url.href} exports ${matching.length} stubs of '${name}', but it must export one`,
-    fix: `Export the result of \`stub(${name}, { handlers })\` from 'holdfast-dev/testing' (docs/test/stubs.md).`,
+    fix: `Export the result of \`stub(${name}, { handlers })\` from 'holdfast-dev/testing' (docs/services/stubs.md).`,
   })
 }

@@ -1,5 +1,5 @@
 /**
- * Declares a stub: a typed, stateful replacement for a service (docs/test/stubs.md, ADR 0066).
+ * Declares a stub: a typed, stateful replacement for a service (docs/services/stubs.md, ADR 0066).
  *
  * A declaration holds no state. `holdfast dev`, each test and each seed create their own.
  */

@@ -1,5 +1,5 @@
 /**
- * The interface of a system under test (docs/test/testing.md).
+ * The interface of a system under test (docs/services/testing.md).
  */
 import type { NamedOperation } from 'holdfast'
 import type {

@@ -1,6 +1,6 @@
 /**
  * The `holdfast restored` command, which an operator runs after restoring a database
- * (docs/operate/backup-and-restore.md).
+ * (docs/library/backup-and-restore.md).
  */
 import { auditStatement } from '../core/db/audit.ts'
 import type { Database } from '../core/db/database.ts'

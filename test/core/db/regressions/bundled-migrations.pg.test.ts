@@ -41,7 +41,7 @@ async function bundle(t: TestContext): Promise<Project> {
   return project(t, { ...SOURCES, 'out/main.js': program })
 }
 
-/** Bundles as docs/build/migrations.md describes. */
+/** Bundles as docs/services/migrations.md describes. */
 async function buildProgram(files: Project): Promise<string> {
   const { metafile, warnings } = await build({
     entryPoints: [fileURLToPath(files.url('main.js'))],

@@ -1,6 +1,6 @@
 /**
  * Services continue on a database that was restored from a dump, recovered to a point in time or
- * moved, and refuse one that is only partly restored (docs/operate/backup-and-restore.md).
+ * moved, and refuse one that is only partly restored (docs/library/backup-and-restore.md).
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

@@ -37,7 +37,7 @@ function documented(page: string, pattern: RegExp): string {
   return text[0]
 }
 
-const CREATE_SCHEMA = documented('build/migrations.md', /do \$\$ begin\s+if to_regnamespace[^`]+/)
+const CREATE_SCHEMA = documented('services/migrations.md', /do \$\$ begin\s+if to_regnamespace[^`]+/)
 
 /** What drizzle-kit 0.31 generates for the documented declarations. */
 const GENERATED = `CREATE TYPE "lab"."grade" AS ENUM('safe', 'unsafe');--> statement-breakpoint
@@ -75,7 +75,7 @@ async function doctor(url: string, name: string): Promise<string> {
 async function runBlocks(titles: string[], variables: Record<string, string>): Promise<void> {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'holdfast-dump-'))
   const blocks = titles.map((title) =>
-    documented('operate/backup-and-restore.md', RegExp(`# ${title}[^\`]+`)),
+    documented('library/backup-and-restore.md', RegExp(`# ${title}[^\`]+`)),
   )
   const env = {
     ...variables,

@@ -18,7 +18,7 @@ import { project } from '../../../support/sim-project.ts'
 import { createCa, issueFor, SecretVolumes } from '../../../support/test-pki.ts'
 import { COMPILE_CACHE } from '../../../support/node-options.ts'
 
-const GUIDE = ['docs/operate/deploy.md', 'docs/reference/deployment.md']
+const GUIDE = ['docs/services/deploy.md', 'docs/services/reference/deployment.md']
   .map((path) => readFileSync(path, 'utf8'))
   .join('\n')
 

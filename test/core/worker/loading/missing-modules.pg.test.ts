@@ -53,7 +53,7 @@ test('uploads and logs work while no module can be imported, and a call is known
   assert.match(output, /^HF_CALL_NOT_SENT$/m)
 })
 
-/** Bundles as docs/build/migrations.md describes, and sends two requests after running `startup`. */
+/** Bundles as docs/services/migrations.md describes, and sends two requests after running `startup`. */
 async function runBundle(t: TestContext, startup: string): Promise<string> {
   const files = await project(t, {
     'main.js': `${SHOP}

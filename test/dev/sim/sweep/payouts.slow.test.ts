@@ -41,7 +41,7 @@ test('the example has no finding, and its setup has at most 25 lines', async () 
 if (isFull)
   test('the quoted token replays the double payout in a worker process, with the quoted output', async (t) => {
     const folder = copyExample(t, 'cents }, idempotencyKey', 'cents }, crypto.randomUUID()')
-    const quoted = ['README.md', 'docs/test/sweep.md'].flatMap((page) =>
+    const quoted = ['README.md', 'docs/sweep/README.md'].flatMap((page) =>
       (
         /^FAIL a large payout[^]*?(?=\n```)/m.exec(readFileSync(page, 'utf8'))?.[0] ??
         assert.fail(page)

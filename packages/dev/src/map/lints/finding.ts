@@ -5,7 +5,7 @@
 
 /**
  * Identifies the type of a finding. The codes are stable and are listed in
- * docs/reference/findings.md.
+ * docs/services/reference/findings.md.
  */
 export type FindingCode =
   | 'cycle'

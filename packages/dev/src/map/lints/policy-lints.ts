@@ -2,7 +2,7 @@
  * Lints for edge policies: settings that conflict with each other or with those of adjacent edges.
  *
  * Mistakes that the compiler, `edge()` or the policy implementations already prevent need no lint.
- * They are listed in docs/reference/findings.md.
+ * They are listed in docs/services/reference/findings.md.
  *
  * Based on the startup checks of .NET's standard resilience handler (the breaker window covers at
  * least two attempts, and hedges start within the deadline), and on DAGOR for consistent priority

@@ -1,5 +1,5 @@
 /**
- * JSON renderer for the service map. `docs/reference/map.schema.json` describes every field.
+ * JSON renderer for the service map. `docs/services/reference/map.schema.json` describes every field.
  *
  * Invariants:
  *   map-fields-are-only-added: Within one `version`, fields may be added but are never renamed or removed.

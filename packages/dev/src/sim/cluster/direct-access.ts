@@ -25,7 +25,7 @@ import {
 import { createConnectionPool, type DatabaseServer } from '../database/server.ts'
 import type { Incarnation } from '../kernel/process.ts'
 
-/** The options of `holdfast overrides set`, which `docs/operate/overrides.md` describes. */
+/** The options of `holdfast overrides set`, which `docs/services/overrides.md` describes. */
 export interface OverrideOptions {
   /** The time until it expires. Instances take up to 4 seconds to notice it. */
   readonly for: Duration

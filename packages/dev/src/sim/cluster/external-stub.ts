@@ -209,7 +209,7 @@ function hashState({ state }: { readonly state?: unknown }): number {
 function throwMissingStub(name: string): never {
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the scenario has no stub for the external service '${name}'`,
-    fix: `Declare one with \`external(${name}, { stub: url })\`, or pass it as \`stubs: { ${name}: … }\` (docs/test/stubs.md).`,
+    fix: `Declare one with \`external(${name}, { stub: url })\`, or pass it as \`stubs: { ${name}: … }\` (docs/services/stubs.md).`,
   })
 }
 

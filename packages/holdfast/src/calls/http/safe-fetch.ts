@@ -1,5 +1,5 @@
 /**
- * A `fetch` for URLs that users supply (docs/build/customer-urls.md).
+ * A `fetch` for URLs that users supply (docs/library/customer-urls.md).
  *
  * Invariants:
  *   only-checked-addresses-are-connected: Every connection goes to an address that was checked. The check is part of

@@ -1,5 +1,5 @@
 /**
- * Declares that one command of a contract undoes another (docs/build/compensation.md).
+ * Declares that one command of a contract undoes another (docs/services/compensation.md).
  *
  * Invariants:
  *   compensation-names-a-keyed-command: A compensation names a command of the same contract that has an idempotency key

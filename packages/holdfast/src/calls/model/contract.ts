@@ -59,7 +59,7 @@ export type NoRefusals = Readonly<Record<never, Schema>> // oxlint-disable-line 
 /**
  * The public HTTP route of an operation, in addition to its internal route `POST
  * /contract/operation`. Path and query parameters are decoded into the types that the input schema
- * expects. See `docs/build/http-api.md`.
+ * expects. See `docs/services/http-api.md`.
  */
 export interface HttpRoute<ErrorName extends string = string, Field extends string = string>
   extends RouteOptions<Field>, ExternalRouteOptions<Field> {
@@ -357,8 +357,8 @@ export function query<
  * Declares a contract: the named set of commands, queries and events that a service provides.
  *
  * With `options.principal`, the schema of an end user, the service's handlers receive the user that
- * they act for, and pass it on with their calls and events (`docs/build/authentication.md`).
- * `options.http` gives the conventions of an external service (`docs/build/external-services.md`).
+ * they act for, and pass it on with their calls and events (`docs/services/authentication.md`).
+ * `options.http` gives the conventions of an external service (`docs/services/external-services.md`).
  *
  * @throws HF_DECLARATION_INVALID if a name is not valid in a URL, two routes are the same, or
  *   `http.errorStatus` or a `compensation` is invalid.

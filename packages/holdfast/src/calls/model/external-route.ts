@@ -46,7 +46,7 @@ export interface ExternalConventions<Field extends string = string> {
   readonly idempotencyHeader?: string
 }
 
-/** The route options that only an external service supports. See `docs/build/external-services.md`. */
+/** The route options that only an external service supports. See `docs/services/external-services.md`. */
 export interface ExternalRouteOptions<
   Field extends string = string,
 > extends ExternalConventions<Field> {

@@ -1,5 +1,5 @@
 /**
- * The consistency levels that a query can declare (`docs/build/consistency.md`).
+ * The consistency levels that a query can declare (`docs/services/consistency.md`).
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { type Duration, durationMs } from '../../core/base/time/duration.ts'
@@ -13,7 +13,7 @@ import type { ConsistencyLevel } from '../../core/telemetry/events.ts'
  * - `'primary'`: reads the server that the service takes for the primary.
  * - `'read-your-writes'`: reads a replica that has everything that the caller has written or read.
  *   In a service with subscriptions or followers, it first waits for the events of the caller's commands,
- *   or else marks its response as stale (`docs/build/consistency.md`).
+ *   or else marks its response as stale (`docs/services/consistency.md`).
  * - A duration, such as `'5s'`: reads a replica that has every commit older than that.
  * - `'eventual'`: reads any replica.
  *

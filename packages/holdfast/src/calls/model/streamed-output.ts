@@ -1,6 +1,6 @@
 /**
- * The outputs that are not one JSON document: downloads (docs/build/files.md) and
- * server-sent events (docs/build/live-updates.md).
+ * The outputs that are not one JSON document: downloads (docs/services/files.md) and
+ * server-sent events (docs/services/live-updates.md).
  */
 import { type Duration, durationMs } from '../../core/base/time/duration.ts'
 import type { JobReference, JobSnapshot } from '../../core/model/jobs/job-client.ts'

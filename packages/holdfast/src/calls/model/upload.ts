@@ -1,5 +1,5 @@
 /**
- * Declares a command that receives files (docs/build/files.md).
+ * Declares a command that receives files (docs/services/files.md).
  */
 import { type Duration, durationMs } from '../../core/base/time/duration.ts'
 import { describeUnknownOption } from '../../core/model/options.ts'

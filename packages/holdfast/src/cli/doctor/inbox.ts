@@ -24,7 +24,7 @@ export async function checkInbox(database: Database, { contract }: Service): Pro
     return pass(describeSize(usage))
   return fail(
     `cleanup is behind: ${Math.round(usage.overdueShare * 100)}% of the rows expired more than a day ago; ${describeSize(usage)}`,
-    'An instance starts to clean up after 10 to 20 minutes. Check that instances live that long, and look for errors in their logs. See "Size of the inbox" in docs/operate/postgres.md.',
+    'An instance starts to clean up after 10 to 20 minutes. Check that instances live that long, and look for errors in their logs. See "Size of the inbox" in docs/services/postgres.md.',
   )
 }
 

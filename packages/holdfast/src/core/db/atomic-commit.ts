@@ -17,7 +17,7 @@ const UNDEFINED_FILE = '58P01'
 const FOREIGN_FIX =
   "Make each table read-only. With postgres_fdw, run: alter foreign table <name> options (add updatable 'false', add truncatable 'false'). Or revoke insert, update, delete and truncate from the named role, also on the table's parents and views. Write to the other server from a job or a subscriber, with its own connection"
 const CITUS_FIX =
-  "Restart a worker that has started before Citus was installed. With `serve`, declare the database with `distributed` from 'holdfast/citus' (docs/operate/scaling.md#citus). Or make the tables local with undistribute_table('<name>'), or revoke the named role's privileges to write to them"
+  "Restart a worker that has started before Citus was installed. With `serve`, declare the database with `distributed` from 'holdfast/citus' (docs/reference/scaling.md#citus). Or make the tables local with undistribute_table('<name>'), or revoke the named role's privileges to write to them"
 const DISTRIBUTED_FIX =
   "Keep Holdfast's own tables local, create the extension before Holdfast starts, and run `holdfast migrate`"
 

@@ -178,7 +178,7 @@ export async function findSchema(executor: Executor, wanted?: WantedTables): Pro
 export function outdatedSchemaError(): HoldfastError {
   return new HoldfastError('HF_MIGRATION_INCOMPATIBLE', {
     detail: 'the tables are from Holdfast 0.2 or earlier, and must be upgraded to 0.3 first',
-    fix: 'Run `holdfast migrate` with version 0.3, and deploy 0.3 to all instances. Then deploy this version (docs/operate/upgrades.md).',
+    fix: 'Run `holdfast migrate` with version 0.3, and deploy 0.3 to all instances. Then deploy this version (docs/library/upgrades.md).',
   })
 }
 

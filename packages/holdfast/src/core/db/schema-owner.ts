@@ -55,7 +55,7 @@ interface Session {
   readonly schema: string
 }
 
-const SHARING_FIX = 'Give each its own schema or database, as docs/operate/postgres.md describes.'
+const SHARING_FIX = 'Give each its own schema or database, as docs/services/postgres.md describes.'
 
 function describeOwner(name: string): string {
   return name === WORKER ? 'the worker' : `service '${name}'`
@@ -314,7 +314,7 @@ async function assertNotElsewhere(
       `run: alter role ${role} set search_path = ${schema}; ` +
       'do the same for its other roles, and make a pooler reconnect. ' +
       'A dump of a database does not contain this setting. ' +
-      'The role also needs usage on that schema (docs/operate/backup-and-restore.md#dump-and-restore).',
+      'The role also needs usage on that schema (docs/library/backup-and-restore.md#dump-and-restore).',
   })
 }
 

@@ -1,6 +1,6 @@
 /**
  * Application dependencies: objects that a service creates at startup and that its handlers obtain
- * with `use` (docs/build/dependencies.md, ADR 0045).
+ * with `use` (docs/services/dependencies.md, ADR 0045).
  *
  * A declaration only describes how to create the object. Each running service creates its own, so
  * tests and the simulator can replace it, and it does not survive a simulated crash.

@@ -13,7 +13,7 @@ export interface LogMethod {
  *
  * Fields whose names indicate a secret or a payload are redacted, and a line has at most 200 values
  * of 2,000 characters. A line is written at once, even if the transaction later rolls back or runs
- * again. See docs/operate/observability.md.
+ * again. See docs/library/observability.md.
  *
  * @example
  * log.info('order placed', { orderId, cents })

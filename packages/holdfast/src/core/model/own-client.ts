@@ -9,7 +9,7 @@ import { invalidDeclaration } from './options.ts'
  * A worker calls it once when it starts, without a tenant.
  *
  * Pass the transaction to `work`. Except with Prisma, TypeORM and Sequelize, also pass the client that has opened it.
- * On Citus, `set_config` does not reach the workers. See docs/operate/scaling.md for what to use instead.
+ * On Citus, `set_config` does not reach the workers. See docs/reference/scaling.md for what to use instead.
  *
  * @example
  * declare const postgresJs: import('postgres').Sql

@@ -1,5 +1,5 @@
 /**
- * Types that reject, at compile time, values that JSON cannot represent (docs/build/serialization.md).
+ * Types that reject, at compile time, values that JSON cannot represent (docs/reference/serialization.md).
  */
 
 /**

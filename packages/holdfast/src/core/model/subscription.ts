@@ -143,7 +143,7 @@ export interface SubscriptionOptions extends Pick<QueueOptions, 'retry'> {
    */
   readonly contentMode?: ContentMode
   /**
-   * The service level objective of the subscription (`docs/operate/slos.md`).
+   * The service level objective of the subscription (`docs/services/slos.md`).
    *
    * @example
    * subscribe(orders.paid, book, { objectives: { lag: { within: '30s', target: 0.999 } } })
@@ -160,7 +160,7 @@ export interface SubscriptionOptions extends Pick<QueueOptions, 'retry'> {
 
 /** The option that a subscription of a sharded service needs. */
 export interface SubscriptionShardKey<C, E, Key> {
-  /** Returns the shard key of an event (docs/build/sharding.md). */
+  /** Returns the shard key of an event (docs/services/sharding.md). */
   readonly shardBy?: EventShardKey<C, E, Key>
 }
 

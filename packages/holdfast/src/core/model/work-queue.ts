@@ -1,5 +1,5 @@
 /**
- * The options of work that runs on the queue (`docs/build/work-queue.md`).
+ * The options of work that runs on the queue (`docs/library/work-queue.md`).
  */
 import type { Duration } from '../base/time/duration.ts'
 import {

@@ -34,7 +34,7 @@ export type OverridePart = (typeof OVERRIDE_PARTS)[number]
 
 /** What an override applies to. */
 export interface OverrideSelector {
-  /** Such as `orders>payments`. `docs/operate/overrides.md` lists the forms. */
+  /** Such as `orders>payments`. `docs/services/overrides.md` lists the forms. */
   readonly target: string
   /** A tenant, or the ID of a user who has none. It is empty for all. */
   readonly tenant: string

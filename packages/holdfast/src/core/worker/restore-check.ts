@@ -71,7 +71,7 @@ export class RestoreCheck implements BackgroundWorker {
     if (latest === '') return
     const error = new HoldfastError('HF_DB_RESTORED', {
       detail: 'the database was restored from a backup or moved to another cluster',
-      fix: 'Work continues. If the copy lacks recent commits, reconcile them as docs/operate/backup-and-restore.md describes.',
+      fix: 'Work continues. If the copy lacks recent commits, reconcile them as docs/library/backup-and-restore.md describes.',
     })
     this.#loop.report(error)
   }

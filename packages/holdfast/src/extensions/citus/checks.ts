@@ -37,7 +37,7 @@ function verifyDeclaration(service: Service, hasReplicas: boolean): void {
   if (conflicts.length === 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `service '${name}' is distributed with Citus, and so cannot use ${conflicts.join('; or ')}`,
-    fix: 'Remove that, or move it to a service that is not distributed (docs/operate/scaling.md#citus).',
+    fix: 'Remove that, or move it to a service that is not distributed (docs/reference/scaling.md#citus).',
   })
 }
 
@@ -51,7 +51,7 @@ export async function verifyTenantRole(
   if ((await database.query(text, [tenancy.role])).rows.length === 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `service '${name}': Citus logs in to its workers as the tenant role '${tenancy.role}', which has NOLOGIN`,
-    fix: `Run: alter role ${tenancy.role} login. Admit it only from the cluster's own servers (docs/operate/scaling.md#citus).`,
+    fix: `Run: alter role ${tenancy.role} login. Admit it only from the cluster's own servers (docs/reference/scaling.md#citus).`,
   })
 }
 

@@ -33,7 +33,7 @@ const CITUS: Distribution = {
  *
  * @experimental This API can change in any minor version.
  * @param database - the result of `sql`, `kysely` or `drizzle`
- * @see docs/operate/scaling.md; ADR 0105; Cubukcu et al., Citus: Distributed PostgreSQL for
+ * @see docs/reference/scaling.md; ADR 0105; Cubukcu et al., Citus: Distributed PostgreSQL for
  *   Data-Intensive Applications, SIGMOD 2021, section 3.7
  * @example
  * const database = distributed(sql({ migrations: new URL('./migrations/', import.meta.url) }))

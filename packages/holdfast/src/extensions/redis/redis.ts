@@ -1,7 +1,7 @@
 /**
  * Entry point of `holdfast/redis`, which delivers a system's events through Redis Streams.
  *
- * @see docs/operate/brokers.md for its guarantees and limitations.
+ * @see docs/services/brokers.md for its guarantees and limitations.
  */
 import type { BrokerFactory } from '../../services/context/broker-factory.ts'
 import { createQueuedBroker } from '../brokers/queued-broker.ts'

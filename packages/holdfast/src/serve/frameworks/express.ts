@@ -1,6 +1,6 @@
 /**
  * `holdfast/express` serves the public routes of a mounted system in an Express application
- * (docs/build/mounting.md).
+ * (docs/services/mounting.md).
  */
 import type { IncomingMessage } from 'node:http'
 import type { Request, RequestHandler } from 'express'

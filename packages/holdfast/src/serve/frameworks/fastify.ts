@@ -1,6 +1,6 @@
 /**
  * `holdfast/fastify` serves the public routes of a mounted system in a Fastify application
- * (docs/build/mounting.md).
+ * (docs/services/mounting.md).
  */
 import type { FastifyPluginAsync, FastifyReply, FastifyRequest } from 'fastify'
 import { publicRoutes } from '../../services/host/gateway.ts'

@@ -1,6 +1,6 @@
 /**
  * `holdfast/hono` serves the public routes of a mounted system in a Hono application on
- * `@hono/node-server` (docs/build/mounting.md).
+ * `@hono/node-server` (docs/services/mounting.md).
  */
 import type { IncomingMessage } from 'node:http'
 import type { Context, Env, MiddlewareHandler } from 'hono'

@@ -52,7 +52,7 @@ export interface MountedSystem extends Holdfast, Omit<RunningSystem, 'origin' | 
 
 /**
  * Like `serve`, but opens no public port. Pass the result to `holdfast/express`, `holdfast/fastify`
- * or `holdfast/hono` (docs/build/mounting.md).
+ * or `holdfast/hono` (docs/services/mounting.md).
  *
  * @throws the errors of `serve`.
  * @example

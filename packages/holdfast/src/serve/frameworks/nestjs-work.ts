@@ -199,6 +199,6 @@ export function assertNotRequestScoped(
   if (names.length === 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `HoldfastModule injects ${names.join(', ')}, which is request-scoped or depends on a provider that is`,
-    fix: "Inject only singletons, because jobs, events and workflows run without a request. To create such a provider in each job, inject a function that calls `ModuleRef.resolve` (docs/build/nestjs.md). Pass the current user in a job's input, or to services with the option `user`.",
+    fix: "Inject only singletons, because jobs, events and workflows run without a request. To create such a provider in each job, inject a function that calls `ModuleRef.resolve` (docs/library/nestjs.md). Pass the current user in a job's input, or to services with the option `user`.",
   })
 }

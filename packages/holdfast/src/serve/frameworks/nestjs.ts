@@ -1,5 +1,5 @@
 /**
- * `holdfast/nestjs` runs a worker or a system inside a NestJS application (docs/build/nestjs.md).
+ * `holdfast/nestjs` runs a worker or a system inside a NestJS application (docs/library/nestjs.md).
  *
  * Invariants:
  *   system-starts-after-its-providers: A system starts after the providers that it injects have been initialized.

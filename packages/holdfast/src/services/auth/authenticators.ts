@@ -99,7 +99,7 @@ export interface ApplicationUserOptions extends Pick<SessionCookieOptions, 'trus
 
 /**
  * Trusts the user that the surrounding application has authenticated and passes with the option
- * `user` of its adapter (docs/build/mounting.md). Holdfast does not verify the credential. The options
+ * `user` of its adapter (docs/services/mounting.md). Holdfast does not verify the credential. The options
  * name it for OpenAPI and `Vary`. Unless a command carries the token or the header, it is protected
  * against cross-site request forgery as with `sessionCookie`.
  *

@@ -118,7 +118,7 @@ export interface TenancyReport extends TenantAccess {
 
 /** How to correct the `problem` of a `TenancyReport`. */
 export const TENANT_ROLE_FIX =
-  'Set up the role and the policies in a migration, as docs/build/multi-tenancy.md describes.'
+  'Set up the role and the policies in a migration, as docs/services/multi-tenancy.md describes.'
 
 /** Checks the tenant role, and everything that it can read. @throws HF_DB_* (effect none) */
 export async function inspectTenancy(database: Database, role: string): Promise<TenancyReport> {

@@ -22,7 +22,7 @@ export interface TenantAccess {
 
 /** How to remove a leak. */
 export const TENANT_LEAK_FIX =
-  "Revoke the role's privilege, enable row-level security with a policy on holdfast.tenant, or create the view with (security_invoker = true). If the access is intended, put 'holdfast:shared' in the object's comment (docs/build/multi-tenancy.md)."
+  "Revoke the role's privilege, enable row-level security with a policy on holdfast.tenant, or create the view with (security_invoker = true). If the access is intended, put 'holdfast:shared' in the object's comment (docs/services/multi-tenancy.md)."
 
 /** The query's estimated cost is high enough for JIT, which would take seconds to compile it. */
 const WITHOUT_JIT = { text: `select set_config('jit', 'off', true)`, params: [], isSetting: true }

@@ -154,6 +154,6 @@ export function assertPortsAreProtected(
   if (allowsPlaintext(internalHost, nodeEnv)) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the internal ports on ${internalHost} would accept plain text from unauthenticated callers${isLoopback(internalHost) ? ', and NODE_ENV is production' : ''}`,
-    fix: 'Configure mutual TLS (HOLDFAST_TLS_*) or a service mesh (HOLDFAST_MESH_*), as docs/operate/mutual-tls.md describes. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
+    fix: 'Configure mutual TLS (HOLDFAST_TLS_*) or a service mesh (HOLDFAST_MESH_*), as docs/services/mutual-tls.md describes. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
   })
 }

@@ -82,7 +82,7 @@ export interface AuthenticationOptions<C extends Contract = Contract> {
   readonly authenticate?: Authenticator | readonly Authenticator[]
   /**
    * Runs the handlers' statements as `role`, with the setting `holdfast.tenant` set to
-   * `principal.tenant`. Work that has no tenant must be declared (`docs/build/multi-tenancy.md`).
+   * `principal.tenant`. Work that has no tenant must be declared (`docs/services/multi-tenancy.md`).
    *
    * @defaultValue none
    */

@@ -1,6 +1,6 @@
 /**
  * A foreign service belongs to the system and speaks its wire protocol, but is written in another
- * language (docs/build/other-languages.md, ADR 0096).
+ * language (docs/services/other-languages.md, ADR 0096).
  *
  * Holdfast does not run it, so it is one of the system's `external` services: it has a configured
  * address and a stub. On the network, it is treated like any other service of the system.
@@ -41,7 +41,7 @@ export interface ForeignService {
  * `external`, and set `HOLDFAST_URL_<NAME>` to its origin.
  *
  * Unlike a third party's API, it is called with mutual TLS, a deadline and the principal, and is
- * trusted to pass a principal on. It must implement docs/reference/wire-protocol.md, which
+ * trusted to pass a principal on. It must implement docs/services/reference/wire-protocol.md, which
  * `holdfast conform` checks.
  *
  * @throws HF_DECLARATION_INVALID if an option is invalid, an operation has `http` or `publishTo`, or

@@ -6,7 +6,7 @@ import type { ErrorBody } from './error-body.ts'
 import { HTTP_TOKEN } from '../../calls/model/http-route.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../core/model/options.ts'
 
-/** The settings of a system's public HTTP API. See `docs/build/http-api.md`. */
+/** The settings of a system's public HTTP API. See `docs/services/http-api.md`. */
 export interface HttpApiOptions {
   /**
    * A prefix for every public route, such as `'/api/v1'`. `/livez` and `/readyz` do not get it.

@@ -17,7 +17,7 @@ import {
 
 /**
  * The objectives of a command or query. A business error is good. A failed or shed request is bad.
- * A request that is rejected through its caller's fault is not counted (`docs/operate/slos.md`).
+ * A request that is rejected through its caller's fault is not counted (`docs/services/slos.md`).
  */
 export interface OperationObjectives {
   /** The fraction of requests that must be good: at least 0.5 and less than 1, such as 0.999. */

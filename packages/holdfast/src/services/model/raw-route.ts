@@ -1,5 +1,5 @@
 /**
- * Declares a route whose handler takes a standard `Request` and returns a `Response` (docs/build/raw-routes.md).
+ * Declares a route whose handler takes a standard `Request` and returns a `Response` (docs/services/raw-routes.md).
  */
 import {
   type Command,

@@ -1,5 +1,5 @@
 /**
- * Finds the services whose read-your-writes queries wait for events (docs/build/consistency.md).
+ * Finds the services whose read-your-writes queries wait for events (docs/services/consistency.md).
  */
 import type { ClientDeclaration } from './client.ts'
 import { type EdgeOperation, edgeOperations } from '../../calls/model/edge.ts'

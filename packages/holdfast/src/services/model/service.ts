@@ -105,7 +105,7 @@ export interface ServiceOptions<
   /** The comparisons between owners that this service runs, declared with `reconcile`. */
   readonly reconciliations?: readonly Reconciliation[]
   /**
-   * The service level objectives of commands and queries (`docs/operate/slos.md`).
+   * The service level objectives of commands and queries (`docs/services/slos.md`).
    *
    * @example
    * service(orders, database, {
@@ -127,7 +127,7 @@ type HandlersOption<C extends Contract, Tx, Handlers, Given> = [
 /** Requires shard keys if the database is sharded. */
 export type ShardByOption<C extends Contract, IsSharded> = [IsSharded] extends [true]
   ? {
-      /** Chooses the bucket that each command and query runs on (docs/build/sharding.md). */
+      /** Chooses the bucket that each command and query runs on (docs/services/sharding.md). */
       readonly shardBy: ShardKeys<C>
       readonly subscriptions?: readonly SubscriptionNeedsShardBy[]
     }

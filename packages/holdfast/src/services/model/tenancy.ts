@@ -147,7 +147,7 @@ export function findTenantProblems(
       .filter(isUnlisted)
       .map(
         (name) =>
-          `'${name}' has no tenant, so its statements would match no rows. Add '${name}' to tenancy.withoutTenant, and reach the tenants as "Work across tenants" in docs/build/multi-tenancy.md describes`,
+          `'${name}' has no tenant, so its statements would match no rows. Add '${name}' to tenancy.withoutTenant, and reach the tenants as "Work across tenants" in docs/services/multi-tenancy.md describes`,
       ),
   ]
 }

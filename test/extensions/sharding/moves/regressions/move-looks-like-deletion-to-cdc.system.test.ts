@@ -1,6 +1,6 @@
 /**
  * A consumer of the shards' change feeds can tell a move from the application's writes, with the
- * filter in docs/operate/shard-moves.md.
+ * filter in docs/services/shard-moves.md.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,5 +1,5 @@
 /**
- * Checks the history of one cycle of a run against the guarantees of docs/build/workflows.md.
+ * Checks the history of one cycle of a run against the guarantees of docs/library/workflows.md.
  *
  * Effects are taken from the responses that callees send, including those that never arrive, so the
  * checks do not rely on what the run believes.

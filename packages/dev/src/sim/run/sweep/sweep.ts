@@ -138,7 +138,7 @@ class Sweep {
     if (flows.length === 0)
       throw new HoldfastError('HF_CONFIG_INVALID', {
         detail: 'the scenario has no flow to sweep',
-        fix: "Add `flows: { async 'its name'(app) { await app.fetch('/') } }` (docs/test/sweep.md).",
+        fix: "Add `flows: { async 'its name'(app) { await app.fetch('/') } }` (docs/sweep/README.md).",
       })
     this.#flows = flows.filter((name) => name.includes(this.#control.flow ?? ''))
     if (this.#flows.length === 0)

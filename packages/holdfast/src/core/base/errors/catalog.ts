@@ -342,7 +342,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'the shards do not match the declaration or the configuration',
-    fix: 'Restore the previous declaration and shard URLs. See docs/build/sharding.md.',
+    fix: 'Restore the previous declaration and shard URLs. See docs/services/sharding.md.',
   },
   HF_DB_FULL: {
     effect: 'none',
@@ -625,7 +625,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 409,
     title: 'the buckets cannot be moved',
-    fix: 'Correct the problems and start the move again. See docs/operate/shard-moves.md.',
+    fix: 'Correct the problems and start the move again. See docs/services/shard-moves.md.',
   },
   HF_MOVE_UNKNOWN: {
     effect: 'none',

@@ -155,7 +155,7 @@ function tablesBusyError(pending: PendingMigration, cause: unknown): HoldfastErr
   return new HoldfastError('HF_MIGRATION_FAILED', {
     detail: `Holdfast's migration ${pathOf(pending)} could not lock its tables, because other transactions kept using them for more than ${LOCK_WAIT_MS} ms`,
     data: { file: pathOf(pending), sqlState: LOCK_NOT_AVAILABLE },
-    fix: 'Nothing is lost. Find the long transactions, such as that of pg_dump, in pg_stat_activity, and run `holdfast migrate` when they have ended (docs/operate/upgrades.md).',
+    fix: 'Nothing is lost. Find the long transactions, such as that of pg_dump, in pg_stat_activity, and run `holdfast migrate` when they have ended (docs/library/upgrades.md).',
     cause,
   })
 }

@@ -20,9 +20,9 @@ export const NOT_PERMITTED = '42501'
 
 /** The fix for a role that may not apply a migration. */
 export const MIGRATION_ROLE_FIX =
-  'This role may not make the change. Run `holdfast migrate` as the migration role, which owns the tables, and then start again (docs/operate/postgres.md#a-separate-role-for-migrations). Give that command the same environment variables, except for the role. If this is that role, grant it the missing privilege.'
+  'This role may not make the change. Run `holdfast migrate` as the migration role, which owns the tables, and then start again (docs/services/postgres.md#a-separate-role-for-migrations). Give that command the same environment variables, except for the role. If this is that role, grant it the missing privilege.'
 
-const SCHEMA_RECIPE = 'docs/build/migrations.md#a-schema-per-service'
+const SCHEMA_RECIPE = 'docs/services/migrations.md#a-schema-per-service'
 
 /** Returns true if the statement failed because it cannot run in a transaction. */
 export function isRefusedInTransaction(error: unknown): boolean {
@@ -69,7 +69,7 @@ function fixFor(
   step: Step | undefined,
 ): string | undefined {
   if (/^extension ".*" is not available/.test(message))
-    return "On a PostgreSQL server, install the extension's package. The embedded database of `holdfast dev` and `holdfast sim` has the extensions that PGlite bundles, and those of installed packages such as @electric-sql/pglite-pgvector. For any other, set DATABASE_URL to develop against a server, or make the statement conditional (docs/build/migrations.md#extensions)."
+    return "On a PostgreSQL server, install the extension's package. The embedded database of `holdfast dev` and `holdfast sim` has the extensions that PGlite bundles, and those of installed packages such as @electric-sql/pglite-pgvector. For any other, set DATABASE_URL to develop against a server, or make the statement conditional (docs/services/migrations.md#extensions)."
   const schemaFix = schemaFixFor(step?.sql ?? migration.sql, code, message)
   if (schemaFix !== undefined) return schemaFix
   if (code === NOT_PERMITTED) return MIGRATION_ROLE_FIX

@@ -1,5 +1,5 @@
 /**
- * Compares the privileges of a service's role with those that it needs (docs/operate/postgres.md).
+ * Compares the privileges of a service's role with those that it needs (docs/services/postgres.md).
  */
 import type { Database } from '../database.ts'
 

@@ -36,7 +36,7 @@ export async function ensureDatabase(
     if (sqlStateOf(error) === '42501') {
       throw new HoldfastError('HF_CONFIG_INVALID', {
         detail: `the role may not create ${describeDatabase(url, name)}`,
-        fix: 'Have an administrator create it. For a shard, you can also set its URL (docs/build/sharding.md).',
+        fix: 'Have an administrator create it. For a shard, you can also set its URL (docs/services/sharding.md).',
       })
     }
     // These codes mean that another process created it first: duplicate_database and

@@ -1,5 +1,5 @@
 /**
- * The consumer's answer for each event of a batch that it has not completed (`docs/reference/wire-protocol.md`).
+ * The consumer's answer for each event of a batch that it has not completed (`docs/services/reference/wire-protocol.md`).
  */
 import { toStorableLines } from '../../runtime/background/stored-values.ts'
 import type { AttemptOrigin } from '../../queue/history.ts'

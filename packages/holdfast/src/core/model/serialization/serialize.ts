@@ -1,6 +1,6 @@
 /**
  * Converts inputs, outputs, business errors and events to validated JSON for sending
- * (docs/build/serialization.md).
+ * (docs/reference/serialization.md).
  *
  * The sender writes the declared fields of the schema's input as JSON, and the receiver parses that
  * JSON with the schema (`validate`). A receiver that does not have the schema gets the parsed

@@ -46,7 +46,7 @@ export function readTelemetrySettings(
   if (problems.length === 0) return settings
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems.join('; '),
-    fix: 'Correct the variables. For another sampler, register your own OpenTelemetry SDK first (docs/operate/observability.md).',
+    fix: 'Correct the variables. For another sampler, register your own OpenTelemetry SDK first (docs/library/observability.md).',
   })
 }
 
@@ -70,7 +70,7 @@ export function readMetricsAddress(
     return port === undefined ? undefined : { host: host ?? internalHost, port }
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems.join('; '),
-    fix: 'Correct the variables (docs/operate/observability.md).',
+    fix: 'Correct the variables (docs/library/observability.md).',
   })
 }
 

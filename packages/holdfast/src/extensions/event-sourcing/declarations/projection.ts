@@ -107,7 +107,7 @@ const VERSION_MAX = 2 ** 31 - 1
 
 /**
  * Declares one version of a projection. List it in the service's `projections`
- * (docs/build/projections.md).
+ * (docs/services/projections.md).
  *
  * @experimental This API can change in any minor version.
  * @throws HF_DECLARATION_INVALID if an option is unknown or invalid.

@@ -113,7 +113,7 @@ const SNAPSHOT_EVERY_MAX = 1_000_000
 
 /**
  * Declares a kind of stream. List it in the service's `streams`, and use it through `streams` in a
- * handler (docs/build/event-sourcing.md). The name is stored with each event, so it must never change.
+ * handler (docs/services/event-sourcing.md). The name is stored with each event, so it must never change.
  *
  * @experimental This API can change in any minor version.
  * @throws HF_DECLARATION_INVALID if an option is unknown or invalid, or an event has no `orderingKey`.

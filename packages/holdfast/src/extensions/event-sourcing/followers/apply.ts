@@ -57,7 +57,7 @@ export async function applyToStream(
 function reportRewoundOwner({ serviceContext, follower }: FollowerScope, version: number): void {
   const error = new HoldfastError('HF_DB_RESTORED', {
     detail: `'${follower.history.target}' has lost events that the follower '${follower.name}' has applied: version ${version} of a stream is now another event`,
-    fix: 'Rebuild the follower, as docs/build/event-sourcing.md describes. Until then it has the lost events, and lacks those that replaced them.',
+    fix: 'Rebuild the follower, as docs/services/event-sourcing.md describes. Until then it has the lost events, and lacks those that replaced them.',
   })
   reportError(serviceContext, `follower ${follower.name}`, error)
 }

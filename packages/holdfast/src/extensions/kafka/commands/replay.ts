@@ -126,7 +126,7 @@ function findSource(system: System, service: Service, event: string): Source {
   const refuse = (reason: string): HoldfastError =>
     new HoldfastError('HF_USAGE', {
       detail: `${event} cannot be replayed, because ${reason}`,
-      fix: 'Repair the data with a backfill job. See "Replay" in docs/build/event-edge.md.',
+      fix: 'Repair the data with a backfill job. See "Replay" in docs/services/events.md.',
     })
   if (subscription.follower !== undefined || subscription.isAwaitedByWorkflow === true)
     throw refuse('a follower or a workflow receives it')

@@ -90,7 +90,7 @@ const INTERVAL_MS_MIN = 1_000
 
 /**
  * Declares a periodic comparison of two owners' records. Pass it in a service's `reconciliations`,
- * and list its edges in the service's `uses`. See docs/build/reconciliation.md.
+ * and list its edges in the service's `uses`. See docs/services/reconciliation.md.
  *
  * The sides exchange a count and a sum of hashes for each of 4,096 partitions, and list only the
  * partitions that differ, as in the anti-entropy protocol of Dynamo (DeCandia et al., 2007).

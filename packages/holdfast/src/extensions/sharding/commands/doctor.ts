@@ -67,7 +67,7 @@ async function checkOwners(
   const owned = records.map((each) => each.filter(({ state }) => state === 'owned'))
   const distinct = new Set(owned.flat().map(({ bucket }) => bucket)).size
   const fix =
-    'If `holdfast shards status` shows a move, finish it. Otherwise a shard was restored to a time before a move (docs/build/sharding.md).'
+    'If `holdfast shards status` shows a move, finish it. Otherwise a shard was restored to a time before a move (docs/services/sharding.md).'
   if (owned.flat().length > distinct) return fail('some buckets have more than one owner', fix)
   if (distinct < sharding.buckets)
     return fail(`${sharding.buckets - distinct} buckets have no owner`, fix)

@@ -1,6 +1,6 @@
 /**
  * The declaration of a sharded service: its tables, and the shard key of each entry point
- * (docs/build/sharding.md, ADR 0060).
+ * (docs/services/sharding.md, ADR 0060).
  */
 import type { Contract, HandlerInput } from '../../../calls/model/contract.ts'
 import type { OfKind } from '../../../core/model/event.ts'

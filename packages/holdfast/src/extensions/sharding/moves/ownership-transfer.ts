@@ -189,7 +189,7 @@ export async function repeatLostHandOver({ source, target, directory }: Parties)
   await publish(directory, move, target.name, epochs)
   if (isIntact) return
   throw new Error(
-    `shard '${source.name}' lost the cut-over in a failover, so its rows are kept. See "Failovers" in docs/operate/shard-moves.md`,
+    `shard '${source.name}' lost the cut-over in a failover, so its rows are kept. See "Failovers" in docs/services/shard-moves.md`,
   )
 }
 

@@ -121,7 +121,7 @@ async function inspect(setup: ShardSetup): Promise<readonly Found[]> {
       throw mismatch(
         setup,
         `the database of the new shard '${name}' already has data`,
-        "The service's existing database must be the first shard. If the rows came from migrations that Holdfast cannot recognize, truncate the new shard's sharded tables (docs/build/sharding.md).",
+        "The service's existing database must be the first shard. If the rows came from migrations that Holdfast cannot recognize, truncate the new shard's sharded tables (docs/services/sharding.md).",
       )
     if (identity !== undefined && isFirst) await checkOwnersAreConfigured(setup, database)
   }

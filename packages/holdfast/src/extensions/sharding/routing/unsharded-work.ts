@@ -41,7 +41,7 @@ export function withoutShardedTables(first: Database, sharding: Sharding): Datab
       if (rows[0] === undefined) return value
       throw new HoldfastError('HF_HANDLER_FAILED', {
         detail: `the sharded table ${rows[0].name} was used without a shard key`,
-        fix: "Schedules, leaders and authenticators can use only `unshardedTables`. Call one of the service's operations, or emit an event that it subscribes to (docs/build/sharding.md).",
+        fix: "Schedules, leaders and authenticators can use only `unshardedTables`. Call one of the service's operations, or emit an event that it subscribes to (docs/services/sharding.md).",
       })
     })
   // A proxy keeps the optional methods of the database, whichever it has.
@@ -68,7 +68,7 @@ export function withoutUnshardedWrites<T>(
     if (rows[0] === undefined) return value
     throw new HoldfastError('HF_HANDLER_FAILED', {
       detail: `a handler with a shard key wrote to the unsharded table ${rows[0].name}, of which each shard has its own copy`,
-      fix: 'Give the table a shard key column and list it in `tables`, or move it to an unsharded service (docs/build/sharding.md).',
+      fix: 'Give the table a shard key column and list it in `tables`, or move it to an unsharded service (docs/services/sharding.md).',
     })
   }
 }
