@@ -10,7 +10,7 @@ import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from
 import { dirname, join } from 'node:path'
 import { buildConsole } from '../packages/console/build.ts'
 import { emitModules, type PackageModules } from './emit-modules.ts'
-import { collectPackagedDocs } from './packaged-docs.ts'
+import { collectPackagedDocs, createRuntimeReadme } from './packaged-docs.ts'
 
 const RUNTIME: PackageModules = {
   folder: 'packages/holdfast',
@@ -74,6 +74,7 @@ rmSync('packages/create-holdfast/dist', { recursive: true, force: true })
 compile('packages/create-holdfast')
 cpSync('LICENSE', 'packages/create-holdfast/LICENSE')
 writeDocs('packages/dev')
+writeFileSync('packages/holdfast/README.md', createRuntimeReadme())
 
 /** Replaces the documentation in a package's folder. */
 function writeDocs(folder: string): void {

@@ -40,6 +40,19 @@ export function collectPackagedDocs(): ReadonlyMap<string, string | Buffer> {
   )
 }
 
+/** Returns the README of the runtime, which is the one page about the library. Its links name the other package. */
+export function createRuntimeReadme(): string {
+  const page = 'docs/library/README.md'
+  return readFileSync(page, 'utf8')
+    .replaceAll(/^<!--[\s\S]*?-->\n+/gm, '')
+    .replaceAll('```ts fragment', '```ts')
+    .replaceAll(CODE_OR_LINK, (found, _fence, text: string | undefined, link: string | undefined) =>
+      link === undefined
+        ? found
+        : `${text} (\`node_modules/holdfast-dev/${join(dirname(page), link)}\`)`,
+    )
+}
+
 /** Returns a page in which each link to a file outside the package, such as a test, is plain text. */
 function unlinkOtherFiles(page: string, isPackaged: (path: string) => boolean): string {
   return readFileSync(page, 'utf8').replaceAll(

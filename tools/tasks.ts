@@ -69,7 +69,7 @@ const TASKS: Readonly<Record<string, Task>> = {
   'docs console': withLibraries(`${NODE} tools/console-screenshots.ts`),
   'docs map': { needs: [], commands: [`${NODE} tools/market-map.ts`] },
 
-  release: { needs: ['lint'], commands: ['node tools/release/main.ts'] },
+  release: { needs: [], commands: ['node tools/release/main.ts'] },
   'release check': {
     needs: ['build', 'libraries', 'site', 'release'],
     commands: [

@@ -1,4 +1,4 @@
-# A tag such as v1.2.3 publishes the packages. A manual run stops after the dry run. See CONTRIBUTING.md.
+# A tag such as v1.2.3 publishes the packages. A manual run stops after the dry run. See docs/contributing/releases.md.
 name: Release
 on:
   push:
@@ -20,30 +20,22 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      - name: Check the tag, the changelog and the name
+      - name: Check the tag and the changelog
         if: github.event_name == 'push'
-        env:
-          OWNED_NAME: ${{ vars.NPM_PACKAGE }}
         run: |
-          fail() { echo "::error::$1 See Releasing in CONTRIBUTING.md."; exit 1; }
-          name=$(jq -r .name packages/holdfast/package.json)
+          fail() { echo "::error::$1 See docs/contributing/releases.md."; exit 1; }
           version=$(jq -r .version packages/holdfast/package.json)
           [[ $GITHUB_REF_NAME == "v$version" ]] || fail "The tag must be v$version."
           [[ $(grep -m1 '^## ' CHANGELOG.md) == "## $version" ]] || fail "The changelog must begin with $version."
-          [[ $OWNED_NAME == "$name" ]] || fail "If you own $name on npm, set the variable NPM_PACKAGE to it."
       - run: npm ci
       - name: Name this repository, which the registry compares with the provenance
         run: |
           url="git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
           npm pkg set --workspaces repository.type=git repository.url="$url"
-      - name: Pack, and publish as a dry run
-        run: |
-          npm run pack
-          for package in holdfast dev; do
-            mkdir -p "dist/$package"
-            npm pack -w "packages/$package" --pack-destination "dist/$package" --silent
-            npm publish "./dist/$package"/*.tgz --access public --dry-run
-          done
+      - name: Write the scoped tarballs
+        env:
+          NPM_SCOPE: ${{ vars.NPM_SCOPE }}
+        run: npm run release -- publish "${NPM_SCOPE:?Set this variable to a scope that you own.}" --dry-run
       - uses: actions/upload-artifact@v4
         with:
           name: packages
@@ -60,10 +52,11 @@ jobs:
     permissions:
       id-token: write
     strategy:
-      # Each package has its own job, so that a failed one can run again alone.
-      fail-fast: false
+      # Each package has its own job, so that those that have been published do not run again.
+      # The scaffolder comes last, because its projects depend on the other two.
+      max-parallel: 1
       matrix:
-        package: [holdfast, dev]
+        package: [holdfast, holdfast-dev, create-holdfast]
     steps:
       - uses: actions/setup-node@v5
         with:

@@ -37,7 +37,7 @@ if (await waitUntilReady()) {
   3. Place an order. Repeat the request, and you get the same order:
      ${curlCommand(issuer.token({ sub: 'ada' }))}
 
-  For one workflow in an Express application, run: npm run payouts`)
+  For one workflow in an Express application, run: npm start`)
   await load({
     origin,
     token: () => issuer.token({ sub: 'load-generator', staff: true }),

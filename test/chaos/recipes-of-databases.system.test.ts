@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
+import { z } from 'zod'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { job, startWorker } from '../../packages/holdfast/src/index.ts'
 import { postgresServers, requireServer } from '../../tools/test/servers.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { effectsIn, finishWork, freshUrls, leaveWork, start } from '../support/in-flight/rig.ts'
@@ -17,7 +19,7 @@ import { createServers } from '../support/postgres-servers.ts'
 import { recipe, runShell } from '../support/recipes.ts'
 import { place, waitForRow } from '../support/shop/shop.ts'
 
-const BACKUP = 'library/backup-and-restore.md'
+const POSTGRES = 'reference/postgres.md'
 const ROLES = recipe('services/postgres.md', '-- One role for migrations')
 
 selectSimulatorPrograms()
@@ -50,7 +52,7 @@ test('after a restore without a superuser, a paused workflow continues and repea
 
   const roles = ROLES.match(/^(create role|alter role|grant .* to current_user).*/gm) ?? []
   await queryOnce(restored('admin', 'postgres'), roles.join(''))
-  await runShell(recipe(BACKUP, 'without a superuser'), stack.use(await temporaryFolder()).path, {
+  await runShell(recipe(POSTGRES, 'without a superuser'), stack.use(await temporaryFolder()).path, {
     OLD_ADMIN_URL: old('admin'),
     NEW_SERVER_URL: restored('admin', 'postgres'),
     NEW_ADMIN_URL: restored('admin'),
@@ -58,7 +60,7 @@ test('after a restore without a superuser, a paused workflow continues and repea
   // The restore loses this, but the ledger remembers it.
   await finishWork({ orders: old('orders_service'), ledger }, 'hf_orders')
   const urls = { orders: restored('orders_service'), ledger }
-  await operate(restored('orders_migrator'), recipe(BACKUP, '--skip-ids'))
+  await operate(restored('orders_migrator'), recipe('library/backup-and-restore.md', '--skip-ids'))
   await operate(
     urls.orders,
     'npx --no-install holdfast overrides set orders:checkout --pause --for 1h --reason restore',
@@ -74,6 +76,35 @@ test('after a restore without a superuser, a paused workflow continues and repea
   )
 
   await finishWork(urls, 'hf_orders')
+})
+
+test('a worker runs with a role that cannot migrate, also after the repair command', async () => {
+  await using stack = new AsyncDisposableStack()
+  const urlOf = await startManaged(stack)
+  await queryOnce(urlOf('admin', 'postgres'), 'create database shop')
+  await queryOnce(
+    urlOf('admin'),
+    `create role shop login password 'change-me';
+     create role shop_migrator login password 'change-me';
+     grant shop_migrator to current_user;
+     ${recipe(POSTGRES, 'shop_migrator')}`,
+  )
+  await runShell(
+    `npx --no-install holdfast migrate\n${recipe('library/backup-and-restore.md', '--skip-ids')}`,
+    'examples/payouts',
+    { DATABASE_URL: urlOf('shop_migrator') },
+  )
+  const inputs: string[] = []
+  const note = job({ name: 'note', input: z.string(), run: ({ input }) => void inputs.push(input) })
+  const worker = stack.adopt(
+    await startWorker({ jobs: [note], environment: { DATABASE_URL: urlOf('shop') } }),
+    (running) => running.drain(),
+  )
+
+  await worker.jobs.enqueue(note, 'a')
+  await worker.settle()
+
+  assert.deepEqual(inputs, ['a'])
 })
 
 // On a push, `restore.pg.test.ts` continues the work of a database in another cluster.
@@ -94,7 +125,7 @@ if (isFull)
     await old.stop('data')
 
     await upgraded.shell(
-      `OLD_BIN=${dirname(oldest)} OLD_DATA=${old.options.cwd}/data NEW_DATA=data\n${recipe(BACKUP, 'pg_upgrade')}`,
+      `OLD_BIN=${dirname(oldest)} OLD_DATA=${old.options.cwd}/data NEW_DATA=data\n${recipe(POSTGRES, 'pg_upgrade')}`,
     )
 
     await finishWork({ orders: await upgraded.start('data'), ledger })
@@ -112,7 +143,7 @@ if (isFull)
       'do $$ begin for n in 1..50000 loop perform pg_current_xact_id(); commit; end loop; end $$',
     )
 
-    await runShell(recipe(BACKUP, 'create publication'), '.', {
+    await runShell(recipe(POSTGRES, 'create publication'), '.', {
       OLD_ADMIN_URL: old.url,
       NEW_ADMIN_URL: urls.orders,
     })
@@ -148,14 +179,19 @@ test('the statements and settings for operators work', async () => {
   await finishWork(urls)
   const options = '?options=-c plan_cache_mode=force_custom_plan'
   await using database = open(connectPostgres({ url: urls.orders + options }))
-  const [byKey = '', byCommand = ''] = recipe('reference/postgres.md', 'hf.inbox_id')
+  const [byKey = '', byCommand = ''] = recipe(POSTGRES, 'hf.inbox_id')
     .replaceAll('payments.charge', 'orders.place')
     .replace('order-17', 'a')
     .split(';')
 
   assert.equal((await column(database, byKey)).length, 1)
   assert.equal(Number(await column(database, byCommand)), 1)
-  assert.ok((await column(database, recipe('reference/runbooks.md', 'pg_blocking_pids'))).length > 0)
+  assert.ok(
+    (await column(database, recipe('reference/runbooks.md', 'pg_blocking_pids'))).length > 0,
+  )
   assert.deepEqual(await column(database, 'show plan_cache_mode'), ['force_custom_plan'])
-  await queryOnce(urls.orders, recipe(BACKUP, 'hf.shard_bucket').repeat(2))
+  await queryOnce(
+    urls.orders,
+    recipe('services/backup-and-restore.md', 'hf.shard_bucket').repeat(2),
+  )
 })

@@ -18,8 +18,8 @@ const jobs = service(contract('jobs', {}), db, {
       missed: 'all',
       maxCatchUp: 1_000,
       timeout: '2s',
-      run: async ({ tx, slot }) => {
-        await tx.query(INSERT_RUN, [slot, name])
+      run: async ({ tx, scheduledAt }) => {
+        await tx.query(INSERT_RUN, [scheduledAt, name])
         console.log('in a transaction')
         await sleep(200)
       },

@@ -86,6 +86,13 @@ test('the SQL port', { timeout: 240_000 }, async (t) => {
     assert.match(await psql('\\dt\n\\d notes'), /public\|notes\|table.*\ntext\|text/)
   })
 
+  await t.test('it applies the settings in the startup parameter `options`', async () => {
+    const options = encodeURIComponent('-c TimeZone=Asia/Tokyo -c search_path=a,\\ b')
+    const output = await psql('show timezone; show search_path', `${url}?options=${options}`)
+
+    assert.equal(output, 'Asia/Tokyo\na, b\n')
+  })
+
   await t.test("a client waits for the service's transaction", async () => {
     const client = await connect()
     const connection = await pool.acquire(WAIT_MS)

@@ -136,10 +136,10 @@ const tick = schedule<typeof wallets>({
   name: 'tick',
   cron: '*/2 * * * * *',
   timeout: '3s',
-  run: async ({ tx, slot }) => {
+  run: async ({ tx, scheduledAt }) => {
     await tx.query(
       'insert into slot as old values ($1, 1) on conflict (at) do update set runs = old.runs + 1',
-      [slot],
+      [scheduledAt],
     )
   },
 })

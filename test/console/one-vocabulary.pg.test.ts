@@ -162,7 +162,7 @@ test('`overview` reports the overrides and the workers of a name, and a tenant s
       environment,
       'docs',
     )
-  assert.match((await limit('20')).errors, /20 is not below the 2 that mail declares/)
+  assert.match((await limit('20')).errors, /20 is above the 2 that mail declares/)
   assert.match((await limit('1')).out, /^mail {2}concurrency 1/)
 
   const limits = { concurrency: 1, rate: null }

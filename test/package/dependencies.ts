@@ -95,8 +95,8 @@ export async function checkInstallOrders(): Promise<void> {
     }
   }
 
-  // A new project has the newest SDK.
-  const template = await scaffold('sql')
+  // A new project with services has the newest SDK.
+  const template = await scaffold('services', 'sql')
   await install(template, '@opentelemetry/sdk-trace-node@2')
   assertOneApi(template)
   assert.match(await runJob(template, variables, NODE_PROVIDER), /^span job greet$/m)

@@ -34,6 +34,8 @@ export async function checkPackedScaffolder(): Promise<void> {
     npm init -y && npm install '${ROOT}/create-holdfast-${VERSION}.tgz'
     node_modules/.bin/create-holdfast packed/shop ${flags}
     node '${ROOT}/tools/create.ts' source/shop ${flags}
+    node_modules/.bin/create-holdfast packed/services --template services ${flags}
+    node '${ROOT}/tools/create.ts' source/services --template services ${flags}
     diff -r packed source`)
 }
 

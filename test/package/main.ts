@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { checkDeployment, checkFirstJob } from './adoption.ts'
+import { checkApplication } from './application.ts'
 import { checkContents } from './contents.ts'
 import {
   checkBun,
@@ -18,6 +19,7 @@ import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from '
 import { checkLibraries } from './libraries.ts'
 import { checkLoading } from './loading.ts'
 import { scaffold } from './project.ts'
+import { checkPublishing } from './publishing.ts'
 import { checkDevServer, checkTemplate } from './templates.ts'
 import { checkPgBouncer, checkPnpm, checkWorkflows, checkYarn } from './toolchains.ts'
 import { followTutorial } from './tutorial.ts'
@@ -26,13 +28,17 @@ import { checkUpgrade } from './upgrade/run.ts'
 /** The steps start in this order, so the long ones come first. The part of a name before a slash selects a group. */
 const STEPS: Readonly<Record<string, () => unknown>> = {
   upgrade: checkUpgrade,
-  tutorial: async () => followTutorial(await scaffold('sql')),
+  tutorial: async () => followTutorial(await scaffold('services', 'sql')),
   libraries: checkLibraries,
+  publish: checkPublishing,
   drizzle: async () => {
     const project = await checkTemplate('drizzle')
     await checkImage(project)
     await checkCompiledImage(project)
   },
+  'app/sql': async () => checkApplication('sql'),
+  'app/kysely': async () => checkApplication('kysely'),
+  'app/drizzle': async () => checkApplication('drizzle'),
   'environments/unbundled': checkUnbundledEnvironments,
   'environments/bundled': checkBundledEnvironments,
   'environments/bun': checkBun,
@@ -42,7 +48,7 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   yarn: checkYarn,
   'sql/deployment': async () => checkDeployment(await checkTemplate('sql')),
   'sql/development': async () => {
-    const project = await scaffold('sql', { usesMachineNode: true })
+    const project = await scaffold('services', 'sql', { usesMachineNode: true })
     await checkDevServer(project)
     await checkDeclarations(project)
   },

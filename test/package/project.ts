@@ -7,7 +7,7 @@ import { EventEmitter, once } from 'node:events'
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
-import type { DatabaseClient } from '../../packages/create-holdfast/src/manifest.ts'
+import type { DatabaseClient, Template } from '../../packages/create-holdfast/src/manifest.ts'
 import { freePorts } from '../support/free-ports.ts'
 
 /** The repository, where `npm run pack` has written the tarballs. */
@@ -32,7 +32,7 @@ export interface Project {
   run(command: string): Promise<string>
   /** Starts a command without a shell, with further variables. */
   start(command: string, variables: NodeJS.ProcessEnv): Program
-  /** Runs `npm run dev` on free ports, and waits until it is ready. */
+  /** Runs `npm run dev` of a project with services on free ports, and waits until it is ready. */
   dev(): Promise<DevServer>
 }
 
@@ -64,9 +64,13 @@ interface ProjectOptions {
 }
 
 /** Creates and installs a project named `shop`, as `npm run create` does after it has packed. */
-export async function scaffold(db: DatabaseClient, options: ProjectOptions = {}): Promise<Project> {
+export async function scaffold(
+  template: Template,
+  db: DatabaseClient,
+  options: ProjectOptions = {},
+): Promise<Project> {
   const project = emptyProject(options)
-  const flags = `--db ${db} --packages '${ROOT}'${project.manager === 'npm' ? '' : ' --no-install'}`
+  const flags = `--template ${template} --db ${db} --packages '${ROOT}'${project.manager === 'npm' ? '' : ' --no-install'}`
   await project.run(`npm --prefix '${ROOT}' run --silent create -- . ${flags}`)
   return project
 }

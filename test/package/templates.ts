@@ -1,5 +1,5 @@
 /**
- * Checks that each template installs, serves a request and passes its own CI script.
+ * Checks that each template of services installs, serves a request and passes its own CI script.
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -10,7 +10,7 @@ import { type DevServer, type Project, scaffold } from './project.ts'
 
 /** Scaffolds a template and checks it. The plain SQL one starts from the machine's own Node.js. */
 export async function checkTemplate(db: DatabaseClient): Promise<Project> {
-  const project = await scaffold(db, { usesMachineNode: db === 'sql' })
+  const project = await scaffold('services', db, { usesMachineNode: db === 'sql' })
   assertNothingOfOursIsFetched(project)
   await checkProject(project)
   if (db === 'drizzle')

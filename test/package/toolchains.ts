@@ -20,7 +20,10 @@ const NEWEST_NODE = '26.15.1'
 
 /** The Kysely template with pnpm and TypeScript 5.9, and its image. */
 export async function checkPnpm(): Promise<void> {
-  const project = await scaffold('kysely', { manager: 'pnpm', tools: await installTools(PNPM) })
+  const project = await scaffold('services', 'kysely', {
+    manager: 'pnpm',
+    tools: await installTools(PNPM),
+  })
   writeDocumentedFile(project, 'pnpm-workspace.yaml')
   await project.run(`
     npm pkg set devDependencies.typescript=5.9.3 packageManager=${PNPM}
@@ -36,7 +39,7 @@ export async function checkPnpm(): Promise<void> {
 /** The SQL template with Yarn, TypeScript 6 and the newest Node.js. */
 export async function checkYarn(): Promise<void> {
   const tools = await installTools(`${YARN} node@${NEWEST_NODE}`)
-  const project = await scaffold('sql', { manager: 'yarn', tools })
+  const project = await scaffold('services', 'sql', { manager: 'yarn', tools })
   const install = 'YARN_NPM_REGISTRY_SERVER=$(npm config get registry) yarn install --no-immutable'
   await project.run(`npm pkg set devDependencies.typescript=6.0.3 && ${install}`)
   assert.equal(await project.run('yarn node --version'), `v${NEWEST_NODE}`)
@@ -67,7 +70,7 @@ export async function checkWorkflows(): Promise<void> {
   installServers(['actionlint'])
   await emptyProject().run(`
     cd '${ROOT}'
-    '${requireServer('actionlint')}' {.github,packages/create-holdfast/templates/base/_github}/workflows/*`)
+    '${requireServer('actionlint')}' {.github,packages/create-holdfast/templates/*/_github}/workflows/*`)
 }
 
 async function checkToolchain(project: Project, lockFile: string): Promise<void> {

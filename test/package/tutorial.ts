@@ -16,7 +16,7 @@ import { type DevServer, type Project, ROOT } from './project.ts'
 export async function followTutorial(project: Project): Promise<void> {
   const page = readFileSync(join(ROOT, 'docs/services/tutorial.md'), 'utf8')
   const [create, ...blocks] = blocksOf(page)
-  assert.match(create?.text ?? '', /npm run create -- \.\.\/shop --db sql\n/)
+  assert.match(create?.text ?? '', /npm run create -- \.\.\/shop --template services --db sql\n/)
   let dev: DevServer | undefined
   try {
     for (const block of blocks.filter(isStep)) {

@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { SCRIPTS as PROJECT_SCRIPTS } from '../../packages/create-holdfast/src/manifest.ts'
 import { catalog } from '../../packages/holdfast/src/core/base/errors/catalog.ts'
 import manifest from '../../package.json' with { type: 'json' }
-import { anchorsOf, blocksOf, linksOf, rowsOf, sectionsOf } from './docs/page.ts'
+import { anchorsOf, linksOf, rowsOf } from './docs/page.ts'
 import { type Source, read } from '../architecture/source.ts'
 
 const pages = read('*.md', 'docs/**/*.md', 'examples/**/*.md')
@@ -17,54 +17,25 @@ const page = (path: string): string => readFileSync(path, 'utf8')
 const errors = page('docs/reference/errors.md')
 const codes = Object.entries(catalog)
 
-test('the error reference has exactly one section per error code', () => {
-  const sections = [...sectionsOf(errors).keys()]
+/** The first paragraph under the heading of each code, on one line. */
+const entries = Array.from(
+  errors.matchAll(/^### (HF_\w+)\n\n((?:.+\n)+)/gm),
+  ([, code, text = '']) => `${code}: ${text.trim().replaceAll('\n', ' ')}`,
+)
 
-  assert.deepEqual(
-    sections.toSorted(),
-    codes.map(([code]) => code).toSorted(),
-    `docs/reference/errors.md and packages/holdfast/src/core/base/errors/catalog.ts differ. Use this template for a new section:\n${template}`,
-  )
-})
-
-const template = `## HF_…
-
-Effect \`none\`, status 503: <title>.
-
-**What happened.** …
-
-**Why this effect.** …
-
-**What to do.** <fix>
-
-\`\`\`text
-edge: title: the number and the limit
-\`\`\``
-
-test('each error section has the effect, status, title and fix from the catalog', () => {
-  const wrong = codes.flatMap(([code, { effect, status, title, fix }]) => {
-    const section = sectionsOf(errors).get(code) ?? ''
-    const expected = [
-      `Effect \`${effect}\`, status ${status}: ${title}.`,
-      `**What to do.** ${fix}`,
-      `${title}: `,
-    ]
-    return expected.filter((text) => !section.includes(text)).map((text) => `${code}: ${text}`)
+test('the error reference has each code once, with the title, effect, status and fix from the catalog', () => {
+  const expected = codes.map(([code, { title, effect, status, fix }]) => {
+    const sentence = title.replace(/^(?!etcd)./, (first) => first.toUpperCase())
+    return `${code}: ${sentence} (effect \`${effect}\`, status ${status}). ${fix}`
   })
 
-  assert.deepEqual(wrong, [])
+  assert.deepEqual(entries.toSorted(), expected.toSorted())
 })
 
-test('each error section explains the cause and the effect, and shows a message', () => {
-  const incomplete = codes.flatMap(([code]) => {
-    const section = sectionsOf(errors).get(code) ?? ''
-    const isExplained =
-      /\*\*What happened\.\*\* .{10,}[\s\S]*\*\*Why this effect\.\*\* .{10,}/.test(section)
-    const hasMessage = blocksOf(section).length === 1 && !section.includes('…')
-    return isExplained && hasMessage ? [] : [code]
-  })
+test("the error reference explains the library's codes without the terms of services", () => {
+  const [library = ''] = errors.split('\n## For services\n')
 
-  assert.deepEqual(incomplete, [])
+  assert.doesNotMatch(library, /contract|\bedges?\b|principal|shard|service/i)
 })
 
 test('links lead to files and headings that exist', () => {
@@ -83,9 +54,10 @@ function deadLinks({ path, text }: Source): readonly string[] {
 }
 
 test('npm scripts that the documentation mentions exist', () => {
+  const scripts = { ...manifest.scripts, ...PROJECT_SCRIPTS.app, ...PROJECT_SCRIPTS.services }
   const missing = pages.flatMap(({ path, text }) =>
     [...text.matchAll(/npm run ([\w:-]+)/g)]
-      .filter(([, name = '']) => !(name in manifest.scripts || name in PROJECT_SCRIPTS))
+      .filter(([, name = '']) => !(name in scripts))
       .map(([command]) => `${path}: ${command}`),
   )
 
@@ -123,20 +95,36 @@ test('the simulation guide needs nothing from this repository', () => {
   )
 })
 
-test('the README has at most 160 lines', () => {
+const countWords = (text: string): number => text.trim().split(/\s+/).length
+
+test('the README has at most 100 lines', () => {
   const lines = page('README.md').trimEnd().split('\n').length
 
-  assert.ok(lines <= 160, `README.md has ${lines} lines.`)
+  assert.ok(lines <= 100, `README.md has ${lines} lines.`)
 })
 
-test("the newcomer's path has at most 8,000 words, and its pages teach no advanced feature", () => {
-  const steps = linksOf(sectionsOf(page('README.md')).get('Learn it in an hour') ?? '').slice(0, 5)
-  const words = ['README.md', ...steps].flatMap((path) => page(path).trim().split(/\s+/))
+test('the library fits on one page, no guide is longer, and all pages stay within their budget', () => {
+  const guides = read('docs/{library,sweep,services}/*.md')
+  const all = read('docs/{library,sweep,services,reference}/**/*.md')
+  const total = countWords(all.map(({ text }) => text).join('\n'))
 
-  assert.equal(steps.at(-1), 'docs/services/deploy.md')
-  assert.ok(words.length <= 8_000, `The path has ${words.length} words.`)
-  for (const path of steps)
-    assert.doesNotMatch(page(path), /shard|leader|event.sourcing|reconcil|broker|kafka/i, path)
+  assert.deepEqual(
+    guides.filter(({ text }) => countWords(text) > 3_200).map(({ path }) => path),
+    [],
+  )
+  assert.ok(total <= 84_000, `The guides and the reference have ${total} words.`)
+})
+
+test('a reader of the library or the sweep meets no term of services', () => {
+  const found = read('docs/{library,sweep,reference}/*.md').flatMap(({ path, text }) => {
+    const [forAll = ''] = path.startsWith('docs/reference/')
+      ? text.split('\n## For services')
+      : [text]
+    const terms = forAll.match(/\b(?:contracts?|edges?|principals?|shard\w*)\b/gi) ?? []
+    return terms.map((term) => `${path}: ${term}`)
+  })
+
+  assert.deepEqual(found, [])
 })
 
 test('every ADR is listed and has all sections, and every cited ADR exists', () => {
@@ -218,8 +206,4 @@ test('each mutant names a test that exists', () => {
 
   assert.ok(named.length > 0)
   assert.deepEqual(unknown, [])
-})
-
-test('the guide to workflows has at most 2,500 words', () => {
-  assert.ok(page('docs/library/workflows.md').trim().split(/\s+/).length <= 2_500)
 })

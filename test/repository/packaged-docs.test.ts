@@ -5,14 +5,17 @@ import assert from 'node:assert/strict'
 import { dirname, join, matchesGlob } from 'node:path/posix'
 import { test } from 'node:test'
 import manifest from '../../packages/dev/package.json' with { type: 'json' }
-import { collectPackagedDocs } from '../../tools/packaged-docs.ts'
+import { collectPackagedDocs, createRuntimeReadme } from '../../tools/packaged-docs.ts'
 import { read } from '../architecture/source.ts'
 import { anchorsOf, linksOf } from './docs/page.ts'
 
 type Files = ReadonlyMap<string, string | Buffer>
 
 const packaged = collectPackagedDocs()
-const readmes = read('packages/{holdfast,console,create-holdfast}/README.md')
+const readmes = [
+  ...read('packages/create-holdfast/README.md'),
+  { path: 'packages/holdfast/README.md', text: createRuntimeReadme() },
+]
 
 /** True if `reference` names one of the files or their folders, and any anchor is a heading of that file. */
 function exists(files: Files, reference: string): boolean {
@@ -32,7 +35,7 @@ function findDeadLinks(files: Files): readonly string[] {
 }
 
 test('every link in the packaged documentation leads to a packaged file and heading', () => {
-  assert.ok(linksOf(String(packaged.get('README.md'))).includes('docs/services/tutorial.md'))
+  assert.ok(linksOf(String(packaged.get('README.md'))).includes('docs/library/README.md'))
   assert.deepEqual(findDeadLinks(packaged), [])
 })
 
@@ -68,7 +71,7 @@ test('the manifest of holdfast-dev includes every file of the documentation', ()
   assert.deepEqual(missing, [])
 })
 
-test('the READMEs of the other packages link only to their license, and name the tutorial', () => {
+test('the READMEs of the other packages link only to their license, and name the packaged guides', () => {
   assert.equal(readmes.length, 2)
   for (const { path, text } of readmes) {
     const files = new Map([
@@ -76,7 +79,7 @@ test('the READMEs of the other packages link only to their license, and name the
       ['LICENSE', ''],
     ])
     assert.deepEqual(findDeadLinks(files), [], path)
-    assert.ok(text.includes('`node_modules/holdfast-dev/docs/services/tutorial.md`'), path)
+    assert.ok(text.includes('`node_modules/holdfast-dev/docs/'), path)
   }
 })
 

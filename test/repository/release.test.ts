@@ -1,12 +1,14 @@
 /** Checks the tools that release the packages and add them to a project. */
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs'
+import { globSync, mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { tarballOf, VENDORED } from '../../packages/create-holdfast/src/manifest.ts'
 import { detectManager, vendorPackages } from '../../tools/add.ts'
-import { FILES_WITH_BARE_NAME, renamePackages, setVersion } from '../../tools/release/edits.ts'
+import { collectPackagedDocs } from '../../tools/packaged-docs.ts'
+import { applyScope, findVendoringAdvice } from '../../tools/release/scope.ts'
+import { setVersion } from '../../tools/release/version.ts'
 import { rowsOf, sectionsOf } from './docs/page.ts'
 
 const [RUNTIME] = VENDORED
@@ -50,17 +52,44 @@ test('a new version reaches the packages and their peer, but no dependency', () 
   assert.equal(count('examples/recipes/prisma/package-lock.json'), 1)
 })
 
-test('renaming changes references to the packages, but not the command or stored values', () => {
-  const rename = renamePackages('holdfast', '@acme/work', ['.', './node'])
-  const changed = `from 'NAME'; require("NAME/node"); 'NAME-dev/sim'; node_modules/NAME/bin/holdfast.js`
-  const kept = `holdfast sim; vendor: 'holdfast'; '/holdfast/events'; packages/holdfast/node; holdfast-retry`
+test('the scope reaches references to the packages, but not the command or stored values', () => {
+  const changed = `from 'NAME'; require("NAME/calls"); 'NAME-dev/sim'; node_modules/NAME/bin/holdfast.js`
+  const kept = [
+    `holdfast sim; vendor: 'holdfast'; '/holdfast/events'; packages/holdfast/calls; holdfast-retry`,
+    `const NAME = "holdfast-dev"; 'holdfast/routes'; the \`holdfast\` command`,
+  ]
 
   assert.equal(
-    rename('a.ts', changed.replaceAll('NAME', 'holdfast')),
-    changed.replaceAll('NAME', '@acme/work'),
+    applyScope('@acme', 'a.js', changed.replaceAll('NAME', 'holdfast')),
+    changed.replaceAll('NAME', '@acme/holdfast'),
   )
-  for (const text of [kept, "body ~* 'holdfast[.]tenant'"]) assert.equal(rename('a.ts', text), text)
-  for (const path of FILES_WITH_BARE_NAME) assert.ok(read(path).includes(`'${RUNTIME}'`), path)
+  for (const text of kept) assert.equal(applyScope('@acme', 'a.js', text), text)
+})
+
+test('a published page has the commands and the marked passages for the registry', () => {
+  const page = [
+    '<!-- vendored -->\n\nCommit `vendor`.\n\n<!-- published: -->\n',
+    'Then <!-- vendored -->pull.<!-- published: install `@SCOPE/holdfast-dev`. -->',
+    'npm ci && npm run create -- ../shop --db sql\ncd ../shop',
+  ]
+
+  assert.equal(
+    applyScope('@acme', 'a.md', page.join('\n')),
+    'Then install `@acme/holdfast-dev`.\nnpm create @acme/holdfast -- shop --db sql\ncd shop',
+  )
+})
+
+test('no published page assumes vendored packages', () => {
+  const scaffolder = globSync('packages/create-holdfast/{,templates/*/}README.md')
+  const pages = [...collectPackagedDocs(), ...scaffolder.map((path) => [path, read(path)] as const)]
+
+  const found = pages.flatMap(([path, text]) => {
+    const advice = findVendoringAdvice(path, applyScope('@acme', path, String(text)))
+    return advice === undefined ? [] : [`${path}: ${advice}`]
+  })
+
+  assert.ok(findVendoringAdvice('install.md', read('docs/library/install.md')) !== undefined)
+  assert.deepEqual(found, [], 'Mark these passages, as docs/contributing/releases.md shows.')
 })
 
 test('the documentation and the types call the same exports experimental', () => {
@@ -68,7 +97,10 @@ test('the documentation and the types call the same exports experimental', () =>
   const linesOf = (title: string): readonly string[] =>
     surface.find(([heading]) => heading.startsWith(title))?.[1].match(/^\S+ \w+$/gm) ??
     assert.fail(title)
-  const rows = rowsOf(sectionsOf(read('docs/library/upgrades.md')).get('What is stable') ?? '')
+  const rows = [
+    sectionsOf(read('docs/library/upgrades.md')).get('What is stable'),
+    sectionsOf(read('docs/reference/support.md')).get('For services'),
+  ].flatMap((section) => rowsOf(section ?? ''))
   const isListed = (name: string) => rows.some((row) => row.at(-1)?.includes(`\`${name}\``))
   // The entry point for clocks also exports the core's error, for browsers.
   const values = linesOf('Exported values').filter((line) => !line.endsWith('HoldfastError'))

@@ -9,12 +9,16 @@ import { LIBRARIES } from '../package/libraries/versions.ts'
 const BROKER_CLIENTS = ['@platformatic/kafka', '@redis/client'] as const
 
 test('the support page lists exactly the versions of libraries that are tested', () => {
-  const section = sectionsOf(readFileSync('docs/reference/support.md', 'utf8')).get('Libraries')
+  const sections = sectionsOf(readFileSync('docs/reference/support.md', 'utf8'))
+  const clients = rowsOf(sections.get('For services') ?? '').filter(([name]) => name?.[0] === '`')
 
-  assert.deepEqual(rowsOf(section ?? ''), [
-    ...Object.entries(LIBRARIES).map(([name, versions]) => [`\`${name}\``, ...versions]),
-    ...BROKER_CLIENTS.map((name) => [`\`${name}\``, manifest.devDependencies[name]]),
-  ])
+  assert.deepEqual(
+    [...rowsOf(sections.get('Libraries') ?? ''), ...clients],
+    [
+      ...Object.entries(LIBRARIES).map(([name, versions]) => [`\`${name}\``, ...versions]),
+      ...BROKER_CLIENTS.map((name) => [`\`${name}\``, manifest.devDependencies[name]]),
+    ],
+  )
 })
 
 test('the support page lists exactly the versions of runtimes and tools that are tested', () => {

@@ -143,7 +143,7 @@ const MISTAKES: readonly Mistake[] = [
     'a Set from a step',
     "'c' }), { timeout: '1m' })",
     "'c', seen: new Set() })); charge.seen.has(1)",
-    'NotStorable',
+    'NotStorable<"convert it to plain data',
   ],
   ['a wait for an unknown event', "'approval', 'approved'", "'approval', 'approve'", '"approve"'],
   ['a wait without a timeout', "{ timeout: '3d' }", '{}', "'timeout' is missing"],
@@ -178,8 +178,20 @@ const MISTAKES: readonly Mistake[] = [
   ['a missing handler', / {4}pay: withPrepare.*/, '', "'pay' is missing"],
 ]
 
+const MESSAGES = `
+import { generateText, type ModelMessage } from 'ai'
+import type { WorkflowSteps } from 'holdfast'
+
+declare const w: WorkflowSteps
+const messages: ModelMessage[] = []
+const reply = await w.step('ask', async () => (await generateText({ model: 'a', messages })).response.messages)
+messages.push(...reply)
+messages.push(...(reply as ModelMessage[]))
+`
+
 const errors = findCompileErrors('feature-mistakes', {
   'valid.ts': VALID,
+  'messages.ts': MESSAGES,
   ...Object.fromEntries(
     MISTAKES.map(([, valid, invalid], index) => [`${index}.ts`, VALID.replace(valid, invalid)]),
   ),
@@ -191,6 +203,16 @@ test('a schedule and a subscription that are declared outside of their service c
     errors.filter(({ file }) => file === 'valid.ts'),
     [],
   )
+})
+
+test('the error for messages that can contain bytes has one line, and its cast compiles', () => {
+  const found = errors.filter(({ file }) => file === 'messages.ts')
+
+  assert.deepEqual(
+    found.map(({ line }) => line),
+    [8],
+  )
+  assert.match(found[0]?.message ?? '', /^.{1,150}cast the array.{1,100}$/)
 })
 
 for (const [index, [name, , , text, count = 1]] of MISTAKES.entries()) {

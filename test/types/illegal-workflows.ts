@@ -56,7 +56,7 @@ workflow(contract('trips', {}), sql({ migrations: new URL('file:///migrations/')
     await w.wait('a', 'paid', { timeout: '1h' })
     // @ts-expect-error a wait can time out: possibly 'undefined'
     void (await w.wait('a', 'approved', { timeout: '1h' })).payload
-    // @ts-expect-error a result is stored as data: 'size' does not exist on type 'NotStorable'
+    // @ts-expect-error a result is stored as data: 'size' does not exist on type 'NotStorable<
     void (await w.step('a', () => new Map())).size
     // @ts-expect-error a step that is compensated may have no result: possibly 'undefined'
     await w.step('a', input, { compensate: ({ output }) => output.item })

@@ -21,11 +21,11 @@ titleTemplate: false
 hero:
   name: Holdfast
   text: Backends that do not lose work or do it twice
-  tagline: Write TypeScript handlers and SQL. Holdfast adds safe retries, reliable events and workflows on PostgreSQL, and tests your code against crashes and lost messages.
+  tagline: Jobs, workflows, events and idempotent routes for TypeScript, on the PostgreSQL database that you already have.
   actions:
-    - { theme: brand, text: Start the tutorial, link: /start/tutorial }
-    - { theme: alt, text: Concepts, link: /start/concepts }
-    - { theme: alt, text: Is it right for you?, link: /start/comparison }
+    - { theme: brand, text: The library on one page, link: /library/ }
+    - { theme: alt, text: Find bugs with the sweep, link: /sweep/ }
+    - { theme: alt, text: Grow into services, link: /services/ }
 ---
 
 `

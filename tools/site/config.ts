@@ -58,7 +58,7 @@ const search: DefaultTheme.LocalSearchOptions = {
 
 export const config = defineConfig({
   title: 'Holdfast',
-  description: 'A TypeScript framework for backends that must not lose work or do it twice.',
+  description: 'A TypeScript library for backends that must not lose work or do it twice.',
   base,
   outDir: resolve('dist/site'),
   head: [['link', { rel: 'icon', href: `${base}icon.svg` }]],
@@ -68,10 +68,12 @@ export const config = defineConfig({
   themeConfig: {
     logo: '/icon.svg',
     nav: [
-      { text: 'Guides', link: '/start/tutorial', activeMatch: '^/(start|build|test|operate)/' },
+      { text: 'Library', link: '/library/', activeMatch: '^/library/' },
+      { text: 'Sweep', link: '/sweep/', activeMatch: '^/sweep/' },
+      { text: 'Services', link: '/services/', activeMatch: '^/services/' },
       { text: 'Failures', link: '/failures/', activeMatch: '^/failures/' },
       { text: 'Reference', link: '/reference/api', activeMatch: '^/reference/' },
-      { text: 'Examples', link: '/source/examples/market/', activeMatch: '^/source/examples/' },
+      { text: 'Examples', link: '/source/examples/payouts/', activeMatch: '^/source/examples/' },
       { text: 'Internals', link: '/adr/', activeMatch: '^/(adr|design)/' },
     ],
     sidebar: createSidebar(),

@@ -93,12 +93,12 @@ export const inventoryService = service(inventory, database, {
     schedule({
       name: 'expire',
       cron: '*/15 * * * * *',
-      run: async ({ tx, slot }) => {
+      run: async ({ tx, scheduledAt }) => {
         const expired = await tx
           .selectFrom('reservations')
           .select('order_id')
           .where('status', '=', 'held')
-          .where('expires_at', '<', slot)
+          .where('expires_at', '<', scheduledAt)
           .limit(1_000)
           .execute()
         const orderIds = expired.map((reservation) => reservation.order_id)

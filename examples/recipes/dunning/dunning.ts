@@ -1,27 +1,27 @@
-import { on, workflow } from 'holdfast'
-import { billing, database, Invoice, mail, payments } from './billing.ts'
+/**
+ * Dunning: remind a customer, wait 1, 3, 5 and 7 days, charge again each time, and stop when the invoice is paid.
+ */
+import { workflow } from 'holdfast'
+import { z } from 'zod'
+import { mailer, payments } from './billing.ts'
 
-export const dunning = workflow(billing, database, {
+export const dunning = workflow({
   name: 'dunning',
-  input: Invoice,
+  input: z.object({ invoice: z.string(), customer: z.string(), cents: z.int() }),
   id: ({ invoice }) => invoice,
-  events: {
-    paid: on(billing.paid, ({ invoice }) => invoice),
-    cardUpdated: on(billing.cardUpdated, ({ invoice }) => invoice),
-    forgiven: on(billing.forgiven, ({ invoice }) => invoice),
-  },
+  // Your routes and webhooks deliver these with `workflows.send`.
+  events: { paid: z.object({}), cardUpdated: z.object({}), forgiven: z.object({}) },
   async run(w, { invoice, customer, cents }) {
     const set = (status: string) =>
-      w.transaction(status, async ({ tx, emit }) => {
+      w.transaction(status, async ({ tx }) => {
         await tx.query('update customers set status = $2 where id = $1', [customer, status])
-        emit.standingChanged({ customer, status })
       })
     for (const [n, timeout] of (['1d', '3d', '5d', '7d'] as const).entries()) {
-      await w.step(`remind:${n}`, ({ use }) => use(mail)(customer, `reminder-${n}`))
+      await w.step(`remind:${n}`, (step) => mailer.remind(customer, n, step.idempotencyKey))
       const news = await w.wait(`wait:${n}`, ['paid', 'cardUpdated'], { timeout })
       if (news?.type === 'paid') return set('active')
-      const result = await w.step(`charge:${n}`, ({ use, idempotencyKey }) =>
-        use(payments).pay(invoice, idempotencyKey),
+      const result = await w.step(`charge:${n}`, (step) =>
+        payments.pay(invoice, step.idempotencyKey),
       )
       if (result === 'paid') return set('active')
       if (result === 'hard') break

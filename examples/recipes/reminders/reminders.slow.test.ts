@@ -1,20 +1,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startTestSystem } from 'holdfast-dev/testing'
-import { recipe, reminders } from './system.ts'
+import { remind, setReminder, stopReminder } from './jobs.ts'
+
+const migrations = new URL('./migrations/', import.meta.url)
 
 test('each customer is reminded at their own time, until they change or stop it', async () => {
-  await using app = await startTestSystem(recipe)
-  const client = app.client(reminders)
+  await using app = await startTestSystem({ jobs: [remind], migrations })
 
-  await client.set({ customerId: 'ada', hour: 9, timeZone: 'Europe/Berlin' })
-  await client.set({ customerId: 'bob', hour: 9, timeZone: 'America/New_York' })
+  await setReminder(app, 'ada', { hour: 9, timeZone: 'Europe/Berlin' })
+  await setReminder(app, 'bob', { hour: 9, timeZone: 'America/New_York' })
   await app.advance('1d')
-  await client.set({ customerId: 'ada', hour: 18, timeZone: 'Europe/Berlin' })
-  await client.stop({ customerId: 'bob' })
+  await setReminder(app, 'ada', { hour: 18, timeZone: 'Europe/Berlin' })
+  await stopReminder(app, 'bob')
   await app.advance('2d')
 
-  const sent = await app.sql('reminders')`
+  const sent = await app.sql('worker')`
     select customer_id, to_char(due_at at time zone 'UTC', 'Dy HH24:MI') as utc from reminder order by due_at`
   assert.deepEqual(sent, [
     { customer_id: 'ada', utc: 'Mon 08:00' },

@@ -4,7 +4,7 @@
  *
  * This file must parse on old Node versions, so it checks the runtime before loading anything else.
  */
-const NODE_MAJOR_MIN = 24
+const NODE_MAJOR_MIN = 20
 const { node, bun, deno } = process.versions
 // Bun and Deno also report a Node version.
 const runtime = bun ? `Bun ${bun}` : deno ? `Deno ${deno}` : `Node ${node}`
@@ -12,7 +12,7 @@ const runtime = bun ? `Bun ${bun}` : deno ? `Deno ${deno}` : `Node ${node}`
 if (bun || deno || Number(node.split('.')[0]) < NODE_MAJOR_MIN) {
   console.error(
     `create-holdfast requires Node ${NODE_MAJOR_MIN} or later, but this is ${runtime} (${process.execPath}).\n` +
-      'Install it from https://nodejs.org, or use `npm run create` in a clone of the Holdfast repository.',
+      'Install it from https://nodejs.org.',
   )
   process.exitCode = 3
 } else {

@@ -8,7 +8,14 @@ import workspace from '../../../package.json' with { type: 'json' }
 import build from '../../../tools/packages/build/package.json' with { type: 'json' }
 import libraries from '../../../tools/packages/libraries/package.json' with { type: 'json' }
 import { create } from './create.ts'
-import { createManifest, tarballOf, VENDORED, VERSION, VERSIONS } from './manifest.ts'
+import {
+  createManifest,
+  DATABASE_CLIENTS,
+  tarballOf,
+  VENDORED,
+  VERSION,
+  VERSIONS,
+} from './manifest.ts'
 import { renderProject } from './project-files.ts'
 
 /** Returns an empty folder, and a function that runs the command with made-up tarballs. */
@@ -31,7 +38,7 @@ function setUp(t: TestContext): {
   return { root: join(scratch, 'root'), run }
 }
 
-test('a project is created in a folder that has only .git, with the packages in vendor', async (t) => {
+test('an application is created by default, in a folder that has only .git, with the packages in vendor', async (t) => {
   const { root, run } = setUp(t)
   const read = (path: string): string => readFileSync(join(root, 'my-shop', path), 'utf8')
   mkdirSync(join(root, 'my-shop/.git'), { recursive: true })
@@ -41,6 +48,31 @@ test('a project is created in a folder that has only .git, with the packages in 
   const { name, dependencies } = JSON.parse(read('package.json'))
   assert.equal(name, 'my-shop')
   assert.equal(read(dependencies[VENDORED[0]].replace('file:', '')), VENDORED[0])
+  assert.match(read('main.ts'), /startWorker/)
+  assert.match(read('db.ts'), /new Kysely/)
+  assert.match(read('README.md'), /^# my-shop[^]*`node_modules\/holdfast\/README\.md`/)
+  assert.match(read('.gitignore'), /\.holdfast/)
+})
+
+test('no file of an application has the vocabulary of services', () => {
+  for (const db of DATABASE_CLIENTS)
+    for (const [path, text] of renderProject({
+      name: 'shop',
+      template: 'app',
+      db,
+      needsNode: true,
+    }))
+      assert.doesNotMatch(`${path} ${text}`, /contract|\bedge|principal|shard/i, path)
+})
+
+test('--template services creates a system', async (t) => {
+  const { root, run } = setUp(t)
+  const read = (path: string): string => readFileSync(join(root, 'my-shop', path), 'utf8')
+
+  const result = await run(join(root, 'my-shop'), '--template', 'services', '--db', 'kysely')
+
+  assert.deepEqual(result, { code: 0, errors: '' })
+  assert.equal(JSON.parse(read('package.json')).scripts.dev, 'holdfast dev')
   assert.match(read('system.ts'), /system\('my-shop'/)
   assert.match(read('orders/database.ts'), /holdfast\/kysely/)
   assert.match(read('README.md'), /^# my-shop[^]*## Kysely/)
@@ -82,7 +114,7 @@ test('an invalid name, a missing name or missing tarballs create nothing', async
 
 test('the scaffolder rejects an old Node, Bun and Deno', () => {
   const runtimes = [
-    ['node', '22.1.0', /but this is (Node )?22\.1\.0/],
+    ['node', '18.1.0', /but this is (Node )?18\.1\.0/],
     ['bun', '1.3.0', /but this is Bun 1\.3\.0/],
     ['deno', '2.5.0', /but this is Deno 2\.5\.0/],
   ] as const
@@ -100,15 +132,22 @@ test('the scaffolder rejects an old Node, Bun and Deno', () => {
 
 test('a project installs its own Node.js only if it needs to', () => {
   const [withNode = '', without = ''] = [true, false].map((needsNode) =>
-    JSON.stringify(createManifest({ name: 'shop', db: 'sql', needsNode })),
+    JSON.stringify(createManifest({ name: 'shop', template: 'app', db: 'sql', needsNode })),
   )
 
   assert.match(withNode, /"node":"24\.[^]*"node":true/)
   assert.doesNotMatch(without, /"node":"24\.|"node":true/)
 })
 
-test('the Drizzle project has only generated migrations', () => {
-  const paths = [...renderProject({ name: 'shop', db: 'drizzle', needsNode: false }).keys()]
+test('services with Drizzle have only generated migrations', () => {
+  const paths = [
+    ...renderProject({
+      name: 'shop',
+      template: 'services',
+      db: 'drizzle',
+      needsNode: false,
+    }).keys(),
+  ]
 
   assert.deepEqual(
     paths.filter((path) => /^orders.*\.sql$/.test(path)),

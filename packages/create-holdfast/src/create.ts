@@ -5,6 +5,7 @@ import { spawnSync } from 'node:child_process'
 import { resolve } from 'node:path'
 import { CommanderError } from 'commander'
 import { choose, type Flags, parseFlags } from './choices.ts'
+import { IS_PUBLISHED } from './manifest.ts'
 import { readTarballs, renderProject, writeFiles } from './project-files.ts'
 import { projectName } from './target.ts'
 import { UsageError } from './usage-error.ts'
@@ -30,15 +31,11 @@ export async function create(args: readonly string[], pack?: () => string): Prom
 async function createProject(flags: Flags, pack: (() => string) | undefined): Promise<number> {
   const choices = await choose(flags)
   if (choices === undefined) return 130
-  const { folder, db } = choices
-  const packages = flags.packages ?? pack?.()
-  if (packages === undefined)
-    throw new UsageError(
-      'Holdfast is not on the npm registry. Pass --packages with the folder of its tarballs, or use `npm run create` in a clone of its repository.',
-    )
+  const { folder, template, db } = choices
+  const tarballs = IS_PUBLISHED ? [] : readTarballs(flags.packages ?? pack?.())
   const needsNode = machineNodeMajor() < NODE_MAJOR_MIN
-  const sources = renderProject({ name: projectName(folder), db, needsNode })
-  writeFiles(folder, new Map([...sources, ...readTarballs(packages)]))
+  const sources = renderProject({ name: projectName(folder), template, db, needsNode })
+  writeFiles(folder, new Map([...sources, ...tarballs]))
   console.log(`Created ${resolve(folder)}.`)
   if (needsNode)
     console.log(

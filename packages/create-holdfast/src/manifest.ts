@@ -3,6 +3,12 @@
  */
 import { readFileSync } from 'node:fs'
 
+/** The kinds of project: one application that uses the library, or a system of services. */
+export const TEMPLATES = ['app', 'services'] as const
+
+/** One of `TEMPLATES`. */
+export type Template = (typeof TEMPLATES)[number]
+
 /** The ways in which a project can query its databases. */
 export const DATABASE_CLIENTS = ['sql', 'kysely', 'drizzle'] as const
 
@@ -12,15 +18,24 @@ export type DatabaseClient = (typeof DATABASE_CLIENTS)[number]
 /** What distinguishes one new project from another. */
 export interface ProjectOptions {
   readonly name: string
+  readonly template: Template
   readonly db: DatabaseClient
   /** If true, the project installs its own Node.js, because the machine's is too old. */
   readonly needsNode: boolean
 }
 
-/** The version of this package, which is also that of the other Holdfast packages. */
-export const VERSION: string = JSON.parse(
+const own: { readonly name: string; readonly version: string } = JSON.parse(
   readFileSync(new URL('../package.json', import.meta.url), 'utf8'),
-).version
+)
+
+/** The version of this package, which is also that of the other Holdfast packages. */
+export const VERSION: string = own.version
+
+/** Only published packages have a scope. Their projects install Holdfast from the registry, and have no `vendor`. */
+export const IS_PUBLISHED: boolean = own.name.startsWith('@')
+
+const RUNTIME = own.name.replace(/create-(?=holdfast$)/, '')
+const DEV = `${RUNTIME}-dev`
 
 /** The versions of other packages. A test keeps them equal to those that Holdfast is tested with. */
 export const VERSIONS = {
@@ -32,35 +47,61 @@ export const VERSIONS = {
   '@opentelemetry/resources': '3.1.2',
   '@opentelemetry/sdk-metrics': '3.1.2',
   '@opentelemetry/sdk-trace': '3.1.2',
+  '@types/express': '5.0.6',
   '@types/node': '24.19.2',
+  '@types/pg': '8.23.1',
   'drizzle-kit': '0.31.11',
   'drizzle-orm': '0.45.4',
+  express: '5.3.0',
   kysely: '0.29.9',
   node: '24.21.0',
+  pg: '8.23.1',
   typescript: '7.0.2',
   zod: '4.6.7',
 } as const
 
-/** The packages that a project keeps in `vendor`, because they are not on the registry. */
-export const VENDORED = ['holdfast', 'holdfast-dev'] as const
+const OPENTELEMETRY = [
+  '@opentelemetry/api',
+  '@opentelemetry/context-async-hooks',
+  '@opentelemetry/exporter-metrics-otlp-proto',
+  '@opentelemetry/exporter-trace-otlp-proto',
+  '@opentelemetry/resources',
+  '@opentelemetry/sdk-metrics',
+  '@opentelemetry/sdk-trace',
+] as const
+
+/** The packages that a project keeps in `vendor`, unless they are published. */
+export const VENDORED = [RUNTIME, DEV] as const
 
 /** Returns the name of the file that `npm pack` writes for a package. */
 export function tarballOf(name: string): string {
   return `${name.replace('@', '').replace('/', '-')}-${VERSION}.tgz`
 }
 
-/** The npm scripts of every project. */
-export const SCRIPTS = {
-  dev: 'holdfast dev',
+const COMMON_SCRIPTS = {
   // npm passes SIGTERM only to its shell, which `exec` replaces. Windows has no `exec`.
   start: 'exec node main.ts || node main.ts',
   check: 'tsc',
   test: 'node --test',
-  sim: 'holdfast sim',
-  ci: 'npm run check && npm test && npm run sim -- --seeds 20',
 }
 
-const DRIZZLE_SCRIPTS = Object.fromEntries(
+/** The npm scripts of each template. */
+export const SCRIPTS = {
+  app: {
+    dev: 'holdfast db run dev.ts',
+    ...COMMON_SCRIPTS,
+    sweep: 'holdfast sim --strict',
+    ci: 'npm run check && npm test && npm run sweep',
+  },
+  services: {
+    dev: 'holdfast dev',
+    ...COMMON_SCRIPTS,
+    sim: 'holdfast sim',
+    ci: 'npm run check && npm test && npm run sim -- --seeds 20',
+  },
+}
+
+const DRIZZLE_KIT_SCRIPTS = Object.fromEntries(
   ['inventory', 'orders'].map((service) => [
     `generate:${service}`,
     `drizzle-kit generate --dialect postgresql --schema ${service}/schema.ts --out ${service}/migrations`,
@@ -68,50 +109,51 @@ const DRIZZLE_SCRIPTS = Object.fromEntries(
 )
 
 /** Returns the contents of `package.json`. */
-export function createManifest({ name, db, needsNode }: ProjectOptions): object {
-  const isDrizzle = db === 'drizzle'
+export function createManifest({ name, template, db, needsNode }: ProjectOptions): object {
+  const isApp = template === 'app'
+  const hasDrizzleKit = !isApp && db === 'drizzle'
   return {
     name,
     private: true,
     type: 'module',
-    scripts: { ...SCRIPTS, ...(isDrizzle && DRIZZLE_SCRIPTS) },
-    dependencies: {
-      ...fromRegistry('@opentelemetry/api'),
-      ...fromRegistry('@opentelemetry/context-async-hooks'),
-      ...fromRegistry('@opentelemetry/exporter-metrics-otlp-proto'),
-      ...fromRegistry('@opentelemetry/exporter-trace-otlp-proto'),
-      ...fromRegistry('@opentelemetry/resources'),
-      ...fromRegistry('@opentelemetry/sdk-metrics'),
-      ...fromRegistry('@opentelemetry/sdk-trace'),
-      ...(isDrizzle && fromRegistry('drizzle-orm')),
-      ...fromVendor('holdfast'),
-      ...(db === 'kysely' && fromRegistry('kysely')),
+    scripts: { ...SCRIPTS[template], ...(hasDrizzleKit && DRIZZLE_KIT_SCRIPTS) },
+    dependencies: sortByName({
+      ...fromHoldfast(RUNTIME),
       ...fromRegistry('zod'),
-    },
-    devDependencies: {
-      ...fromRegistry('@electric-sql/pglite'),
-      ...fromRegistry('@types/node'),
-      ...(isDrizzle && fromRegistry('drizzle-kit')),
-      ...fromVendor('holdfast-dev'),
+      ...(isApp ? fromRegistry('express', 'pg') : fromRegistry(...OPENTELEMETRY)),
+      ...(db === 'drizzle' && fromRegistry('drizzle-orm')),
+      ...(db === 'kysely' && fromRegistry('kysely')),
+    }),
+    devDependencies: sortByName({
+      ...fromHoldfast(DEV),
+      ...fromRegistry('@electric-sql/pglite', '@types/node', 'typescript'),
+      ...(isApp && fromRegistry('@types/express', '@types/pg')),
+      ...(hasDrizzleKit && fromRegistry('drizzle-kit')),
       ...(needsNode && fromRegistry('node')),
-      ...fromRegistry('typescript'),
-    },
+    }),
     // An older OpenTelemetry SDK asks for an older API, and npm would refuse to add it. It works with this one.
-    overrides: { '@opentelemetry/api': '$@opentelemetry/api' },
+    ...(!isApp && { overrides: { '@opentelemetry/api': '$@opentelemetry/api' } }),
     engines: { node: '>=24' },
     // The `node` package downloads its binary in an install script. The others work without theirs.
     allowScripts: {
       '@swc/core': false,
-      ...(isDrizzle && { esbuild: false }),
+      ...(hasDrizzleKit && { esbuild: false }),
       ...(needsNode && { node: true }),
     },
   }
 }
 
-function fromRegistry(name: keyof typeof VERSIONS): Record<string, string> {
-  return { [name]: VERSIONS[name] }
+/** npm sorts dependencies in this way, so the first `npm install <package>` changes only one line. */
+function sortByName(packages: Record<string, string>): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(packages).toSorted(([a], [b]) => a.localeCompare(b, 'en')),
+  )
 }
 
-function fromVendor(name: (typeof VENDORED)[number]): Record<string, string> {
-  return { [name]: `file:vendor/${tarballOf(name)}` }
+function fromRegistry(...names: readonly (keyof typeof VERSIONS)[]): Record<string, string> {
+  return Object.fromEntries(names.map((name) => [name, VERSIONS[name]]))
+}
+
+function fromHoldfast(name: string): Record<string, string> {
+  return { [name]: IS_PUBLISHED ? VERSION : `file:vendor/${tarballOf(name)}` }
 }

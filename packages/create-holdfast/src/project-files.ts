@@ -1,8 +1,8 @@
 /**
  * Assembles the files of a new project and writes them.
  *
- * `templates/base` is the complete project with plain SQL. The folder of another database client
- * has only the files that differ.
+ * `templates/app` and `templates/services` are the projects with plain SQL, and both get the files in
+ * `templates/common`. A folder such as `templates/app-kysely` has only the files that differ for that client.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
@@ -12,12 +12,13 @@ import { UsageError } from './usage-error.ts'
 /** The contents of files, by their path in the project. */
 export type Files = ReadonlyMap<string, string | Uint8Array>
 
-const TEMPLATES = join(import.meta.dirname, '../templates')
+const TEMPLATES_FOLDER = join(import.meta.dirname, '../templates')
 
 /** Returns the sources and the `package.json` of a project. */
 export function renderProject(options: ProjectOptions): ReadonlyMap<string, string> {
-  const base = readTemplate('base')
-  const overlay = options.db === 'sql' ? [] : readTemplate(options.db)
+  const { template, db } = options
+  const base = [...readTemplate('common'), ...readTemplate(template)]
+  const overlay = db === 'sql' ? [] : readTemplate(`${template}-${db}`)
   // Generated migrations replace the handwritten ones, although their names differ.
   const replacesMigrations = overlay.some(isMigration)
   const files = new Map<string, string>()
@@ -39,7 +40,7 @@ interface TemplateFile {
 
 /** A leading underscore stands for a dot, because `npm pack` omits `.gitignore`. */
 function readTemplate(name: string): readonly TemplateFile[] {
-  const folder = join(TEMPLATES, name)
+  const folder = join(TEMPLATES_FOLDER, name)
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => join(entry.parentPath, entry.name))
@@ -56,9 +57,13 @@ function isMigration({ path }: TemplateFile): boolean {
 /**
  * Returns the Holdfast packages from a folder of tarballs, as files in `vendor`.
  *
- * @throws UsageError if one is missing.
+ * @throws UsageError if the folder or one of the tarballs is missing.
  */
-export function readTarballs(folder: string): Files {
+export function readTarballs(folder: string | undefined): Files {
+  if (folder === undefined)
+    throw new UsageError(
+      'Holdfast is not on the npm registry. Pass --packages with the folder of its tarballs, or use `npm run create` in a clone of its repository.',
+    )
   return new Map(
     VENDORED.map(tarballOf).map((name) => {
       const file = join(folder, name)

@@ -23,7 +23,7 @@ export function findTargetProblem(folder: string): string | undefined {
     // A fresh clone of an empty repository is a common place to start.
     const [first] = readdirSync(folder).filter((entry) => entry !== '.git')
     if (first === undefined) return undefined
-    return `${folder} is not empty: it contains ${first}. Choose a new or empty folder. To add Holdfast to an existing project, use \`npm run add\`.`
+    return `${folder} is not empty: it contains ${first}. Choose a new or empty folder. To add Holdfast to an existing project, follow its installation guide.`
   } catch (error) {
     const code: unknown = Reflect.get(Object(error), 'code')
     if (code === 'ENOENT') return undefined

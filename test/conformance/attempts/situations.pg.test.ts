@@ -1,5 +1,5 @@
 /**
- * The table of situations in `docs/library/work-queue.md`, for every place in which the application's code runs.
+ * What happens to an attempt in each situation, for every place in which the application's code runs.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -1,5 +1,5 @@
 /**
- * The rules of `docs/library/work-queue.md` for events, as tests that take the transport as a parameter.
+ * The rules of the work queue for events, as tests that take the transport as a parameter.
  *
  * Events cannot use the driver of `rules.pg.test.ts`, because their sender and their handler are in different
  * services, and a delivered event leaves no row. They also lack these options: `priority`, `key`, `rate`, `breaker`,

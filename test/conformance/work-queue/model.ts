@@ -1,5 +1,5 @@
 /**
- * A reference model of the turns and the limits in `docs/library/work-queue.md`, for one worker.
+ * A reference model of the turns and the limits of the work queue, for one worker.
  *
  * A place in a line is a range of times, which is a single time wherever the rules decide. They leave
  * open whether an account or a key loses its place while it is passed over or held back, and whether

@@ -1,5 +1,5 @@
 /**
- * Tests each rule of `docs/library/work-queue.md`, for each kind of work.
+ * Tests each rule of the work queue, for each kind of work.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

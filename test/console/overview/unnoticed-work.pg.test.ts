@@ -1,7 +1,7 @@
 /** Work that needs attention although no code has thrown an error. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, workflow } from 'holdfast'
+import { job, schedule, workflow } from 'holdfast'
 import { z } from 'zod'
 import { eventually } from '../../support/eventually.ts'
 import { openRig } from './rig.ts'
@@ -67,4 +67,23 @@ test('delayed jobs join the backlog when they are due, even without a worker', a
 
   const [queue] = (await rig.overview()).queues
   assert.deepEqual([queue?.backlog.count, queue?.scheduled.count], [2, 1])
+})
+
+test('a schedule that starts a job has no row of its own, unlike one whose handler has run', async (t) => {
+  const rig = await openRig(t)
+  const report = job({ name: 'report', run() {} })
+  const schedules = [
+    schedule({ name: 'starts', every: '1s', job: report }),
+    schedule({ name: 'runs', every: '1s', run() {} }),
+  ]
+  const worker = await rig.start({ jobs: [report], schedules })
+  await eventually(async () => (await rig.sql('select distinct name from hf.job')).length === 2)
+  await worker.drain()
+
+  const { queues } = await rig.overview()
+
+  assert.deepEqual(
+    queues.map(({ name }) => name),
+    ['@runs', 'report'],
+  )
 })

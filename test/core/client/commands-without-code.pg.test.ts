@@ -85,7 +85,7 @@ test('a service is found in its own schema, and what only its code could judge i
 
   assert.match(await succeed('jobs list'), /orders#ship/)
   await succeed('overrides set orders#ship --pause --reason=test')
-  await succeed('dead-letters redrive --edge=orders>billing')
+  await succeed('dead-letters redrive --subscription=orders>billing')
   await assertNeedsCode('overrides set orders --pause --for=1m --reason=test')
   await assertNeedsCode('dead-letters purge orders>billing --reason=test --yes')
   await assertNeedsCode('migrate')

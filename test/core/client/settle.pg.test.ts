@@ -58,6 +58,25 @@ test('it runs a due schedule, the run that it starts, its retried step and the j
   assert.deepEqual(inputs, [2])
 })
 
+test('it runs a job that was blocked by an earlier one with its unique key, unless that is paused', async () => {
+  const [follower, inputs] = recordingJob('follower')
+  await using worker = await start({ jobs: [follower] })
+  const block = async (input: number) => {
+    const { id } = await worker.jobs.enqueue(follower, input, { uniqueKey: 'k', delay: '1h' })
+    const set = `status = 'blocked', wake_at = now() + interval '1 second'`
+    await queryOnce(url, `update hf.job set ${set} where id = '${id}'`)
+  }
+
+  await block(1)
+  assert.deepEqual(await worker.settle(), { remaining: 'none' })
+  await worker.jobs.override(follower, { pause: true })
+  await worker.settle()
+  await block(2)
+
+  assert.deepEqual(await worker.settle(), { remaining: 'waiting' })
+  assert.deepEqual(inputs, [1])
+})
+
 test('it does not wait for work that is delayed, rate-limited, paused, parked or running elsewhere', async () => {
   const [limited, limitedInputs] = recordingJob('limited', { rate: { max: 1, per: '1h' } })
   const [held, heldInputs] = recordingJob('held')

@@ -163,7 +163,15 @@ describe('holdfast dead-letters', () => {
     assert.equal(code, 1)
     assert.match(out, /3 retrying without a key, oldest .+\n {4}HF_HANDLER_FAILED: RangeError/)
     assert.match(out, /\nno dead letters, but 4 retrying events\n$/)
-    const all = await holdfast('skip', '--all', '--edge', EDGE, '--reason', 'stale', '--yes')
+    const all = await holdfast(
+      'skip',
+      '--all',
+      '--subscription',
+      EDGE,
+      '--reason',
+      'stale',
+      '--yes',
+    )
     assert.match(all.out, /leaves 4 retrying events\. .*\n0 skipped/)
     assert.match((await holdfast('show', 'id-1')).out, /isDead +false\n[^]*"n": 1/)
     const skipped = await holdfast('skip', 'id-1', '--reason', 'stale', '--yes')
@@ -180,7 +188,7 @@ describe('holdfast dead-letters', () => {
 
     assert.notEqual((await holdfast(...skip)).code, 0)
     assert.equal((await remainingRows()).length, 6)
-    assert.match((await holdfast(...skip, '--edge', EDGE)).out, /\n1 skipped\n$/)
+    assert.match((await holdfast(...skip, '--subscription', EDGE)).out, /\n1 skipped\n$/)
   })
 
   test('--code also matches the code of the cause, and an HTTP status is not masked', async () => {
@@ -316,7 +324,7 @@ describe('holdfast dead-letters', () => {
   test('show prints the payload and the blocked count, and reports an unknown ID or edge', async () => {
     const shown = await holdfast('show', 'id-1')
     const unknown = await holdfast('show', 'missing')
-    const wrong = await holdfast('list', '--edge', 'orders>missing')
+    const wrong = await holdfast('list', '--subscription', 'orders>missing')
 
     assert.match(shown.out, /blockedCount +1\n/)
     assert.match(shown.out, /payload +\{\n {2}"n": 1\n\}/)
@@ -325,6 +333,6 @@ describe('holdfast dead-letters', () => {
       [1, 'no dead letter or retrying event has the ID missing\n'],
     )
     assert.equal(wrong.code, 2)
-    assert.match(wrong.errors, /unknown event edge 'orders>missing'\. Valid edges: /)
+    assert.match(wrong.errors, /unknown subscription 'orders>missing'\. Valid names: /)
   })
 })

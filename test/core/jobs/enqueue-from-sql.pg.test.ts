@@ -70,6 +70,22 @@ for (const engine of engines)
       }
     })
 
+    await t.test('a unique key can have any length, also in a filter', async () => {
+      const uniqueKey = `https://example.com/${'é'.repeat(10_000)}`
+      const jobs = rig.outside()
+      const id = await enqueue(`'index', '"a"', 1, '1 hour', unique_key => $1`, uniqueKey)
+
+      const same = await jobs.enqueue(index, 'b', { delay: '1h', uniqueKey })
+      const other = await jobs.enqueue(index, 'b', { delay: '1h', uniqueKey: `${uniqueKey}2` })
+
+      assert.deepEqual([same, other.isNew], [{ id, isNew: false }, true])
+      const { items } = await jobs.list(index, { uniqueKey })
+      assert.deepEqual(
+        items.map((each) => each.id),
+        [id],
+      )
+    })
+
     await t.test('the worker adds a missing key', async () => {
       const id = await enqueue(`'index', '"late"', 1`)
       await rig.until(index, id)

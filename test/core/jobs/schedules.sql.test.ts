@@ -20,10 +20,12 @@ const yearly = { cron: '@yearly', input: 'a' }
 
 const remind = job(media, database, {
   ...defaults,
-  run: ({ input, slot, principal, complete, retryAfter }) =>
+  run: ({ input, scheduledAt, principal, complete, retryAfter }) =>
     input === 'slow'
       ? retryAfter('1h')
-      : complete(({ tx }) => log(tx, `${principal?.tenant} ${input} ${slot?.getUTCFullYear()}`)),
+      : complete(({ tx }) =>
+          log(tx, `${principal?.tenant} ${input} ${scheduledAt?.getUTCFullYear()}`),
+        ),
 })
 
 /** Makes several slots of every schedule due, and waits until they have been handled. */

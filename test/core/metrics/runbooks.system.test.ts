@@ -29,7 +29,9 @@ const queries = read('docs/**/*.md')
   .flatMap(({ text }) => text.trim().split('\n'))
 
 test('every alert names the runbook that describes it', () => {
-  const sections = [...sectionsOf(readFileSync('docs/reference/runbooks.md', 'utf8'))]
+  // The runbooks for services are subsections.
+  const page = readFileSync('docs/reference/runbooks.md', 'utf8').replaceAll(/^### /gm, '## ')
+  const sections = [...sectionsOf(page)]
   const alerts = [notebook, mirror, shardedShop]
     .flatMap((system): readonly { rules: Rule[] }[] => parse(generateAlertRules(system)).groups)
     .flatMap(({ rules }) => rules.filter(({ alert }) => alert !== undefined))

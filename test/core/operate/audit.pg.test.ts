@@ -170,7 +170,7 @@ test('a change by filter needs --yes, and reaches only what matches, on every sh
     return out + errors
   }
   for (const key of 'abcd') await office.open(key, key)
-  const skip = 'dead-letters skip --all --edge=desk>books --reason=x'
+  const skip = 'dead-letters skip --all --subscription=desk>books --reason=x'
   await eventually(async () => assert.match(await run(skip), /discard 4 dead letters/))
   await eventually(async () =>
     assert.match(await run('workflows retry file --all --error=ink'), /retry 4 runs/),

@@ -66,7 +66,7 @@ function onSchedule(kind: 'declared' | 'of a job', verb: 'backfill' | 'trigger')
     async request(office) {
       await eventually(async () => {
         const [declared] = await office.admin('schedules.list')
-        assert.ok(Date.parse(declared?.slot ?? '') > Date.now(), 'no slot is pending')
+        assert.ok(Date.parse(declared?.nextAt ?? '') > Date.now(), 'no slot is pending')
       })
       return { command: ['schedules', action, name, ...flags], parameters: { name, ...options } }
     },
@@ -147,7 +147,7 @@ export const CHANGES: readonly Change[] = [
     async request(office) {
       await waitForDeadLetters(office)
       return {
-        command: ['dead-letters', 'redrive', '--edge', EDGE, '--yes'],
+        command: ['dead-letters', 'redrive', '--subscription', EDGE, '--yes'],
         parameters: { edge: EDGE },
       }
     },

@@ -7,23 +7,15 @@ import { test } from 'node:test'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { projectWithPackages } from '../../support/sim-project.ts'
 
-test("the README's examples run from a copy of the core", async (t) => {
-  const blocks = (await readFile('README.md', 'utf8')).match(/(?<=^```ts.*\n)[^]+?(?=^```)/gm) ?? []
+test("the README's program runs as it is printed, from a copy of the core", async (t) => {
+  const [program] = /(?<=^```ts\n)[^]+?(?=^```)/m.exec(await readFile('README.md', 'utf8')) ?? []
   const files = await projectWithPackages(t, {
     // A package resolves its own name before it looks into `node_modules`.
     'package.json': '{ "name": "holdfast", "type": "module", "exports": "./src/index.ts" }',
     'main.ts': `
-      import { connect, startWorker, workflow } from 'holdfast'
-      import { z } from 'zod'
-      import { work } from './payouts/jobs.ts'
-      const debit = async (tx) => void console.log((await tx.query("select 'debited' as done")).rows[0].done)
-      const bank = { transfer: async () => console.log('transferred') }
-      ${blocks.join('\n')}
-      const [worker, client, id] = [await startWorker({ workflows: [payout] }), connect(), crypto.randomUUID()]
-      await client.workflows.start(payout, id)
-      await client.workflows.send(payout, id, 'approved', {})
-      await worker.settle()
-      await worker.drain()
+      ${program}
+      await workflows.wait(payout, 'payout-1', { timeout: '5m' })
+      const { work } = await import('./payouts/jobs.ts')
       await (await startWorker(work)).drain()
       console.log(import.meta.resolve('holdfast') === import.meta.resolve('./src/index.ts'))
       process.exit()`,
@@ -36,5 +28,6 @@ test("the README's examples run from a copy of the core", async (t) => {
 
   const exit = await files.node('--import=./database.js', 'main.ts')
 
-  assert.deepEqual(exit, { code: 0, output: 'debited\ntransferred\ntrue\n' })
+  assert.equal(exit.code, 0, exit.output)
+  assert.match(exit.output, /^reserved payout-1\npaid payout-1 \S+\ntrue\n$/)
 })

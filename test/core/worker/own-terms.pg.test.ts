@@ -1,18 +1,10 @@
 /**
- * The users of the library have never read about services, so its errors and logs do not mention them.
+ * The users of the library have never read about services, so its logs do not mention them.
+ * `error-remedies.pg.test.ts` checks its errors.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  connect,
-  event,
-  events,
-  isHoldfastError,
-  job,
-  startWorker,
-  subscribe,
-  workflow,
-} from 'holdfast'
+import { event, events, job, startWorker, subscribe, workflow } from 'holdfast'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -61,41 +53,4 @@ test('the log of failing work of each kind', async () => {
     lines.filter((line) => FOREIGN_TERMS.test(line)),
     [],
   )
-})
-
-test('the errors of common mistakes', async (t) => {
-  const environment = { DATABASE_URL: await freshPostgresUrl() }
-  const client = connect({ environment })
-  t.after(() => client.close())
-  const start = (options: object) => startWorker({ jobs: [welcome], environment, ...options })
-  const mistakes: readonly (() => unknown)[] = [
-    () => job({ name: 'has a space', run() {} }),
-    () => events('users', { joined: 1 as never }),
-    () => start({ jobs: [] }),
-    () => start({ jobs: [welcome, job({ name: 'welcome', run() {} })] }),
-    () => start({ jobs: [onboard] }),
-    () => start({ jobs: [undefined] }),
-    () => start({ subscriptions: [users.joined] }),
-    () => start({ subscriptions: [greet, greet] }),
-    () => start({ port: 80 }),
-    () => start({ environment: {} }),
-    () => start({ environment: { DATABASE_URL: 'mysql://localhost' } }),
-    () => start({ environment: { DATABASE_URL: `${environment.DATABASE_URL}_missing` } }),
-    () => start({ environment: { ...environment, HOLDFAST_DB_POOL_SIZE: 'many' } }),
-    () => start({ environment: { ...environment, HOLDFAST_ADMIN_PORT: '0' } }),
-    () => client.jobs.enqueue(welcome, 'no address'),
-    () => client.emit(users.joined, 'nobody has subscribed'),
-    () => client.emit(users.joined, 1 as never),
-  ]
-
-  for (const mistake of mistakes)
-    await assert.rejects(
-      async () => mistake(),
-      (error) => {
-        assert.ok(isHoldfastError(error) && error.code !== 'HF_DB_STATEMENT_FAILED')
-        assert.doesNotMatch(`${error.message} ${error.fix}`, FOREIGN_TERMS)
-        return true
-      },
-      String(mistake),
-    )
 })

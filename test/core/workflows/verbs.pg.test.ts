@@ -142,7 +142,7 @@ test("a handler reaches only its tenant's work, and a client that of all tenants
     assert.equal((await workflows.cancel('*', { id: 'n' })).changed, 1)
     assert.equal((await jobs.cancel('*', { uniqueKey: 'u' })).changed, 1)
     assert.equal(await jobs.get('*', ids.get('b') ?? ''), undefined)
-    await assert.rejects(jobs.list('*', { tenant: 'b' }), /only the work of that principal/)
+    await assert.rejects(jobs.list('*', { tenant: 'b' }), /only the work of that user/)
   }, 'a/%')
 
   const { items } = await rig.outside().list(ping, { uniqueKey: 'u' })

@@ -1,5 +1,5 @@
 /**
- * The entries of the compatibility table in `docs/services/reference/simulator.md`.
+ * The entries of the compatibility table in `docs/reference/sweep.md`.
  *
  * Each file in `groups` exports `entries`, and the applications are in `apps`.
  */

@@ -1,5 +1,5 @@
 /**
- * Keeps the table in `docs/services/reference/simulator.md` equal to the tested entries. To rewrite the table,
+ * Keeps the table in `docs/reference/sweep.md` equal to the tested entries. To rewrite the table,
  * run this file with `UPDATE_TABLE=1`, and then format the page.
  */
 import assert from 'node:assert/strict'
@@ -7,7 +7,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { type Entry, KINDS, listGroups, loadGroup } from './entry.ts'
 
-const PAGE = new URL('../../../docs/services/reference/simulator.md', import.meta.url)
+const PAGE = new URL('../../../docs/reference/sweep.md', import.meta.url)
 const TABLE = /^\| Library .*\n(?:\|.*\n)+/m
 const HEADER = ['Library', 'Version', 'Kind', 'The application uses', 'Planted bug']
 

@@ -29,7 +29,7 @@ function release(polls: readonly string[], failingCall = '') {
   writeFileSync(join(folder.path, 'kubectl'), KUBECTL, { mode: 0o755 })
   writeFileSync(join(folder.path, 'sleep'), '#!/bin/sh\n', { mode: 0o755 })
   writeFileSync(join(folder.path, 'polls'), polls.join('\n'))
-  const script = recipe('services/kubernetes.md', '4-services.yaml')
+  const script = recipe('services/containers.md', '4-services.yaml')
   const { status, stdout } = spawnSync('sh', ['-c', script], {
     cwd: folder.path,
     env: { PATH: folder.path + delimiter + process.env['PATH'], FAILING_CALL: failingCall },

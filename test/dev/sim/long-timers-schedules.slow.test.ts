@@ -25,8 +25,10 @@ async function countRuns(
       schedule({
         name: 'tick',
         cron,
-        run: async ({ tx, slot, emit }) => {
-          await tx.query(`insert into log (id, what) values ($1, 'ran')`, [slot.toISOString()])
+        run: async ({ tx, scheduledAt, emit }) => {
+          await tx.query(`insert into log (id, what) values ($1, 'ran')`, [
+            scheduledAt.toISOString(),
+          ])
           if (delay !== undefined) emit.later({}, { delay })
         },
       }),

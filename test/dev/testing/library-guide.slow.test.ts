@@ -12,8 +12,8 @@ test("the test in the library's guide passes", async (t) => {
   const files = await project(t, Object.fromEntries(named))
   await symlink(resolve('node_modules'), files.url('node_modules'))
 
-  const { code, output } = await files.node('jobs.test.ts')
+  const { code, output } = await files.node('collect.test.ts')
 
   assert.equal(code, 0, output)
-  assert.match(output, /One week left/)
+  assert.match(output, /an invoice is void/)
 })

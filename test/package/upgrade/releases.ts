@@ -42,10 +42,11 @@ export async function installReleases(checkout: string): Promise<Record<Release,
   const [runtime, dev] = VENDORED
   const [previous, current] = [emptyProject(), emptyProject()]
   const copyApplication = `cp -r '${import.meta.dirname}/app/.' .`
-  // The previous version had other entry points.
+  // The previous version had other entry points, and another name for the time of a schedule.
   await previous.run(`${copyApplication}
     sed -i.new -E "s#'holdfast(/services)?'#'holdfast/node'#" main.ts
     sed -i.new "s#'holdfast/services'#'holdfast'#" services/system.ts
+    sed -i.new s/scheduledAt/slot/g effects.ts worker/jobs.ts
     mkdir vendor && cp '${checkout}'/*.tgz vendor
     echo '{ "name": "shop", "type": "module" }' > package.json
     npm install --no-audit ${runtime}@${vendored('')} pg@8 zod@4

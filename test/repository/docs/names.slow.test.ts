@@ -18,8 +18,9 @@ const FOREIGN = new Set(
   src/jobs.ts accessToken cardNumber securityCode securityAnswer answerSecret
   DescribeConfigs subPath enableOpenTelemetrySetup skipOpenTelemetrySetup inboxPrefix RateLimit PayPal withSchema
   serverExternalPackages parseBody lazyAsync discriminatedUnion findOrCreate findCreateFind skipLibCheck
-  addJob addJobs startAfter retryLimit expireInSeconds singletonKey jobKey jobKeyMode localConcurrency deadLetter
-  lockDuration removeOnComplete removeOnFail failedReason smoothStream
+  addJob startAfter retryLimit expireInSeconds singletonKey jobKey jobKeyMode localConcurrency deadLetter
+  lockDuration setGlobalConcurrency completeJobs pauseQueue resumeQueue removeJobScheduler singletonSeconds runInBand
+  smoothStream
 `
     .trim()
     .split(/\s+/),

@@ -13,5 +13,5 @@ test('every page is in a section of the sidebar', () => {
     .map(({ path }) => path.replace(/^docs|(README|index)?\.md$/g, ''))
     .filter((link) => link !== '/' && !sidebar.includes(`"link":"${link}"`))
 
-  assert.deepEqual(missing, [], 'Add these pages to tools/site/sidebar.ts.')
+  assert.deepEqual(missing, [], 'Add these pages to docs/index.md or docs/services/README.md.')
 })

@@ -83,12 +83,12 @@ test("the API reference shows a function's options with their defaults", () => {
 })
 
 const FIRST_RESULTS = {
-  auth: '/build/authentication.html',
-  log: '/operate/observability.html',
-  timeout: '/build/call-edge.html',
-  retry: '/build/call-edge.html',
-  cron: '/build/schedules.html',
-  PgBouncer: '/operate/postgres.html',
+  auth: '/services/authentication.html',
+  log: '/library/observability.html',
+  timeout: '/services/calls.html',
+  retry: '/services/calls.html',
+  cron: '/library/schedules.html',
+  PgBouncer: '/services/postgres.html',
   HF_OUTBOX_FULL: '/reference/errors.html',
   CommandContext: '/reference/api/handlers.html',
 }

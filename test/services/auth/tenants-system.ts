@@ -164,12 +164,12 @@ function declareSales(works: readonly Work[], hasJobs: boolean) {
             name: 'sweep',
             cron: '* * * * * *',
             run: withPrepare(
-              async ({ read, call, use, slot }) => {
+              async ({ read, call, use, scheduledAt }) => {
                 const tenants = await read(listTenants)
                 for (const { tenant } of tenants)
                   await call(
                     self.sweep,
-                    { id: slot.toISOString() },
+                    { id: scheduledAt.toISOString() },
                     { principal: { id: 'job', tenant } },
                   )
                 use(recorder)(

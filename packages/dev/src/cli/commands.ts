@@ -306,7 +306,7 @@ function addAnalysisCommands(cli: Command): void {
 
 const DEPLOY_SETTINGS = `
 Settings are read from holdfast.deploy.json, next to system.ts or else package.json.
-Guides: containers.md and kubernetes.md in node_modules/holdfast-dev/docs/services`
+Guide: node_modules/holdfast-dev/docs/services/containers.md`
 
 function addDeploymentCommands(cli: Command): void {
   for (const [target, description] of [

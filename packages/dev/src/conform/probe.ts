@@ -63,7 +63,7 @@ export interface Probe {
  *
  * @experimental This API can change in any minor version.
  * @throws HF_DECLARATION_INVALID if an option is unknown or `input` is missing.
- * @see docs/services/conform.md
+ * @see docs/services/other-languages.md
  */
 export function probe<Op extends Operation>(
   operation: Op,

@@ -5,6 +5,7 @@
 import { posix } from 'node:path'
 import { HoldfastError } from 'holdfast/internal'
 import { parseAllDocuments } from 'yaml'
+import { RUNTIME_PACKAGE } from '../platform/index.ts'
 
 /** Returns the text of a file of the project, or `undefined` if it does not exist. */
 export type ReadFile = (path: string) => string | undefined
@@ -66,8 +67,11 @@ export function planInstallation(read: ReadFile): Installation {
   const manager = manifest.packageManager?.split('@')[0] ?? detectManager(read)
   if (manager !== 'npm' && manager !== 'pnpm')
     throw cannotInstall(`it uses ${manager}`, 'Use npm or pnpm, or write the Dockerfile yourself.')
-  if ('holdfast' in devDependencies)
-    throw cannotInstall('holdfast is a development dependency', 'Move it to `dependencies`.')
+  if (RUNTIME_PACKAGE in devDependencies)
+    throw cannotInstall(
+      `${RUNTIME_PACKAGE} is a development dependency`,
+      'Move it to `dependencies`.',
+    )
   const hook = ['install', 'postinstall'].find((name) => name in scripts)
   if (hook !== undefined) {
     throw cannotInstall(

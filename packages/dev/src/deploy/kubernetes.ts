@@ -1,6 +1,6 @@
 /**
  * Generates the Kubernetes manifests of a system, in four files that are applied in order
- * (docs/services/kubernetes.md).
+ * (docs/services/containers.md).
  */
 import { createHash } from 'node:crypto'
 import type { System } from 'holdfast/internal'

@@ -1,6 +1,6 @@
 /**
  * Reads `holdfast.deploy.json`, which holds what the declarations cannot know about a deployment.
- * The settings are documented in `docs/services/kubernetes.md`.
+ * The settings are documented in `docs/services/reference/deployment.md`.
  */
 import { HoldfastError, parseAddressRange, type System } from 'holdfast/internal'
 
@@ -204,6 +204,6 @@ export function parseSettings(value: unknown, system: System): DeploySettings {
 export function invalidSettings(problem: string): HoldfastError {
   return new HoldfastError('HF_USAGE', {
     detail: `${SETTINGS_FILE}: ${problem}`,
-    fix: 'Correct the file. The settings are listed in node_modules/holdfast-dev/docs/services/kubernetes.md.',
+    fix: 'Correct the file. The settings are listed in node_modules/holdfast-dev/docs/services/reference/deployment.md.',
   })
 }

@@ -136,7 +136,7 @@ export interface TestSystem extends AsyncDisposable, Holdfast {
   settle(options?: SettleOptions): Promise<SettleResult>
   /**
    * Moves every clock forward by a duration or to a date, including `Date` in handlers and `now()` in
-   * SQL. Delayed events, jobs, workflow timers and up to 100 slots of each schedule run in order, each at
+   * SQL. Delayed events, jobs, workflow timers and up to 100 runs of each schedule run in order, each at
    * its time. Work that is running at the end gets up to 12 more seconds.
    *
    * @throws if the date is in the past.

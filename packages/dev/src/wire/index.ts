@@ -40,4 +40,5 @@ export {
   parseResponse,
   Writer,
 } from './protocol.ts'
+export { readSettings } from './startup-settings.ts'
 export { type Column, decodeRows, encodeParameters, parseRowCount, toColumn } from './values.ts'

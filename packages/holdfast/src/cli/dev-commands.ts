@@ -41,7 +41,7 @@ export async function addDevCommands(cli: Command): Promise<void> {
       .action(() => {
         throw new HoldfastError('HF_USAGE', {
           detail: `\`holdfast ${name}\` needs the holdfast-dev package, which is not installed`,
-          fix: 'Run `npm ci` without `--omit=dev`, or add the holdfast-dev tarball of the same version as a development dependency. It is not on the npm registry.',
+          fix: 'Run `npm ci` without `--omit=dev`, or add the same version of holdfast-dev as a development dependency, as its installation guide shows (docs/library/install.md).',
         })
       })
   }

@@ -37,7 +37,10 @@ function documented(page: string, pattern: RegExp): string {
   return text[0]
 }
 
-const CREATE_SCHEMA = documented('services/migrations.md', /do \$\$ begin\s+if to_regnamespace[^`]+/)
+const CREATE_SCHEMA = documented(
+  'services/migrations.md',
+  /do \$\$ begin\s+if to_regnamespace[^`]+/,
+)
 
 /** What drizzle-kit 0.31 generates for the documented declarations. */
 const GENERATED = `CREATE TYPE "lab"."grade" AS ENUM('safe', 'unsafe');--> statement-breakpoint
@@ -71,12 +74,14 @@ async function doctor(url: string, name: string): Promise<string> {
   return `${found?.status}: ${found?.detail} ${found && 'fix' in found ? found.fix : ''}`
 }
 
-/** Runs the blocks of backup-and-restore.md that have these titles. */
-async function runBlocks(titles: string[], variables: Record<string, string>): Promise<void> {
+/** Runs the blocks of a page that have these titles. */
+async function runBlocks(
+  page: string,
+  titles: string[],
+  variables: Record<string, string>,
+): Promise<void> {
   await using folder = await mkdtempDisposable(join(tmpdir(), 'holdfast-dump-'))
-  const blocks = titles.map((title) =>
-    documented('library/backup-and-restore.md', RegExp(`# ${title}[^\`]+`)),
-  )
+  const blocks = titles.map((title) => documented(page, RegExp(`# ${title}[^\`]+`)))
   const env = {
     ...variables,
     PATH: `${dirname(requireServer(...postgresServers()))}:/usr/bin:/bin`,
@@ -187,9 +192,12 @@ test('the documented commands restore one service, and then the whole database',
   const moved = (each: string): string =>
     Object.assign(new URL(each), { port: new URL(target.url).port, pathname: '/shop' }).href
 
-  await runBlocks(['Back up one', 'Restore one'], { MIGRATOR_URL: migrator, ADMIN_URL: admin })
+  await runBlocks('services/backup-and-restore.md', ['Back up one', 'Restore one'], {
+    MIGRATOR_URL: migrator,
+    ADMIN_URL: admin,
+  })
   await placeOrder(urls, 'b')
-  await runBlocks(['Back up the roles', 'Restore the roles'], {
+  await runBlocks('reference/postgres.md', ['Back up the roles', 'Restore the roles'], {
     OLD_ADMIN_URL: url,
     NEW_SERVER_URL: target.url,
     NEW_ADMIN_URL: moved(url),

@@ -58,8 +58,9 @@ test('every form of schedule starts exactly the slots that `missed` keeps, once 
     name: 'tick',
     input,
     timeout: '2h',
-    async run({ input: { name }, slot }) {
-      if (note(name, `start ${slot?.getTime()}`) === 1) await simulatedSleep(SLOW_MINUTES * MINUTE)
+    async run({ input: { name }, scheduledAt }) {
+      if (note(name, `start ${scheduledAt?.getTime()}`) === 1)
+        await simulatedSleep(SLOW_MINUTES * MINUTE)
       note(name, 'end')
     },
   })
@@ -68,7 +69,7 @@ test('every form of schedule starts exactly the slots that `missed` keeps, once 
     input,
     id: () => 'unused',
     async run(w, { name, token }) {
-      const count = await w.step('start', () => note(name, `start ${w.slot?.getTime()}`))
+      const count = await w.step('start', () => note(name, `start ${w.scheduledAt?.getTime()}`))
       tokens.add(`${w.id} ${token}`)
       if (count === 1) await w.sleep('slow', `${SLOW_MINUTES}m`)
       await w.step('end', () => note(name, 'end'))
@@ -199,8 +200,8 @@ test('the next slot of a declared schedule replaces a failing job, unless that h
       name,
       retry: ['1d'],
       ...(name === 'guarded' && { onFailed: () => {} }),
-      run: ({ slot }) => {
-        slots[name].add(Number(slot))
+      run: ({ scheduledAt }) => {
+        slots[name].add(Number(scheduledAt))
         throw new RangeError('no such month')
       },
     }),

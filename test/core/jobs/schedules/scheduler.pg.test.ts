@@ -45,8 +45,8 @@ function release({ name = 'only', names = ['tick'], prepare, run, ...options }: 
         ...options,
         run: withPrepare(
           async (context) => prepare?.(context),
-          async ({ tx, slot }) => {
-            await log(tx, `${name} ${YEAR - slot.getUTCFullYear()}`)
+          async ({ tx, scheduledAt }) => {
+            await log(tx, `${name} ${YEAR - scheduledAt.getUTCFullYear()}`)
             await run?.()
           },
         ),
@@ -285,7 +285,7 @@ for (const engine of engines) {
       await rig.db.query('update hf.job_schedule set last_job = (select id from hf.job)')
       const [listed, unknown] = await Promise.all([holdfast('list'), holdfast('run', 'tock')])
 
-      assert.match(requested.out, /"slot"/)
+      assert.match(requested.out, /"scheduledAt"/)
       assert.match(
         listed.out,
         /jobs@tick {2}'@yearly' UTC {2}failing[^]*not finished[^]*HF_DB_TIMEOUT[^]*declares '@yearly' Europe\/Berlin/,

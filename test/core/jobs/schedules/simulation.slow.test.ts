@@ -48,10 +48,10 @@ function release(
               timeout: '3s',
               ...options,
               run: withPrepare(
-                ({ call, slot }) => call(toBank.pay, { slot: slot.toISOString() }),
-                async ({ tx, slot, emit }) => {
-                  await tx.query(INSERT_RUN, [slot, name])
-                  emit.ticked({ slot: slot.toISOString() })
+                ({ call, scheduledAt }) => call(toBank.pay, { slot: scheduledAt.toISOString() }),
+                async ({ tx, scheduledAt, emit }) => {
+                  await tx.query(INSERT_RUN, [scheduledAt, name])
+                  emit.ticked({ slot: scheduledAt.toISOString() })
                   hook()
                 },
               ),
@@ -111,7 +111,7 @@ test('two schedules that make the same call in the same slot each take effect', 
         name,
         cron: '0 1 * * *',
         run: withPrepare(
-          ({ call, slot }) => call(toBank.pay, { slot: slot.toISOString() }),
+          ({ call, scheduledAt }) => call(toBank.pay, { slot: scheduledAt.toISOString() }),
           () => {},
         ),
       }),

@@ -112,8 +112,8 @@ test('a schedule retries its slot, and skips none', async () => {
         cron: '*/12 * * * * *',
         missed: 'all',
         run: withPrepare(
-          ({ call, slot }) => notify(call, slot.getTime()),
-          ({ slot }) => void seen.finished.push(slot.getTime()),
+          ({ call, scheduledAt }) => notify(call, scheduledAt.getTime()),
+          ({ scheduledAt }) => void seen.finished.push(scheduledAt.getTime()),
         ),
       }),
     ],

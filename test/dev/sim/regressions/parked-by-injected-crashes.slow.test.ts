@@ -70,9 +70,9 @@ const SCENARIOS = {
           name: 'tick',
           cron: '*/4 * * * * *',
           timeout: '1s',
-          run: async ({ tx, slot }) => {
+          run: async ({ tx, scheduledAt }) => {
             await run()
-            await tx.query(INSERT_RUN, [slot, 'only'])
+            await tx.query(INSERT_RUN, [scheduledAt, 'only'])
           },
         }),
       ],

@@ -59,14 +59,14 @@ if (isFull)
     )
   })
 
-test('a release that renames a step is refused, in the words of the README', async (t) => {
+test('a release that renames a step is refused, with the reason and the remedy', async (t) => {
   const previous = scenario.programs?.['app'] ?? assert.fail()
   const entry = pathToFileURL(join(copyExample(t, "'reserve'", "'debit'"), 'main.ts'))
   const programs = { app: { ...previous, entry, previousEntry: previous.entry } }
-  const [quoted] =
-    /^HF_WORKFLOW_RELEASE[^]*?(?=\n```)/m.exec(readFileSync('README.md', 'utf8')) ?? assert.fail()
 
   const [finding] = (await sweepSome({ scenario: { ...scenario, programs } }, /replaces/)).findings
 
-  for (const line of quoted.split(/…?\n/)) assert.ok(finding?.detail.includes(line), line)
+  assert.match(finding?.detail ?? '', /HF_WORKFLOW_RELEASE_REFUSED/)
+  assert.match(finding?.detail ?? '', /has the step 'reserve', but the function asks for 'debit'/)
+  assert.match(finding?.detail ?? '', /Guard the change with `w.since`/)
 })

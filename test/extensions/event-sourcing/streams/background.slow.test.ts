@@ -41,7 +41,7 @@ const jobsService = service(jobs, database, {
     schedule({
       name: 'note',
       cron: '* * * * *',
-      run: ({ streams, slot }) => note(streams, 'schedule', slot.toISOString()),
+      run: ({ streams, scheduledAt }) => note(streams, 'schedule', scheduledAt.toISOString()),
     }),
   ],
   handlers: {

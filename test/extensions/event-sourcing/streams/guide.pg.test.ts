@@ -8,7 +8,7 @@ import { runOnHost } from '../../../support/operations.ts'
 import { open, account } from './accounts.ts'
 import { StreamRig } from './rig.ts'
 
-const guide = readFileSync('docs/services/reference/event-sourcing.md', 'utf8')
+const guide = readFileSync('docs/services/reference/experimental.md', 'utf8')
 
 /** Imports the reference's code, with this folder's stream and batches of two. */
 async function importRecipe() {

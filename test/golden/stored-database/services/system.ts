@@ -79,8 +79,9 @@ export const shop: System = system('shop', {
           name: 'fees',
           cron: '0 0 1 1 *',
           run: withPrepare(
-            async ({ call, slot }) => {
-              if (slot.getUTCFullYear() === 2020) await call(toLedger.charge, payload('fees'))
+            async ({ call, scheduledAt }) => {
+              if (scheduledAt.getUTCFullYear() === 2020)
+                await call(toLedger.charge, payload('fees'))
             },
             () => {},
           ),

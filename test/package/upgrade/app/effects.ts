@@ -27,6 +27,6 @@ export async function writeSlot(tx, name, slot) {
 }
 
 export function everySlot(name) {
-  const run = ({ tx, slot }) => writeSlot(tx, name, slot)
+  const run = ({ tx, scheduledAt }) => writeSlot(tx, name, scheduledAt)
   return schedule({ name, cron: '*/5 * * * * *', missed: 'all', run })
 }

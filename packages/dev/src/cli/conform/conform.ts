@@ -89,7 +89,7 @@ async function conform(url: string, folder: string, options: ConformOptions): Pr
   print(
     paint(
       'dim',
-      'Crashes, retention and the scope of keys are not checked. See node_modules/holdfast-dev/docs/services/conform.md',
+      'Crashes, retention and the scope of keys are not checked. See node_modules/holdfast-dev/docs/services/other-languages.md',
     ),
   )
 }
@@ -117,7 +117,7 @@ async function findProbeFile(folder: string, service: string | undefined): Promi
     if (!isHoldfastError(error)) throw error
     throw new HoldfastError('HF_USAGE', {
       detail: error.detail,
-      fix: "Export the service's probes from SERVICE.conform.ts (docs/services/conform.md). If there are several such files, choose one with --service.",
+      fix: "Export the service's probes from SERVICE.conform.ts (docs/services/other-languages.md). If there are several such files, choose one with --service.",
     })
   })
 }

@@ -30,7 +30,7 @@ export function readAdminToken(isReadOnly: boolean): string {
   if (token !== undefined && problems.length === 0) return token.secret
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems.join('; '),
-    fix: 'Set it to one of the tokens that the instances accept. See docs/library/console.md.',
+    fix: 'Set it to one of the tokens that the instances accept. See docs/reference/console.md.',
   })
 }
 

@@ -24,7 +24,8 @@ const PUBLIC_FILE = 'public'
 export function collectDatabases(directory: string): ReadonlyMap<string, Borrow> {
   const databases = new Map<string, Borrow>()
   devHooks.onEmbeddedDatabase = (path, borrow) => {
-    if (dirname(path) === resolve(directory, 'db')) databases.set(basename(path), borrow)
+    if (path !== undefined && dirname(path) === resolve(directory, 'db'))
+      databases.set(basename(path), borrow)
   }
   return databases
 }

@@ -13,7 +13,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { nodeRandom, randomInteger, type Timers } from 'holdfast/internal'
 import * as backend from '../../wire/index.ts'
-import { MessageDecoder, type StartupMessage } from '../../wire/index.ts'
+import { MessageDecoder, readSettings, type StartupMessage } from '../../wire/index.ts'
 import { type Borrow, ClientSession } from './client-session.ts'
 
 const CONNECTIONS_MAX = 50
@@ -123,7 +123,7 @@ class Client {
 
   async #openSession(parameters: ReadonlyMap<string, string>): Promise<ClientSession> {
     const { databases } = this.#options
-    const { user = '', database = user, ...settings } = Object.fromEntries(parameters)
+    const { user = '', database = user } = Object.fromEntries(parameters)
     const borrow = databases.get(user)
     if (borrow === undefined)
       throw sqlError(
@@ -134,7 +134,7 @@ class Client {
       throw sqlError('3D000', 'the database must be postgres. The user selects the service.')
     const hasService = this.#options.onLongTransaction !== undefined
     this.#session = new ClientSession(borrow, () => this.#limitTransaction(user), hasService)
-    const reported = await this.#session.open(Object.entries(settings))
+    const reported = await this.#session.open([...readSettings(parameters)])
     await this.#write(
       backend.AUTHENTICATION_OK +
         reported.map(([name, value]) => backend.parameterStatus(name, value)).join('') +

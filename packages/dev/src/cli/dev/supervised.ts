@@ -61,8 +61,8 @@ function send(message: ChildMessage): void {
 /** Calls `watch` with each imported file of the user's own, including one that is missing. */
 function watchImports(watch: (path: string) => void): void {
   // A linked copy of the framework is outside `node_modules`.
-  const framework = ['holdfast', 'holdfast-dev'].map(
-    (name) => new URL('.', import.meta.resolve(`${name}/package.json`)).href,
+  const framework = ['holdfast/package.json', 'holdfast-dev/package.json'].map(
+    (manifest) => new URL('.', import.meta.resolve(manifest)).href,
   )
   const watchUrl = (url: string): void => {
     if (!url.startsWith('file:') || url.includes('/node_modules/')) return

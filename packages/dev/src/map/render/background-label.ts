@@ -81,7 +81,7 @@ export function describeSchedule(schedule: ScheduleNode): readonly string[] {
   }
   const callees = calls.map((edge) => edge.slice(service.length + 1))
   return [
-    `missed slots: ${policies[missed]}`,
+    `missed occurrences: ${policies[missed]}`,
     `timeout ${formatLongDuration(timeoutMs)}`,
     callees.length === 0 ? 'no calls' : `may call ${callees.join(', ')}`,
   ]

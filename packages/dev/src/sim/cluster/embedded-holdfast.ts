@@ -28,7 +28,7 @@ import {
   workerSystem,
   workOf,
 } from 'holdfast/internal'
-import { readSettings } from '../database/postgres-wire/wire-connection.ts'
+import { readSettings } from '../../wire/index.ts'
 import { markFrameworkStatement } from '../database/program-statements.ts'
 import { createConnectionPool, type DatabaseServer } from '../database/server.ts'
 import { afterCommitOfLastStatement } from '../database/session.ts'

@@ -67,7 +67,7 @@ export interface SimulateOptions {
   readonly recoveryTimeout?: Duration
   /**
    * Skips the time during which the system only waits for a timer that is more than a minute away,
-   * and injects faults again around that timer. If false, every poll and every slot of a schedule is
+   * and injects faults again around that timer. If false, every poll and each run of a schedule is
    * simulated, within a limit of 200,000 steps.
    *
    * @defaultValue true

@@ -17,7 +17,7 @@ import type { Runtime } from '../../core/runtime/runtime.ts'
  * the four outcomes of a call.
  *
  * Inside a service, call it in a `dependency` and pass that function's argument as `options.context`.
- * The calls then belong to the service on the map, in traces and in metrics (docs/services/stubs.md).
+ * The calls then belong to the service on the map, in traces and in metrics.
  *
  * @throws HF_DECLARATION_INVALID if a function matches no operation of the edge, if its operation uses
  *   hedging, or if the service of `context` does not list the edge in `uses`.

@@ -4,7 +4,10 @@
 import type { Command } from 'commander'
 import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION } from '../arguments.ts'
 
-const EDGE_OPTION = ['--edge <name>', "only this edge, such as 'orders>inventory'"] as const
+const SUBSCRIPTION_OPTION = [
+  '--subscription <name>',
+  "only this subscription, such as 'orders>inventory'",
+] as const
 const CODE_OPTION = [
   '--code <code>',
   'only events that failed with this code, such as HF_HANDLER_FAILED',
@@ -22,7 +25,7 @@ export function addDeadLetterCommands(parent: Command): void {
     .command('list')
     .description('list dead letters and retrying events by cause; exit with 1 if there are any')
     .argument(...FOLDER_ARGUMENT)
-    .option(...EDGE_OPTION)
+    .option(...SUBSCRIPTION_OPTION)
     .option(...CODE_OPTION)
     .option(...TENANT_OPTION)
     .option(...JSON_OPTION)
@@ -50,7 +53,7 @@ function addChangeCommands(parent: Command): void {
       'retry dead letters and retrying events now, in order; without --yes, only list them',
     )
     .argument(...FOLDER_ARGUMENT)
-    .option(...EDGE_OPTION)
+    .option(...SUBSCRIPTION_OPTION)
     .option(...CODE_OPTION)
     .option(...TENANT_OPTION)
     .option('--id <id>', 'only the event with this ID')
@@ -74,9 +77,9 @@ function addChangeCommands(parent: Command): void {
     .option(...BY_OPTION)
     .option(
       '--all',
-      'the oldest 1,000 dead letters of each database that match; needs --edge, and no ID',
+      'the oldest 1,000 dead letters of each database that match; needs --subscription, and no ID',
     )
-    .option(...EDGE_OPTION)
+    .option(...SUBSCRIPTION_OPTION)
     .option(...CODE_OPTION)
     .option(...TENANT_OPTION)
     .option('--yes', 'apply the change')
@@ -87,9 +90,12 @@ function addChangeCommands(parent: Command): void {
   parent
     .command('purge')
     .description(
-      'retire the subscriptions on an edge that the system no longer declares, and discard their waiting events; without --yes, change nothing',
+      'retire a subscription that the code no longer declares, and discard its waiting events; without --yes, change nothing',
     )
-    .argument('<edge>', "the edge as shown by `dead-letters list`, such as 'orders>inventory'")
+    .argument(
+      '<subscription>',
+      "its name as shown by `dead-letters list`, such as 'orders>inventory'",
+    )
     .argument(...FOLDER_ARGUMENT)
     .requiredOption('--reason <text>', 'why the events are not needed; recorded in the history')
     .option(...BY_OPTION)

@@ -33,7 +33,7 @@ interface OutputOptions {
 }
 
 interface FilterOptions extends OutputOptions {
-  readonly edge?: string
+  readonly subscription?: string
   readonly code?: string
   readonly tenant?: string
 }
@@ -140,7 +140,7 @@ export async function runSkip(operands: readonly string[], options: SkipOptions)
   if (edges.length > 1)
     throw new HoldfastError('HF_USAGE', {
       detail: `the event has failed for several subscribers: ${edges.join(', ')}`,
-      fix: 'Choose one with --edge.',
+      fix: 'Choose one with --subscription.',
     })
   const counts = isConfirmed
     ? flatten(
@@ -169,8 +169,9 @@ export async function runSkip(operands: readonly string[], options: SkipOptions)
  * healthy one can begin to retry between the preview and the confirmation.
  */
 async function skipAll(system: System, options: SkipOptions): Promise<void> {
-  const { edge, yes = false } = options
-  if (edge === undefined) throw new HoldfastError('HF_USAGE', { detail: '--all needs --edge' })
+  const { subscription: edge, yes = false } = options
+  if (edge === undefined)
+    throw new HoldfastError('HF_USAGE', { detail: '--all needs --subscription' })
   const filter = createFilter(system, options)
   let [skipped, remaining, retrying] = [0, 0, 0]
   for (const service of localServices(system)) {
@@ -202,7 +203,7 @@ async function skipAll(system: System, options: SkipOptions): Promise<void> {
 export async function runPurge(
   edge: string,
   folder: string,
-  options: Omit<SkipOptions, 'all' | 'edge' | 'code' | 'tenant'>,
+  options: Omit<SkipOptions, 'all' | 'subscription' | 'code' | 'tenant'>,
 ): Promise<void> {
   const system = await loadOrReadSystem(folder)
   const found = await runOnEachService(system, 'deadLetters.previewPurge', { edge })
@@ -312,7 +313,7 @@ function countLetters(causes: readonly FailureCause[]): number {
 
 function createFilter(
   system: System,
-  { edge, code, id, tenant }: FilterOptions & { readonly id?: string },
+  { subscription: edge, code, id, tenant }: FilterOptions & { readonly id?: string },
 ): DeadLetterFilter {
   if (code !== undefined && !Object.hasOwn(catalog, code))
     throw new HoldfastError('HF_USAGE', { detail: `unknown error code '${escapeText(code)}'` })
@@ -326,6 +327,6 @@ function createFilter(
     }
   }
   throw new HoldfastError('HF_USAGE', {
-    detail: `unknown event edge '${edge}'. Valid edges: ${names.join(', ')}`,
+    detail: `unknown subscription '${edge}'. Valid names: ${names.join(', ')}`,
   })
 }

@@ -1,6 +1,6 @@
 /**
  * The `holdfast doctor` command, which checks a deployment against its declarations. It changes
- * nothing, and each check has a time limit (docs/services/doctor.md).
+ * nothing, and each check has a time limit (docs/services/deploy.md).
  */
 import { inspectCertificate } from '../../serve/inspect.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'

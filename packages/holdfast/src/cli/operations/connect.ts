@@ -49,7 +49,7 @@ export async function withOperations<T>(
     const address = await readDevAdminFile(config.directory, service.name)
     if (address !== undefined) return work(connectToInstance(address, service.name))
     const fix =
-      'If `holdfast dev` is running, start it again without --no-console. Otherwise stop the process, or set DATABASE_URL to a PostgreSQL server. `holdfast shards` also accepts an admin port with --instance.'
+      'If `holdfast dev` is running, start it again without --no-console. Otherwise stop the process, or set DATABASE_URL to a PostgreSQL server.'
     throw new HoldfastError('HF_DB_IN_USE', { detail: error.detail, fix })
   }
 }

@@ -100,7 +100,7 @@ function suggestFix(cause: unknown): string {
   if (code === 'MODULE_NOT_FOUND' || (code === 'ERR_MODULE_NOT_FOUND' && !('url' in Object(cause))))
     return `Install the missing package. ${compile}`
   if (code === 'ERR_MODULE_NOT_FOUND' || code === 'ERR_UNSUPPORTED_DIR_IMPORT')
-    return `Include the file extension in the import, as Node requires: \`./contract.ts\`. ${compile}`
+    return `Include the file extension in the import, as Node requires: \`./jobs.ts\`. ${compile}`
   if (code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
     return `Rewrite the file without enums, namespaces and parameter properties. Node only strips types. ${compile}`
   // Node also reports decorators, and `import` in a CommonJS project, as syntax errors.

@@ -32,13 +32,13 @@ const pay = contract('pay', { charge: command({ input: z.object({}) }) })
 const invalidFiles: Readonly<
   Record<string, readonly [text: string, message: RegExp, fix: RegExp]>
 > = {
-  duration: [`${PREAMBLE}edge(pay, { deadline: '3 sec' })`, /'3 sec'.*duration/, /Correct/],
+  duration: [`${PREAMBLE}edge(pay, { deadline: '3 sec' })`, /'3 sec'.*duration/, /units/],
   keyless: [
     `${PREAMBLE}edge(pay, { deadline: '3s', ops: { charge: { retry: { maxAttempts: 3 } } } })`,
     /Add an idempotencyKey to the command \(keyless\/system\.ts:5\)/,
     /Correct/,
   ],
-  ending: [`import './contract'`, /failed to load/, /Include the file extension.*\.\/contract\.ts/],
+  ending: [`import './contract'`, /failed to load/, /Include the file extension.*\.\/jobs\.ts/],
   package: [`import 'no-such-package'`, /failed to load/, /Install the missing package/],
   enum: [
     `enum State { open }`,

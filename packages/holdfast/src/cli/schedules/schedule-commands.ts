@@ -20,7 +20,7 @@ export function addScheduleCommands(parent: Command): void {
   addChange(parent, 'run', 'enqueue one extra run of a schedule').action(
     async (name, folder, options) => (await schedules()).runTrigger(name, folder, options),
   )
-  addChange(parent, 'backfill', 'run the past slots of a period, even those that have already run')
+  addChange(parent, 'backfill', 'run the past occurrences of a period, even those that have run')
     .requiredOption('--from <time>', 'the start of the period, such as 2027-01-01T00:00Z')
     .requiredOption('--to <time>', 'the end of the period, which is included')
     .action(async (name, folder, options) => (await schedules()).runBackfill(name, folder, options))

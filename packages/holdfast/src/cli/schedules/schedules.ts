@@ -93,11 +93,12 @@ export async function runTrigger(
   await runChange(
     'trigger',
     { given, folder, ...options },
-    ({ slot }) => `will run the extra slot ${slot}. To see the result, run: holdfast jobs list`,
+    ({ scheduledAt }) =>
+      `will run once more, for ${scheduledAt}. To see the result, run: holdfast jobs list`,
   )
 }
 
-/** Requests the past slots of a period. */
+/** Requests the past occurrences of a period. */
 export async function runBackfill(
   given: string,
   folder: string,
@@ -106,7 +107,7 @@ export async function runBackfill(
   await runChange(
     'backfill',
     { given, folder, ...options },
-    ({ slots }) => `will run ${plural(slots, 'slot')}`,
+    ({ occurrences }) => `will run ${plural(occurrences, 'occurrence')}`,
   )
 }
 
@@ -120,7 +121,7 @@ async function runChange<A extends 'trigger' | 'backfill'>(
   if (isDeclared && tenant !== undefined)
     throw new HoldfastError('HF_USAGE', { detail: '--tenant needs --id' })
   const system = await loadOrReadSystem(options.folder)
-  if (isStoredSystem(system)) throw needsCodeError('enqueuing the slots of a schedule')
+  if (isStoredSystem(system)) throw needsCodeError('enqueuing the occurrences of a schedule')
   const { service, name, operation } = findByName(system, isDeclared ? 'schedule' : 'job', given)
   const result = await runOnService(system, service, `schedules.${action}` as const, {
     name,
@@ -178,8 +179,8 @@ function printSchedule(schedule: ScheduleStatus): void {
   const state = needsAttention(schedule) ? paint('red', status) : status
   print(`${paint('cyan', escapeText(title))}  ${escapeText(`'${cron}' ${timeZone}`)}  ${state}`)
   if (status === 'new') return print('    No instance has started with this schedule yet.')
-  const next = status === 'undeclared' ? '' : `  next slot ${schedule.slot}`
-  print(`    last enqueued ${schedule.lastSlot ?? 'never'}${next}`)
+  const next = status === 'undeclared' ? '' : `  next ${schedule.nextAt}`
+  print(`    last enqueued ${schedule.lastAt ?? 'never'}${next}`)
   if (schedule.unfinishedJob !== null) print(`    Job ${schedule.unfinishedJob} has not finished.`)
   if (lastError !== null) print(`    ${escapeText(lastError)}`)
   if (declared === null) return

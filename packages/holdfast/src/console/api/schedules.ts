@@ -21,7 +21,7 @@ export interface ScheduleRoutes {
 /** A schedule and its progress. */
 export interface Schedule extends Omit<
   Results['schedules.search']['items'][number],
-  'slot' | 'lastSlot'
+  'nextAt' | 'lastAt'
 > {
   readonly nextAtMs: number | null
   /** The most recent slot that was enqueued. */

@@ -65,10 +65,10 @@ async function listSchedules(
     stoppedEarly ||= page.stoppedEarly
     return page.items
   })
-  const schedules = items.map(({ slot, lastSlot, ...schedule }) => ({
+  const schedules = items.map(({ nextAt, lastAt, ...schedule }) => ({
     ...schedule,
-    nextAtMs: parseDateMs(slot ?? '') ?? null,
-    lastAtMs: parseDateMs(lastSlot ?? '') ?? null,
+    nextAtMs: parseDateMs(nextAt ?? '') ?? null,
+    lastAtMs: parseDateMs(lastAt ?? '') ?? null,
   }))
   return { items: schedules, next: encodeCursor(positions), stoppedEarly, unavailable }
 }

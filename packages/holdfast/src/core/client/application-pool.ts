@@ -7,9 +7,9 @@ import { HoldfastError } from '../base/errors/error.ts'
 import { type CredentialsProvider, passwordFromFile } from '../db/postgres/credentials.ts'
 import type { Environment } from '../model/dependency.ts'
 
-/** The part of a `pg.Pool` that Holdfast reads. */
+/** A `pg.Pool`. Holdfast reads its `options`, which every pool has but older versions of `@types/pg` do not declare. */
 export interface PoolSettings {
-  readonly options: object
+  readonly totalCount: number
 }
 
 /** True for a `pg.Pool` of any copy of that package. */

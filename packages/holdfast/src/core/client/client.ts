@@ -185,7 +185,7 @@ export function createHoldfast(backend: Backend): Holdfast {
     emit: outboxes.emitWith(committing(transact)),
     respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined))),
     in(transaction, options = {}) {
-      assertKnownOptions('holdfast.in', options, ['principal'])
+      assertKnownOptions('holdfast.in', options, [], ['principal'])
       const executor = toExecutor(transaction)
       const run: Run = async (subject, work) => {
         const preparing = prepare?.(subject, executor)

@@ -55,7 +55,7 @@ interface Session {
   readonly schema: string
 }
 
-const SHARING_FIX = 'Give each its own schema or database, as docs/services/postgres.md describes.'
+const SHARING_FIX = 'Give each its own schema or database.'
 
 function describeOwner(name: string): string {
   return name === WORKER ? 'the worker' : `service '${name}'`
@@ -171,7 +171,7 @@ function assertPrivileges(service: string, schema: string, state: SchemaState): 
       detail:
         `${describeOwner(service)} would use the schema ${schema}, ` +
         `but the role ${role} has no access to it, so it may belong to another application`,
-      fix: `${SHARING_FIX} If the schema is this one's, grant the privileges that are listed there.`,
+      fix: `${SHARING_FIX} If the schema is this one's, grant the role access to it and its tables.`,
     })
   }
   if (exists || canCreate) return
@@ -314,7 +314,7 @@ async function assertNotElsewhere(
       `run: alter role ${role} set search_path = ${schema}; ` +
       'do the same for its other roles, and make a pooler reconnect. ' +
       'A dump of a database does not contain this setting. ' +
-      'The role also needs usage on that schema (docs/library/backup-and-restore.md#dump-and-restore).',
+      'The role also needs usage on that schema (docs/reference/postgres.md#dump-and-restore).',
   })
 }
 

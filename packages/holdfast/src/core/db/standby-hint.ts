@@ -28,7 +28,7 @@ export async function explainStandbyWait(database: Database, error: unknown): Pr
     detail,
     effect,
     data,
-    fix: `The server has synchronous_standby_names set, so every commit waits for a standby. Check the standbys with \`holdfast doctor\` (docs/services/quorum.md). If they are healthy: ${fix}`,
+    fix: `The server has synchronous_standby_names set, so every commit waits for a standby. Check the standbys with \`holdfast doctor\`. If they are healthy: ${fix}`,
     cause: error,
   })
 }

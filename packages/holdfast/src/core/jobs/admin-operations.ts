@@ -56,6 +56,7 @@ import { readThresholds } from './stored-limits.ts'
 import { findOperation } from './text-search.ts'
 import { readWaitReasons } from './wait-facts.ts'
 import type { WaitReason } from './wait-reasons.ts'
+import { toIdArguments } from '../runtime/tenant-id.ts'
 
 type Verb = 'retry' | 'cancel'
 
@@ -257,7 +258,9 @@ function explainRefusal(
   if ((seenRevision ?? revision) !== revision) return usage(`${subject} ${HAS_CHANGED}`)
   const workflow = parent?.name.slice(WORKFLOW_JOB_PREFIX.length)
   const isLeftToRun = reason === REFUSALS.child
-  const run = isLeftToRun ? ` Use \`holdfast workflows retry ${workflow} ${parent?.runId}\`.` : ''
+  const run = isLeftToRun
+    ? ` Use \`holdfast workflows retry ${workflow} ${toIdArguments(parent?.runId ?? '')}\`.`
+    : ''
   return usage(
     `cannot ${verb} ${subject}: its status is ${isCanceled ? 'canceled' : status}`,
     `${reason ?? 'Its status or its shard was changing. Try again.'}${run}`,

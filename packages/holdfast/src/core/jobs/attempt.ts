@@ -524,7 +524,8 @@ export class Attempt implements WorkAttempt {
       tenant: claimed.tenant || undefined,
       input,
       checkpoint,
-      slot: claimed.context.slotMs === undefined ? undefined : toDate(claimed.context.slotMs),
+      scheduledAt:
+        claimed.context.slotMs === undefined ? undefined : toDate(claimed.context.slotMs),
       // `createPrepareContext` sets it.
       principal: undefined,
       idempotencyKey,

@@ -178,7 +178,7 @@ async function setRate(access: JobAccess, key: string, rate: KeyRate | null): Pr
     await executor.query(text, params)
   } catch (error) {
     throw isHoldfastError(error, 'HF_DECLARATION_INVALID')
-      ? jobValues.invalidValue(error.detail, error)
+      ? jobValues.invalidValue(error.detail, { cause: error, fix: error.fix })
       : error
   }
   await access.onChange('enqueued', [])

@@ -35,7 +35,7 @@ export function implementSchedule(job: Job): Job {
   const run = async (context: AnyJobContext): Promise<unknown> => {
     const prepared = await handler.prepare?.(context as never)
     const work = async (scope: object): Promise<void> => {
-      const own = { ...scope, slot: context.slot, prepared: copyForAttempt(prepared) }
+      const own = { ...scope, scheduledAt: context.scheduledAt, prepared: copyForAttempt(prepared) }
       await awaitQueries(handler.run(own as never))
     }
     return context.complete(work, { timeout: `${timeoutMs}ms` })

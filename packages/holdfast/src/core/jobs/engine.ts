@@ -21,6 +21,7 @@ import { createJobReader, createJobWait, createJobWriter, type WithJob } from '.
 import type { JobAccess } from './enqueue.ts'
 import type { CallerStore, StoreTransaction, WithStore } from './store.ts'
 import { jobValues } from './values.ts'
+import { quoteOwner } from '../model/worker-name.ts'
 
 /** The channel on which workers learn of new jobs. */
 export const JOBS_CHANNEL = 'hf.jobs'
@@ -171,7 +172,9 @@ function findJob({ work }: Runtime, reference: JobReference): Job {
   // Only `job` creates references.
   const job = reference as Job
   if (canStart(work, job)) return job
-  throw invalidValue(`'${reference.name}' is not in the \`jobs\` of '${work.name}'`)
+  throw invalidValue(`'${reference.name}' is not in the \`jobs\` of ${quoteOwner(work.name)}`, {
+    fix: 'Add the job to `jobs`. Check that the first argument is the result of `job`.',
+  })
 }
 
 function openJob(context: Runtime, executor: Executor, reference: JobReference): JobAccess {

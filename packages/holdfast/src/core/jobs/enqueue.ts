@@ -85,7 +85,7 @@ interface NewJob {
   readonly idempotency_key?: string | undefined
 }
 
-const { checkKey, invalidValue, serializeBounded } = jobValues
+const { checkKey, checkUniqueKey, invalidValue, serializeBounded } = jobValues
 
 const ENTRIES_MAX = 10_000
 const BATCH_CHARS_MAX = 64 * 1024 * 1024
@@ -164,7 +164,7 @@ export async function toRow(
     unique_key:
       uniqueKey === undefined
         ? undefined
-        : hash('sha256', JSON.stringify([scope, checkKey(uniqueKey, 'uniqueKey')]), 'base64url'),
+        : hash('sha256', JSON.stringify([scope, checkUniqueKey(uniqueKey)]), 'base64url'),
     input: text,
     in_ms: due?.inMs,
     at_ms: due?.atMs,

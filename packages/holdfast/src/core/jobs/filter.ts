@@ -83,7 +83,8 @@ export function readTenant(
   const tenant = values.checkIdentifier(options.tenant, '`tenant`')
   if (store.isConfined !== true || tenant === store.tenant) return tenant
   throw values.invalidValue(
-    "code that runs for a principal can reach only the work of that principal's tenant",
+    "code that runs for a signed-in user can reach only the work of that user's tenant",
+    { fix: 'Remove `tenant`.' },
   )
 }
 
@@ -123,7 +124,7 @@ export function toSelection(call: Call, filter: Filter): Selection {
     statuses,
     tenant: readTenant(call, filter),
     key: key === undefined ? undefined : checkKey(key, '`key`'),
-    uniqueKey: uniqueKey === undefined ? undefined : checkKey(uniqueKey, '`uniqueKey`'),
+    uniqueKey: uniqueKey === undefined ? undefined : call.values.checkUniqueKey(uniqueKey),
     hasStarted,
     createdAfterMs: time('createdAfter'),
     createdBeforeMs: time('createdBefore'),

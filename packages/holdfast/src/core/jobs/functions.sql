@@ -250,8 +250,8 @@ begin
     when (priority between -100 and 100) is not true then 'priority must be from -100 to 100'
     when delay > interval '1000 years' then 'delay must be at most 1000 years'
     when octet_length(input::text) > 1048576 then 'input must have at most 1 MiB'
-    when length(key) not between 1 and 255 or length(unique_key) not between 1 and 255
-      then 'key and unique_key must have 1 to 255 characters'
+    when length(key) not between 1 and 255 then 'key must have 1 to 255 characters'
+    when unique_key = '' then 'unique_key must not be empty'
     when principal is null then null
     when not declared.has_principal then 'it is not declared with a contract that has a principal'
     when jsonb_typeof(principal -> 'id') is distinct from 'string' or jsonb_typeof(principal -> 'tenant') <> 'string'

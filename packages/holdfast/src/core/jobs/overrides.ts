@@ -28,9 +28,9 @@ export async function overrideWork(
   assertKnownOptions('override', options, ['tenant', 'reason'])
   const tenant = readTenant(call, options)
   if (tenant === '')
-    throw values.invalidValue(
-      '`override` has no tenant here. Name one, or leave `tenant` out where there is no principal',
-    )
+    throw values.invalidValue('`override` has no tenant here', {
+      fix: 'Name a tenant. To override all tenants, leave `tenant` out, in code that runs for no tenant or user.',
+    })
   const reason = values.checkIdentifier(options.reason ?? 'Set from code', '`reason`')
   await store.transact(async (tx) => {
     const executor = withJsonRows(tx.executor)

@@ -29,6 +29,7 @@ import {
 } from './schedule-store.ts'
 import type { SearchResult } from './search-operations.ts'
 import { findTarget, toSlotJob } from './slot-target.ts'
+import { quoteOwner } from '../model/worker-name.ts'
 
 /** A schedule that is declared, stored, or both. A declared one has an empty `tenant` and `id`. */
 export interface ScheduleStatus extends Pick<
@@ -46,8 +47,8 @@ export interface ScheduleStatus extends Pick<
   /** The expression of this release, if it is not the one in effect. */
   readonly declared: { readonly cron: string; readonly timeZone: string } | null
   /** The oldest slot that has been neither enqueued nor skipped. */
-  readonly slot: string | null
-  readonly lastSlot: string | null
+  readonly nextAt: string | null
+  readonly lastAt: string | null
   readonly unfinishedJob: string | null
   readonly lastError: string | null
 }
@@ -69,8 +70,8 @@ export interface ScheduleResults {
   /** The stored schedules of all names and tenants. `text` is a part of a name, a tenant or an ID. */
   'schedules.search': SearchResult<ScheduleStatus & { readonly lastWork: LastWork | null }>
   /** It refuses a `requestId` that has already triggered the schedule, while the audit log has that entry. */
-  'schedules.trigger': { readonly slot: string }
-  'schedules.backfill': { readonly slots: number }
+  'schedules.trigger': { readonly scheduledAt: string }
+  'schedules.backfill': { readonly occurrences: number }
 }
 
 const SELECTION = ['name', 'tenant', 'id']
@@ -90,7 +91,7 @@ export const SCHEDULE_OPERATIONS: AdminOperations<ScheduleResults> = {
     const {
       slots: [slotMs = 0],
     } = await enqueue(call, 'run', ({ nowMs }) => [Math.floor(nowMs)])
-    return { slot: formatTimestamp(slotMs) }
+    return { scheduledAt: formatTimestamp(slotMs) }
   }),
   'schedules.backfill': change([...SELECTION, 'from', 'to'], async (call) => {
     const period = { fromMs: call.parameters.time('from'), toMs: call.parameters.time('to') }
@@ -100,12 +101,12 @@ export const SCHEDULE_OPERATIONS: AdminOperations<ScheduleResults> = {
         Math.min(stored.nowMs, stored.slotMs - 1),
       ),
     )
-    return { slots: count }
+    return { occurrences: count }
   }),
 }
 
 const SELECT_DECLARED = `${SELECT_SCHEDULES} and name like '${scheduleJobName('%')}'`
-const NO_PROGRESS = { slot: null, lastSlot: null, unfinishedJob: null, lastError: null }
+const NO_PROGRESS = { nextAt: null, lastAt: null, unfinishedJob: null, lastError: null }
 
 async function listDeclared(call: OperationCall): Promise<readonly ScheduleStatus[]> {
   const { work, database } = call
@@ -193,8 +194,8 @@ function describe(work: Work, stored: StoredSchedule, paused: readonly string[])
     cron,
     timeZone,
     declared: isInEffect ? null : { cron: own.cron, timeZone: own.timeZone },
-    slot: formatTimestamp(stored.slotMs),
-    lastSlot: lastSlotMs === null ? null : formatTimestamp(lastSlotMs),
+    nextAt: formatTimestamp(stored.slotMs),
+    lastAt: lastSlotMs === null ? null : formatTimestamp(lastSlotMs),
     unfinishedJob: stored.unfinished?.id ?? null,
     lastError: stored.error,
   }
@@ -227,7 +228,9 @@ async function enqueue(
   const [tenant = '', id] = [parameters.optionalText('tenant'), parameters.optionalText('id')]
   const job = work.jobs.find((each) => each.name === (id ? name : scheduleJobName(name)))
   if (job === undefined)
-    throw usageError(`'${work.name}' declares no ${id ? 'job' : 'schedule'} with this name`)
+    throw usageError(
+      `${quoteOwner(work.name)} declares no ${id ? 'job' : 'schedule'} with this name`,
+    )
   const target = await findTarget(work, job)
   const item = tenant ? `${tenant}/${id}` : id
   const requestId = parameters.optionalText('requestId')

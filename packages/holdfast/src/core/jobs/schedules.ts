@@ -146,7 +146,7 @@ function checkTiming(where: string, options: TimingOptions, values: StoredValues
     return resolveTiming(where, options)
   } catch (error) {
     throw isHoldfastError(error, 'HF_DECLARATION_INVALID')
-      ? values.invalidValue(error.detail, error)
+      ? values.invalidValue(error.detail, { cause: error, fix: error.fix })
       : error
   }
 }

@@ -12,9 +12,10 @@ export interface AttemptEnding {
 export interface EndingContext {
   /**
    * Return this to fail without further attempts, as after a provider's status 400. A job becomes `failed`,
-   * a step throws `StepFailed` in its workflow, and an event becomes a dead letter.
+   * a step throws `StepFailed` in its workflow, and an event becomes a dead letter. The reason is a text, or an
+   * error that you have caught, whose stack is then kept.
    */
-  readonly fail: (reason: string) => AttemptEnding
+  readonly fail: (reason: unknown) => AttemptEnding
   /**
    * Return this to run again after a duration or at a time, as a `Retry-After` header asks. It does not count
    * toward `retry.maxAttempts`, even if that is 1, but toward `retry.maxDuration`.

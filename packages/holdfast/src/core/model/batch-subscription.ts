@@ -77,18 +77,22 @@ export function subscribeBatch(
   options: BatchSubscriptionOptions & ClientOption<unknown> & Pick<Subscription, 'shardBy'> = {},
 ): Subscription {
   const where = `batch subscription to '${event.contract}.${event.name}'`
-  assertKnownOptions(where, options, [
-    'maxSize',
-    'subscriber',
-    'db',
-    'concurrency',
-    'onDeadLetter',
-    'retry',
-    'transport',
-    'objectives',
-    'shardBy',
-    'startFrom',
-  ])
+  assertKnownOptions(
+    where,
+    options,
+    [
+      'maxSize',
+      'subscriber',
+      'db',
+      'concurrency',
+      'onDeadLetter',
+      'retry',
+      'transport',
+      'objectives',
+      'startFrom',
+    ],
+    ['shardBy'],
+  )
   const { maxSize = BATCH_SIZE_MAX } = options
   assertCount(where, 'maxSize', maxSize, BATCH_SIZE_MAX)
   if (typeof handler !== 'function')

@@ -105,7 +105,7 @@ export function event<P extends Schema>(options: {
   readonly backlog?: BacklogOptions
   /**
    * The name of a Kafka topic on which the event is also published for other programs, at least once,
-   * as a CloudEvent with the ordering key as its key (`docs/services/kafka.md`).
+   * as a CloudEvent with the ordering key as its key (`docs/services/brokers.md`).
    *
    * @defaultValue none
    */

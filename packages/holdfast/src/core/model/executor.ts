@@ -80,7 +80,7 @@ export type TransactionIsolation = 'read committed' | 'serializable'
  * is missing, writes fail with HF_DB_NO_QUORUM and reads continue. An embedded database has no
  * standbys, so it is accepted only outside production.
  *
- * @see docs/services/quorum.md; ADR 0053
+ * @see docs/services/postgres.md; ADR 0053
  */
 export type Durability = 'server' | 'quorum'
 

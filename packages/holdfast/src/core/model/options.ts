@@ -7,25 +7,34 @@ import { HoldfastError } from '../base/errors/error.ts'
 
 /**
  * Describes the first property of `options` that is not in `valid`, or returns `undefined` if there
- * is none.
+ * is none. The options in `unlisted` are accepted but not suggested, because only a service can use them.
  */
 export function describeUnknownOption(
   options: object,
   valid: readonly string[],
+  unlisted: readonly string[] = [],
 ): string | undefined {
-  const unknown = Object.keys(options).find((name) => !valid.includes(name))
+  const unknown = Object.keys(options).find(
+    (name) => !valid.includes(name) && !unlisted.includes(name),
+  )
   if (unknown === undefined) return undefined
-  return `unknown option '${unknown}'. Valid options: ${valid.join(', ')}`
+  return `unknown option '${unknown}'. Valid options: ${valid.join(', ') || 'none'}`
 }
 
 /**
  * Checks the names of options.
  *
- * @throws HF_DECLARATION_INVALID if `options` has a property that is not in `valid`.
+ * @throws HF_DECLARATION_INVALID if `options` has a property that is neither in `valid` nor in `unlisted`.
  */
-export function assertKnownOptions(where: string, options: object, valid: readonly string[]): void {
-  const problem = describeUnknownOption(options, valid)
-  if (problem !== undefined) throw invalidDeclaration(where, problem)
+export function assertKnownOptions(
+  where: string,
+  options: object,
+  valid: readonly string[],
+  unlisted?: readonly string[],
+): void {
+  const problem = describeUnknownOption(options, valid, unlisted)
+  if (problem !== undefined)
+    throw invalidDeclaration(where, problem, 'Use one of the valid options, or remove this one.')
 }
 
 /** Checks an enumerated option. @throws HF_DECLARATION_INVALID if `value` is not in `valid`. */
@@ -49,8 +58,8 @@ export function assertCount(where: string, name: string, value: number, max: num
 /**
  * Creates the error for an invalid declaration. `where` names it, for example `service 'orders'`.
  */
-export function invalidDeclaration(where: string, problem: string): HoldfastError {
-  return new HoldfastError('HF_DECLARATION_INVALID', { detail: `${where}: ${problem}` })
+export function invalidDeclaration(where: string, problem: string, fix?: string): HoldfastError {
+  return new HoldfastError('HF_DECLARATION_INVALID', { detail: `${where}: ${problem}`, fix })
 }
 
 /** Checks a numeric option. @throws HF_DECLARATION_INVALID */
@@ -65,7 +74,7 @@ export function optionMs(where: string, option: string, duration: Duration): num
     return durationMs(duration)
   } catch (error) {
     throw error instanceof HoldfastError
-      ? invalidDeclaration(`${where}: ${option}`, error.detail)
+      ? invalidDeclaration(`${where}: ${option}`, error.detail, error.fix)
       : error
   }
 }

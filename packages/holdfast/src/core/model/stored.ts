@@ -5,8 +5,9 @@ import type { OutputOf, Schema } from './schema.ts'
 import type { Unchecked } from './unchecked.ts'
 
 /** A job or a workflow cannot store a function, a symbol, a promise, a Map, a Set or a typed array. Use plain data. */
-export interface NotStorable {
-  readonly '~rule': 'NotStorable'
+export interface NotStorable<Fix> {
+  /** It is a type argument so that the compiler prints it, and optional so that a cast compiles. */
+  readonly '~fix'?: Fix
 }
 
 /**
@@ -38,7 +39,7 @@ type StoredContent<T> = unknown extends T
   : T extends Scalar
     ? T
     : T extends Opaque
-      ? NotStorable
+      ? NotStorable<'convert it to plain data, or cast if it never occurs'>
       : T extends readonly unknown[]
         ? StoredItems<T>
         : { [K in keyof T as StoredKey<K, T[K]>]: Stored<T[K]> }
@@ -46,9 +47,28 @@ type StoredContent<T> = unknown extends T
 /** Only a tuple is mapped, because mapping the array of a recursive type would not terminate. */
 type StoredItems<T extends readonly unknown[]> = T[number][] extends T
   ? T extends unknown[]
-    ? Stored<T[number]>[]
-    : readonly Stored<T[number]>[]
+    ? StoredItem<T[number]>[]
+    : readonly StoredItem<T[number]>[]
   : { [K in keyof T]: Stored<T[K]> }
+
+/**
+ * An item that can contain bytes is marked as a whole. The messages of an LLM's SDK have them several levels deep, and
+ * the compiler would otherwise print every level before it names the cause.
+ */
+type StoredItem<T> =
+  true extends HasBytes<T>
+    ? NotStorable<'it can contain bytes. Convert them to text, or cast the array if there are none'>
+    : Stored<T>
+
+type HasBytes<T, Path extends unknown[] = []> = unknown extends T
+  ? false
+  : T extends Scalar | Method | { toJSON(...args: never): unknown }
+    ? false
+    : T extends ArrayBuffer | ArrayBufferView
+      ? true
+      : Path['length'] extends 4
+        ? false
+        : HasBytes<T extends readonly unknown[] ? T[number] : T[keyof T], [...Path, 0]>
 
 /** Without the first brackets, a field whose type the compiler cannot resolve would become an index signature. */
 type StoredKey<Key, Field> = [unknown] extends [Field]

@@ -213,19 +213,22 @@ export function subscribe(
     Pick<Subscription, 'shardBy' | 'principal'> = {},
 ): Subscription {
   const where = `subscription to '${event.contract}.${event.name}'`
-  assertKnownOptions(where, options, [
-    'subscriber',
-    'db',
-    'concurrency',
-    'onDeadLetter',
-    'retry',
-    'transport',
-    'contentMode',
-    'objectives',
-    'shardBy',
-    'startFrom',
-    'principal',
-  ])
+  assertKnownOptions(
+    where,
+    options,
+    [
+      'subscriber',
+      'db',
+      'concurrency',
+      'onDeadLetter',
+      'retry',
+      'transport',
+      'contentMode',
+      'objectives',
+      'startFrom',
+    ],
+    ['shardBy', 'principal'],
+  )
   const { principal } = options
   if (principal !== undefined && (event.topic === undefined || typeof principal !== 'function'))
     throw invalidDeclaration(where, '`principal` must be a function, and applies only to a topic()')

@@ -16,6 +16,7 @@ import type { Operator } from '../db/audit.ts'
 import { listInstalledFeatures } from '../db/migrations/framework-migrations.ts'
 import type { AdminOperation, OperationTarget } from './operation.ts'
 import { Parameters } from './parameters.ts'
+import { quoteOwner } from '../model/worker-name.ts'
 
 /** Operations that use the same tables. */
 export interface OperationGroup {
@@ -63,13 +64,15 @@ export async function runOperation(
   if (tables !== undefined && !(await hasTables(tables, target))) {
     if (tables.isNeededBy(target)) {
       throw new HoldfastError('HF_USAGE', {
-        detail: `'${target.work.name}' declares ${tables.name}, but its database does not have their tables yet`,
+        detail:
+          `${quoteOwner(target.work.name)} declares ${tables.name}, ` +
+          'but its database does not have their tables yet',
         fix: 'Run `holdfast migrate`, or start this release.',
       })
     }
     if (withoutTables !== undefined) return withoutTables
     throw new HoldfastError('HF_USAGE', {
-      detail: `'${target.work.name}' has never run with ${tables.name}`,
+      detail: `${quoteOwner(target.work.name)} has never run with ${tables.name}`,
       fix: 'Check that this is the right database.',
     })
   }

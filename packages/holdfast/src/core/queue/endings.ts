@@ -5,6 +5,7 @@
  * It then takes the path of any other error: it rolls back an open transaction, and `classifyError` reads its code.
  */
 import { HoldfastError } from '../base/errors/error.ts'
+import { isError } from '../base/errors/is-error.ts'
 import { type DueTime, toDueTime } from '../base/time/delay.ts'
 import type { AttemptEnding, EndingContext } from '../model/attempt-ending.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
@@ -13,8 +14,9 @@ import { describeError } from '../runtime/background/stored-values.ts'
 class FailRequest extends HoldfastError implements AttemptEnding {
   readonly '~ending' = true
 
-  constructor(reason: string) {
-    super('HF_FAIL_REQUESTED', { detail: describeError(reason) })
+  constructor(reason: unknown) {
+    const cause = isError(reason) ? reason : undefined
+    super('HF_FAIL_REQUESTED', { detail: describeError(reason), cause })
   }
 }
 

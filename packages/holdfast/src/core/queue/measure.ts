@@ -213,16 +213,19 @@ const remainingSql = (table: string): string => `
       select (extract(epoch from min(wake_at) - now()) * 1000)::float8
       from unnest($1::text[]) as queue,
         lateral (
-          ${['scheduled', 'blocked'].map((status) => scanSql(table, status, 1, IS_RETRIED_SOON)).join(' union all ')}
+          ${scanSql(table, 'scheduled', 1, `${IS_SOON} and error is not null`)}
+          union all
+          -- An item learns only from its timer that the one ahead of it has ended.
+          ${scanSql(table, 'blocked', 1, `${IS_SOON} and (error is not null or not hf.${table}_is_blocked(${table}))`)}
         ) as item
     ) as "retryInMs"`
 
 const UNFINISHED_STATES = WORK_STATES.filter((status) => status !== 'failed')
-const IS_RETRIED_SOON = `wake_at < ${inMs('$2')} and error is not null`
+const IS_SOON = `wake_at < ${inMs('$2')}`
 
 /**
- * Says whether these queues have unfinished items, and when the first failed attempt is retried, if that is within
- * `withinMs`.
+ * Says whether these queues have unfinished items, and when the first failed or formerly blocked one is due, if that is
+ * within `withinMs`.
  *
  * @throws HF_DB_* (effect none)
  */

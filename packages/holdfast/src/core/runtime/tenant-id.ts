@@ -20,3 +20,20 @@ export function qualifyId(tenant: string | undefined, id: string): string {
 export function unqualifyId(stored: string): string {
   return stored.startsWith('@') ? stored.slice(stored.indexOf('/') + 1) : stored
 }
+
+/** Quotes a stored ID in a message, such as `'o-17' (tenant acme)`. */
+export function quoteStoredId(stored: string): string {
+  const tenant = tenantOfId(stored)
+  return `'${unqualifyId(stored)}'${tenant && ` (tenant ${tenant})`}`
+}
+
+/** Returns the arguments that select a run on the command line, such as `o-17 --tenant acme`. */
+export function toIdArguments(stored: string): string {
+  const tenant = tenantOfId(stored)
+  return tenant === '' ? stored : `${unqualifyId(stored)} --tenant ${tenant}`
+}
+
+function tenantOfId(stored: string): string {
+  // An operator can type any text as an ID, so only the two escapes of `qualifyId` are decoded.
+  return /^@([^/]*)\//.exec(stored)?.[1]?.replaceAll(/%25|%2F/g, decodeURIComponent) ?? ''
+}

@@ -16,7 +16,7 @@ export interface SpanLink {
   readonly spanId: string
 }
 
-/** A span that was sampled and has ended. docs/library/observability.md lists the names and attributes. */
+/** A span that was sampled and has ended. docs/reference/telemetry.md lists the names and attributes. */
 export interface FinishedSpan {
   /** 32 hex digits. */
   readonly traceId: string

@@ -74,7 +74,7 @@ async function assertMayWrite(tx: Transaction, table: string): Promise<void> {
   if (found === undefined) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `its role '${found.role}' may not write ${tx.schema}.${table}`,
-    fix: "Grant it the privileges of the worker's role (docs/services/postgres.md), or switch to it only inside the callback.",
+    fix: "Grant it the privileges of the worker's role, or switch to it only inside the callback.",
   })
 }
 

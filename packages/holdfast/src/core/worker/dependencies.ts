@@ -18,6 +18,7 @@ import type { Dependency, Environment, PgPool, Replacement, Use } from '../model
 import { invalidConfiguration } from '../model/configuration.ts'
 import type { Work } from '../runtime/work.ts'
 import type { Timers } from '../base/world/world.ts'
+import { quoteOwner } from '../model/worker-name.ts'
 
 const CREATE_MS_MAX = 30_000
 const CLOSE_MS_MAX = 10_000
@@ -117,7 +118,7 @@ export class Dependencies {
       )
         throw cause
       throw new HoldfastError('HF_DEPENDENCY_FAILED', {
-        detail: `'${service}' could not create '${source.name}'`,
+        detail: `${quoteOwner(service)} could not create '${source.name}'`,
         cause,
       })
     }

@@ -65,6 +65,7 @@ import {
   type Query,
 } from './tree.ts'
 import { RUN_PROGRESS_SQL } from './fan-out-progress.ts'
+import { quoteStoredId } from '../runtime/tenant-id.ts'
 
 /** Identifies a run. `id` includes the tenant, as in `@acme/trip-17`. */
 export interface RunName {
@@ -530,7 +531,7 @@ function refuse(
   risks: readonly FoundRisk[] = [],
 ): HoldfastError {
   return new RunRefused(
-    `the run of '${name}' with the ID '${toStoredText(id)}' ${problem}`,
+    `the run of '${name}' with the ID ${toStoredText(quoteStoredId(id))} ${problem}`,
     fix,
     risks,
   )

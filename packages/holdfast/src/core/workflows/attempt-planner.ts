@@ -218,7 +218,7 @@ export class AttemptPlanner {
   /** Runs `work`, and adds the name of the step to its error. `plan` reports that error as a mistake. */
   checked<T>({ name }: Request, work: () => T): T {
     const rethrow = (cause: unknown): never => {
-      throw workflowValues.invalidValue(`Step '${name}': ${describeProblem(cause)}`, cause)
+      throw workflowValues.invalidValue(`Step '${name}': ${describeProblem(cause)}`, { cause })
     }
     try {
       const value = work()

@@ -372,10 +372,9 @@ function textOf({ request }: ChildLook, item: unknown, copy = capture): string {
   try {
     return JSON.stringify(item, lenient) ?? 'null'
   } catch (cause) {
-    throw invalidValue(
-      `an input of its child is invalid: ${describeIssues(captured.issues)}`,
+    throw invalidValue(`an input of its child is invalid: ${describeIssues(captured.issues)}`, {
       cause,
-    )
+    })
   }
 }
 

@@ -35,6 +35,7 @@ import {
   type WithWorkflow,
 } from './verbs.ts'
 import { admitRelease } from './releases.ts'
+import { quoteOwner } from '../model/worker-name.ts'
 
 const { checkIdentifier, invalidValue } = workflowValues
 
@@ -194,11 +195,15 @@ function toRead(context: Runtime, executor: Executor, onIndirectRead?: () => voi
   }
 }
 
+const UNLISTED_FIX =
+  'Add the workflow to `workflows`. Check that the first argument is the result of `workflow`.'
+
 function assertDeclared({ work }: Runtime, jobs: readonly Job[]): void {
   const other = jobs.find((job) => !canStart(work, job))
   if (other === undefined) return
   throw invalidValue(
-    `'${other.workflow ?? other.name}' is not in the \`workflows\` of '${work.name}'`,
+    `'${other.workflow ?? other.name}' is not in the \`workflows\` of ${quoteOwner(work.name)}`,
+    { fix: UNLISTED_FIX },
   )
 }
 
@@ -212,7 +217,10 @@ function openWorkflow(
   // Only `workflow` creates references.
   const workflow = reference as Workflow
   if (workflow.job === undefined || !canStart(work, workflow.job))
-    throw invalidValue(`'${reference.name}' is not in the \`workflows\` of '${work.name}'`)
+    throw invalidValue(
+      `'${reference.name}' is not in the \`workflows\` of ${quoteOwner(work.name)}`,
+      { fix: UNLISTED_FIX },
+    )
   placement.assertHasKey(context, workflowValues, 'workflows')
   const principal = currentPrincipal()
   return {

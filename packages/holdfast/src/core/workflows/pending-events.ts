@@ -89,7 +89,7 @@ export class EventReader {
         throw invalidValue(
           `Step '${name}': its \`match\` threw for an event '${type}'. ` +
             `Fix it and deploy, or cancel the run. ${describeError(cause)}`,
-          cause,
+          { cause },
         )
       }
     }
@@ -113,7 +113,7 @@ export class EventReader {
       throw invalidValue(
         `The run holds an event that cannot be read: ${describeProblem(cause)}. ` +
           'Let the schema accept it, for example with a default, or cancel the run',
-        cause,
+        { cause },
       )
     }
   }

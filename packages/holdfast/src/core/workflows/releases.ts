@@ -38,6 +38,7 @@ import { selectArchive } from './store.ts'
 import { toJournal } from './stored-journal.ts'
 import { withCurrentName } from './stored-names.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
+import { quoteStoredId } from '../runtime/tenant-id.ts'
 
 /** A run that a release cannot continue. */
 export interface UnfitRun {
@@ -377,8 +378,8 @@ export async function checkRelease(
     )
       throw new HoldfastError('HF_WORKFLOW_RELEASE_REFUSED', {
         detail:
-          `${unfit.length} of ${verdicts.length} checked runs of '${work.name}' do not fit, ` +
-          `such as '${workflow.name}' with the ID '${toStoredText(first.runId)}'. ${first.problem}`,
+          `${unfit.length} of ${verdicts.length} checked runs do not fit, ` +
+          `such as '${workflow.name}' with the ID ${toStoredText(quoteStoredId(first.runId))}. ${first.problem}`,
       })
   }
   return { unfit, fitted, uncheckedSteps: [...checker.uncheckedSteps] }

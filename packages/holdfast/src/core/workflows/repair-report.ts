@@ -2,6 +2,7 @@
  * What a repair does, as the command line and the console show it before and after they apply it.
  */
 import type { FoundRisk } from '../jobs/risks.ts'
+import { unqualifyId } from '../runtime/tenant-id.ts'
 
 const CHANGES = {
   retried: 'runs again with the same idempotency key',
@@ -45,7 +46,9 @@ export function describeRepair({ steps, children, notes }: RepairReport): string
   return [
     ...steps.map(describeStep),
     ...children.flatMap((child) =>
-      child.steps.map((step) => `child ${child.name} ${child.id}: ${describeStep(step)}`),
+      child.steps.map(
+        (step) => `child ${child.name} ${unqualifyId(child.id)}: ${describeStep(step)}`,
+      ),
     ),
     ...notes,
   ]

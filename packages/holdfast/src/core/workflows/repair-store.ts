@@ -26,6 +26,7 @@ import { hasRunEnded, type RunRepair } from './repair.ts'
 import { selectArchive } from './store.ts'
 import { toJournal, writeCheckpoint } from './stored-journal.ts'
 import { IS_IN_LEVEL_SQL, type Query } from './tree.ts'
+import { quoteStoredId, toIdArguments } from '../runtime/tenant-id.ts'
 
 /** The end of the refusal for a run that a worker holds. It is usually over within a moment. */
 export const IN_FLIGHT = 'has an attempt in flight'
@@ -220,7 +221,9 @@ export async function assertAwaited(query: Query, run: StoredRow): Promise<void>
     const entry =
       row &&
       toJournal(row.checkpoint, row.archive).entries.find(({ children }) => children?.key === key)
-    const subject = `belongs to the run of '${name.slice(WORKFLOW_JOB_PREFIX.length)}' with the ID '${link.runId}'`
+    const subject =
+      `belongs to the run of '${name.slice(WORKFLOW_JOB_PREFIX.length)}' ` +
+      `with the ID ${quoteStoredId(link.runId)}`
     if (row === undefined || entry === undefined)
       throw new RepairRefused(
         `${subject}, which has begun another cycle or is no longer retained`,
@@ -239,7 +242,7 @@ export async function assertAwaited(query: Query, run: StoredRow): Promise<void>
     if (!isWaiting)
       throw new RepairRefused(
         `${subject}, which does not wait for it now`,
-        `Repair it through that run: \`holdfast workflows retry ${row.name} ${row.id}${repeat}\`.`,
+        `Repair it through that run: \`holdfast workflows retry ${row.name} ${toIdArguments(row.id)}${repeat}\`.`,
       )
     if (row.isHeld && link === run.parent)
       throw new RepairRefused(`${subject}, which ${IN_FLIGHT}`, IN_FLIGHT_FIX)

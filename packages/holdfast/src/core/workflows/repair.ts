@@ -54,6 +54,7 @@ import {
 } from './states.ts'
 import { CANCELED_BY_PARENT } from './tree.ts'
 import { decodeResult } from './values.ts'
+import { unqualifyId } from '../runtime/tenant-id.ts'
 
 /** The repair of one run. */
 export interface RunRepair {
@@ -103,7 +104,7 @@ export function planRepair(
     .map(({ run: { name, id }, steps }) => ({ name, id, steps }))
   const notes = [root, ...below].flatMap((each) =>
     each.notes.map((note) =>
-      each === root ? note : `child ${each.run.name} ${each.run.id}: ${note}`,
+      each === root ? note : `child ${each.run.name} ${unqualifyId(each.run.id)}: ${note}`,
     ),
   )
   if (notes.length > NOTES_MAX)
@@ -687,5 +688,5 @@ class RepairPlanner {
 type Child = Pick<RunTree, 'name' | 'id'>
 
 function aboutChild({ name, id }: Child, problem: string): string {
-  return `has the child '${name}' ${id}, which ${problem}`
+  return `has the child '${name}' ${unqualifyId(id)}, which ${problem}`
 }

@@ -498,7 +498,7 @@ export class Replay {
         this.#request(name, (stored) => build.function(kind, stored, body, options))
     return {
       id: unqualifyId(runId),
-      slot: typeof slotMs === 'number' ? toDate(slotMs) : undefined,
+      scheduledAt: typeof slotMs === 'number' ? toDate(slotMs) : undefined,
       tenant: tenant || undefined,
       principal: deepFreeze(principal),
       step: run('step'),

@@ -32,6 +32,11 @@ import { workflowValues } from './values.ts'
 
 const { invalidValue } = workflowValues
 
+const MISTAKE_FIX = "Change the workflow's code as the message says, and deploy it."
+const MISFIT_FIX =
+  'Deploy code that fits the stored run. Guard a change to the steps with `w.since`, ' +
+  'and give a changed input a `version` and an `upcast`.'
+
 /** The reporter of one attempt. */
 export class RunReporter {
   /** What each save must store, if the span that has started the run is not the parent of its steps. */
@@ -140,10 +145,14 @@ export class RunReporter {
       )
     }
     if (outcome?.kind === 'mistake')
-      this.reportError(step, invalidValue(`Step '${step}': ${outcome.message}`), {
-        attempt,
-        isFinal: true,
-      })
+      this.reportError(
+        step,
+        invalidValue(`Step '${step}': ${outcome.message}`, { fix: MISTAKE_FIX }),
+        {
+          attempt,
+          isFinal: true,
+        },
+      )
     const attributes =
       outcome && kind === 'call' ? { 'holdfast.outcome': describeCall(outcome) } : undefined
     span?.end(outcome?.kind === 'error' ? errorTypeOf(outcome.error) : undefined, attributes)
@@ -166,9 +175,17 @@ export class RunReporter {
     // Report a mistake in the function as an error too, which fails a test in the test kit. The test could
     // otherwise pass, because the mistake may not recur when a worker tries the run again.
     if (replay.problem !== undefined && replay.misfit === undefined)
-      this.reportError(undefined, replay.thrown ?? invalidValue(replay.problem), { isFinal: true })
+      this.reportError(
+        undefined,
+        replay.thrown ?? invalidValue(replay.problem, { fix: MISTAKE_FIX }),
+        { isFinal: true },
+      )
     else if (!isRecentMisfit(next.reason)) {
-      const error = new HoldfastError(next.code ?? 'HF_WORKFLOW_INVALID', { detail: next.reason })
+      const fix = replay.misfit === undefined ? undefined : MISFIT_FIX
+      const error = new HoldfastError(next.code ?? 'HF_WORKFLOW_INVALID', {
+        detail: next.reason,
+        fix,
+      })
       this.reportError(undefined, error, { hasOwnEvent: true })
     }
     this.report({ change: 'parked', detail: next.reason, code: next.code })

@@ -18,6 +18,7 @@ import type { Workflow } from '../model/workflows/workflow.ts'
 import { currentContext, runInContext } from '../telemetry/context.ts'
 import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
 import { workflowValues } from './values.ts'
+import { quoteOwner } from '../model/worker-name.ts'
 
 type StepFunction = (context: never) => unknown
 
@@ -248,7 +249,7 @@ export class RequestBuilder {
   #checkOperation(reference: EdgeOperation): string {
     if (this.#work.callable?.includes(reference) !== true)
       throw invalidValue(
-        `it calls an operation that is not in the \`uses\` of '${this.#work.name}'`,
+        `it calls an operation that is not in the \`uses\` of ${quoteOwner(this.#work.name)}`,
       )
     const { target, operation } = reference
     if (operation.kind === 'command' && !operation.keyed)

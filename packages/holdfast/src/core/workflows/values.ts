@@ -27,7 +27,9 @@ export function encodeResult(value: unknown, what: string): string {
   if (value === undefined) return ''
   const data = capture(UNTYPED, value, 'stored')
   if (data.issues !== undefined)
-    throw invalidValue(`${what} cannot be stored: ${describeIssues(data.issues)}`, data.cause)
+    throw invalidValue(`${what} cannot be stored: ${describeIssues(data.issues)}`, {
+      cause: data.cause,
+    })
   const text = JSON.stringify(data.json, replace) ?? ''
   if (Buffer.byteLength(text) <= BYTES_MAX) return text
   throw invalidValue(`${what} has more than 1 MiB. Save it elsewhere, and return its ID`)

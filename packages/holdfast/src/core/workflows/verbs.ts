@@ -64,6 +64,7 @@ import {
   workflowNameOf,
 } from './snapshots.ts'
 import { workflowValues } from './values.ts'
+import { toDeclaredName } from '../model/worker-name.ts'
 
 /** Checks that the caller may use a workflow, and runs one operation on it. */
 export type WithWorkflow = <T>(
@@ -226,7 +227,7 @@ async function listRuns<Result, Input>(
 
 function cancelById(call: Call, id: string, options: TenantOption): Promise<CancelWorkflowResult> {
   const { name, tenant } = locate(call, options)
-  const reason = `Canceled by ${currentContext()?.operation ?? 'the application'}`
+  const reason = `Canceled by ${toDeclaredName(currentContext()?.operation ?? 'the application')}`
   return call.store.transact(async (tx) => {
     const result = await cancelRun(tx.executor, toKey(name, tenant, id), reason)
     await tx.onChange(name, 'enqueued', [])

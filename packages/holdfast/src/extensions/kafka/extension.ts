@@ -61,7 +61,7 @@ async function assertNotRenamed({ database, service }: ServiceContext): Promise<
     if (known === undefined) continue
     throw new HoldfastError('HF_DECLARATION_INVALID', {
       detail: `'${service.name}' has consumed the topic ${known.topic} as ${known.event}. As ${name}, it would repeat, skip or reorder messages`,
-      fix: 'Restore the names of the contract and of its property, or see "Renaming" in docs/services/kafka.md.',
+      fix: 'Restore the names of the contract and of its property, or see "Renaming" in docs/services/reference/brokers.md.',
     })
   }
 }

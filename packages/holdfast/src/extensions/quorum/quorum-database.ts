@@ -70,7 +70,7 @@ export async function verifyDurability(
   if (durability === 'quorum' && database.exclusive && nodeEnv === 'production') {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: "durability: 'quorum' is declared, but an embedded database has no standbys",
-      fix: 'Set DATABASE_URL to a PostgreSQL primary with synchronous standbys (docs/services/quorum.md).',
+      fix: 'Set DATABASE_URL to a PostgreSQL primary with synchronous standbys (docs/services/postgres.md).',
     })
   }
   await database.verifyQuorum?.()

@@ -179,7 +179,7 @@ function mismatchError(name: string, mismatch: string): HoldfastError {
   return new HoldfastError('HF_CONFIG_INVALID', {
     detail: `${name} is not a replica of the service's database: ${mismatch}`,
     data: mismatch === IS_PRIMARY ? 'primary' : 'foreign',
-    fix: 'Set DATABASE_REPLICA_URL to streaming standbys of the primary, with the same database name (docs/services/read-replicas.md).',
+    fix: 'Set DATABASE_REPLICA_URL to streaming standbys of the primary, with the same database name (docs/services/consistency.md).',
   })
 }
 

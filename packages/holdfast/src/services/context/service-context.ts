@@ -80,7 +80,7 @@ export interface ServiceHooks extends Hooks<ServiceContext> {
  */
 export type AccessMode = 'enforce' | 'audit'
 
-/** Configures how a service handles public requests. See `docs/services/public-port.md`. */
+/** Configures how a service handles public requests. See `docs/services/deploy.md`. */
 export interface PublicOptions {
   /**
    * Addresses or CIDR ranges of the proxies whose `X-Forwarded-For` entries are trusted, such as

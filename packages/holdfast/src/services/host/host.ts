@@ -43,7 +43,7 @@ export interface ServiceHost {
   readonly handle: WireHandler
   /**
    * Handles requests from untrusted clients: only declared routes, and no internal headers
-   * (`docs/services/public-port.md`).
+   * (`docs/services/deploy.md`).
    */
   readonly handlePublic: WireHandler
   readonly health: Health

@@ -71,6 +71,10 @@ import type { LoadMonitor } from './load-monitor.ts'
 import { type Reply, createReply } from '../../core/http/problem-details.ts'
 import { header } from '../../core/http/headers.ts'
 
+const DEADLINE_FIX =
+  'Increase the deadline of the outermost call, or speed up the steps that run before this one. ' +
+  'HOLDFAST_PUBLIC_TIMEOUT_MS sets the deadline of a public request.'
+
 /** The last stage, which executes the request and always produces a response. */
 export function execution(shared: ServerContext): Interceptor {
   const { handlers } = shared.serviceContext.service
@@ -506,6 +510,7 @@ function trackConnectionWait(
   if (timeoutMs <= 0) {
     throw new HoldfastError('HF_DEADLINE_EXPIRED', {
       detail: 'the deadline passed before the transaction could begin',
+      fix: DEADLINE_FIX,
     })
   }
   let hasBegun = false
@@ -554,6 +559,7 @@ function rejectIfLate(
   if (remainingMs > 0 && remainingMs >= neededMs && admitted?.isEvicted !== true) return
   throw new HoldfastError('HF_DEADLINE_EXPIRED', {
     detail: `after waiting ${Math.round(waitedMs)} ms for ${resource}, the request had ${Math.max(0, Math.floor(remainingMs))} ms left but needs ${Math.ceil(neededMs)} ms`,
+    fix: DEADLINE_FIX,
     retryHint: 'never',
   })
 }

@@ -37,7 +37,7 @@ export function verifyLinearizable({ name, contract, db }: Service, database: Da
     if (operation.kind !== 'query' || operation.freshness !== 'linearizable') continue
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: `${name}.${query} is linearizable, but without synchronous standbys a server cannot prove that it is still the primary`,
-      fix: "Declare durability: 'quorum' for the service's database (docs/services/quorum.md), or freshness: 'primary' for the query.",
+      fix: "Declare durability: 'quorum' for the service's database (docs/services/postgres.md), or freshness: 'primary' for the query.",
     })
   }
 }

@@ -70,6 +70,6 @@ function refusal(changes: readonly ScopeChange[]): HoldfastError {
   const names = changes.map(({ command }) => `'${command}'`).join(', ')
   return new HoldfastError('HF_CONFIG_INVALID', {
     detail: `this release changes the scope of retained idempotency keys, so a retry would take effect twice: ${list.join(', ')}`,
-    fix: `Keep the scope, or declare the new one on a new command. If no earlier call can still be retried or compensated, accept the change with \`delete from hf.idempotency_scope where command in (${names})\`. See "Changing the scope" in docs/services/authentication.md.`,
+    fix: `Keep the scope, or declare the new one on a new command. If no earlier call can still be retried or compensated, accept the change with \`delete from hf.idempotency_scope where command in (${names})\`. See "Changing the scope" in docs/services/reference/security.md.`,
   })
 }

@@ -55,7 +55,8 @@ export const declared = everySlot('worker')
 export const digest = job({
   name: 'digest',
   input: z.string(),
-  run: ({ input, slot, complete }) => complete(({ tx }) => writeSlot(tx, input, slot)),
+  run: ({ input, scheduledAt, complete }) =>
+    complete(({ tx }) => writeSlot(tx, input, scheduledAt)),
 })
 
 /** Declares a workflow that has a finished step before `run`, and writes the result of `run` after it. */

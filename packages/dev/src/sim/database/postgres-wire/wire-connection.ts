@@ -19,7 +19,12 @@ import type { SocketListener } from '../../node/sockets/memory-socket.ts'
 import type { Connection } from '../../node/sockets/protocols.ts'
 import { type Command, createLoginCommand, createSettingCommands } from './commands.ts'
 import * as backend from '../../../wire/index.ts'
-import { type FrontendMessage, MessageDecoder, type StartupMessage } from '../../../wire/index.ts'
+import {
+  type FrontendMessage,
+  MessageDecoder,
+  readSettings,
+  type StartupMessage,
+} from '../../../wire/index.ts'
 import { QueryProtocol, toQuery } from './query-protocol.ts'
 
 /** What a connection needs from the server. */
@@ -48,9 +53,6 @@ const REPORTED_SETTINGS = Object.entries({
   standard_conforming_strings: 'on',
   TimeZone: 'UTC',
 }).map(([name, value]) => backend.parameterStatus(name, value))
-
-/** The parameters of a startup message that are not settings. */
-const NOT_SETTINGS = new Set(['user', 'database', 'options', 'replication'])
 
 /** The messages after which a client waits. */
 const FLUSHING_KINDS = new Set(['query', 'sync', 'flush', 'terminate'])
@@ -211,20 +213,4 @@ export class WireConnection implements SocketListener {
     this.#open?.session.close()
     this.#socket.end()
   }
-}
-
-/** Returns the settings of a startup message, including those in `options`, such as `-c a=b`. */
-export function readSettings(parameters: ReadonlyMap<string, string>): ReadonlyMap<string, string> {
-  const options = (parameters.get('options') ?? '').matchAll(/(?:-c\s*|--)([\w.-]+)=((?:\\.|\S)*)/g)
-  const settings = new Map([
-    ...[...options].map(
-      ([, name = '', value = '']) =>
-        [name.replaceAll('-', '_'), value.replaceAll(/\\(.)/g, '$1')] as const,
-    ),
-    ...[...parameters].filter(([name]) => !NOT_SETTINGS.has(name)),
-  ])
-  // Most drivers send the default encoding, and each setting slows down every switch of sessions.
-  if (/^'?utf-?8'?$/i.test(settings.get('client_encoding') ?? ''))
-    settings.delete('client_encoding')
-  return settings
 }

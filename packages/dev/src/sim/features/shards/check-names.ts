@@ -17,7 +17,7 @@ const PROTOCOL_ADVICE =
 
 const ADVICE: Readonly<Record<ShardCheck, string>> = {
   ownRows:
-    'Look at that statement: it gives a different result once the buckets are on different shards. Restrict it to the shard key, or use an event or a scatter-gather query (docs/services/shard-rehearsal.md).',
+    'Look at that statement: it gives a different result once the buckets are on different shards. Restrict it to the shard key, or use an event or a scatter-gather query (docs/services/sharding.md).',
   movable:
     'Look at the reason above. `holdfast shards move` would refuse the move in the same way. A failover that has lost commits can leave an earlier move unfinished.',
   oneOwner: PROTOCOL_ADVICE,

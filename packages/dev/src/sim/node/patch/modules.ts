@@ -17,6 +17,7 @@ import Module from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { type ExecutionContext, currentExecutionContext } from '../../kernel/current-process.ts'
 import { importOptional, isFrameworkFrame } from 'holdfast/internal'
+import { RUNTIME_PACKAGE } from '../../../platform/index.ts'
 
 const TAG = /\?holdfast=\d+$/
 
@@ -53,7 +54,12 @@ export function installModuleHooks(isolated: readonly string[]): () => void {
       const resolved = next(specifier, context)
       const parent = context.parentURL ?? ''
       const name = PACKAGE_NAME.exec(resolved.url)?.[1]
-      if (name !== undefined && name !== 'holdfast' && !isShared(parent) && isShared(resolved.url))
+      if (
+        name !== undefined &&
+        name !== RUNTIME_PACKAGE &&
+        !isShared(parent) &&
+        isShared(resolved.url)
+      )
         importedPackages.add(name)
       // A CommonJS module has no tag in its URL, so its `import()` takes the tag of the process.
       const actor = currentExecutionContext()

@@ -152,7 +152,8 @@ function findCaller(): string {
   Error.stackTraceLimit = 12
   const { stack = '' } = new Error('connect')
   Error.stackTraceLimit = stackTraceLimit
-  return stack.split('\n').find((line) => /node_modules[\\/](?!holdfast)/.test(line)) ?? ''
+  const otherPackage = /node_modules[\\/](?!(?:@[^\\/]+[\\/])?holdfast)/
+  return stack.split('\n').find((line) => otherPackage.test(line)) ?? ''
 }
 
 /** True for a startup message, and for bytes that begin with a whole Query, Parse or Bind message. */

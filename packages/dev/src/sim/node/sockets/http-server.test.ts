@@ -28,6 +28,15 @@ function serving(listener: RequestListener): ProcessMain {
   return () => void http.createServer(listener).listen(3000)
 }
 
+test('a port that is not a number is refused, and the error says where to set it', async () => {
+  const expected = { code: 'ERR_SOCKET_BAD_PORT', message: /port NaN.*PORT.*`env`/ }
+
+  await run(
+    () => {},
+    () => assert.throws(() => http.createServer().listen(Number(undefined)), expected),
+  )
+})
+
 test('a chunked response arrives whole, with its headers and separate cookies', async () => {
   const server = serving((_, response) => {
     response.setHeader('Set-Cookie', ['a=1', 'b=2'])

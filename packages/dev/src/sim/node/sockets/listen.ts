@@ -28,6 +28,7 @@ export function listenPatches(): readonly Patch[] {
         throw Object.assign(new Error('Listen method has been called more than once.'), {
           code: 'ERR_SERVER_ALREADY_LISTEN',
         })
+      assertValidPort(options.port ?? 0)
       if (callback !== undefined) server.once('listening', callback)
       listen(owner, server, options)
       return server
@@ -38,6 +39,16 @@ export function listenPatches(): readonly Patch[] {
       return Reflect.apply(real, response, args)
     }),
   ]
+}
+
+/** Throws the error of Node.js. The usual cause is `Number(process.env.PORT)` without that variable. */
+function assertValidPort(given: string | number): void {
+  const port = Number(given)
+  if (Number.isInteger(port) && port >= 0 && port < 65_536) return
+  const message =
+    `The server listens on the port ${given}, which is not a number from 0 to 65535. ` +
+    "If the port comes from a variable such as PORT, set that in the program's `env`."
+  throw Object.assign(new RangeError(message), { code: 'ERR_SOCKET_BAD_PORT' })
 }
 
 function listen(owner: Incarnation, server: Server, options: AddressOptions): void {

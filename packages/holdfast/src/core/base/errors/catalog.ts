@@ -1,8 +1,9 @@
 /**
  * The error catalog: the default effect, HTTP status, title and fix of every error code.
  *
- * Titles and fixes are sent to API clients. The meaning of a code never changes, and
- * `docs/reference/errors.md` has a section for each code.
+ * Titles and fixes are sent to API clients. The meaning of a code never changes, and `docs/reference/errors.md` lists
+ * every code. A fix here must be true wherever its code is thrown without one. Advice for one cause belongs in the
+ * `fix` of the place that detects that cause.
  */
 import type { Code, CatalogEntry } from './code.ts'
 
@@ -90,7 +91,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 504,
     title: 'not enough time was left before the deadline',
-    fix: 'Increase the deadline of the outermost call, or speed up the steps that run before this one. HOLDFAST_PUBLIC_TIMEOUT_MS sets the deadline of a public request.',
+    fix: 'Allow more time, or speed up the work that runs before the deadline.',
   },
   HF_INPUT_INVALID: {
     effect: 'none',
@@ -270,13 +271,13 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 503,
     title: 'the database is unreachable',
-    fix: 'Check that the database server is running and that DATABASE_URL is correct. If no connection became free, shorten the transactions or raise HOLDFAST_DB_POOL_SIZE.',
+    fix: 'Check that the database server is running, and that its address is correct.',
   },
   HF_DB_TIMEOUT: {
     effect: 'none',
     status: 504,
     title: 'a statement or a transaction timed out',
-    fix: 'Speed up the statement or the handler, or increase the deadline. An event has 10 seconds, so enqueue a job for longer work.',
+    fix: 'Speed up the statement or the transaction, or split its work.',
   },
   HF_DB_LOCK_TIMEOUT: {
     effect: 'none',
@@ -288,13 +289,13 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 409,
     title: 'the transaction was rolled back because of a conflict',
-    fix: 'Retry the request. Holdfast has already retried the transaction within the deadline.',
+    fix: 'Run the whole transaction again. If this happens often, lock rows in the same order everywhere.',
   },
   HF_DB_RESTORED: {
     effect: 'none',
     status: 503,
     title: 'the database was restored to an earlier state',
-    fix: 'Leaders continue without intervention. Check whether the work that they did after the backup may be repeated.',
+    fix: 'Holdfast continues by itself. Check whether work that was done after the backup may be repeated.',
   },
   HF_DB_RESTORE_INCOMPLETE: {
     effect: 'none',
@@ -360,13 +361,13 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'unknown',
     status: 503,
     title: 'the outcome of the commit is unknown',
-    fix: 'Retry with the same idempotency key. If the transaction committed, the stored response is returned.',
+    fix: 'Retry with the same idempotency key. Without a key, first check whether the transaction has committed.',
   },
   HF_DB_STATEMENT_FAILED: {
     effect: 'none',
     status: 500,
     title: 'a database statement failed',
-    fix: 'Check the logs for the SQLSTATE and the statement. The transaction was rolled back.',
+    fix: 'Look up the SQLSTATE that the message or the log gives. The transaction was rolled back.',
   },
   HF_DB_OUTSIDE_TRANSACTION: {
     effect: 'none',
@@ -396,7 +397,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'a migration failed',
-    fix: 'Correct the migration file. None of its changes were applied.',
+    fix: 'Correct the cause that the message gives, and migrate again. None of the changes were applied.',
   },
   HF_MIGRATION_INVALID: {
     effect: 'none',
@@ -414,13 +415,13 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 400,
     title: 'the event does not match its declaration',
-    fix: 'Emit a payload that matches its schema. The transaction was rolled back.',
+    fix: 'Correct the event or its options as the message says.',
   },
   HF_EVENT_NO_SUBSCRIPTION: {
     effect: 'none',
     status: 404,
     title: 'the consumer has no subscription for this event',
-    fix: 'Deploy a consumer that subscribes to the event, which is retried until then. If the subscription was removed, retire it with `holdfast dead-letters purge`.',
+    fix: 'Deploy code that subscribes to the event, which is retried until then. If the subscription was removed, retire it with `holdfast dead-letters purge`.',
   },
   HF_EVENT_UNDELIVERED: {
     effect: 'unknown',
@@ -432,7 +433,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 503,
     title: 'the consumer does not support this event version',
-    fix: 'Deploy a consumer that supports the version that the producer emits. The event is retried until then.',
+    fix: 'Deploy a subscriber that declares the newer version. The event is retried until then.',
   },
   HF_EVENT_EXPIRED: {
     effect: 'none',
@@ -565,7 +566,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'a value is not valid for its job',
-    fix: "Correct the value or the call that the message names. If the schema of the input changed, increase the job's `version` and add an `upcast` function.",
+    fix: 'Correct the value or the call as the message says.',
   },
   HF_JOB_INTERRUPTED: {
     effect: 'none',
@@ -577,9 +578,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'an attempt exceeded its time limit',
-    fix:
-      'Raise the `timeout` that the message names, or split the work. ' +
-      'An event has 10 seconds, so enqueue a job for longer work.',
+    fix: 'Raise the `timeout` that the message names, or split the work.',
   },
   HF_LEASE_EXPIRED: {
     effect: 'unknown',
@@ -619,7 +618,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'a value or a step is not valid for its workflow',
-    fix: "Correct what the message names. If the schema of the input changed, increase the workflow's `version` and add an `upcast` function.",
+    fix: 'Correct the value, the call or the step as the message says.',
   },
   HF_MOVE_REFUSED: {
     effect: 'none',
@@ -661,7 +660,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'invalid declaration',
-    fix: 'Correct the declaration that the message names.',
+    fix: 'Correct the declaration or the option that the message names.',
   },
   HF_DEPENDENCY_FAILED: {
     effect: 'none',
@@ -679,7 +678,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'the port is already in use',
-    fix: 'Stop the process that is using the port, or set PORT to a different one.',
+    fix: 'Stop the process that is using the port, or choose another port.',
   },
   HF_CERTIFICATE_INVALID: {
     effect: 'none',
@@ -727,6 +726,6 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 400,
     title: 'invalid or refused command',
-    fix: 'Run `holdfast --help` for usage.',
+    fix: 'Correct the command or the request as the message says. `holdfast --help` lists the commands.',
   },
 }

@@ -43,7 +43,7 @@ export interface HoldfastErrorOptions {
   /** The edge involved, if any, such as `orders>payments.authorize`. */
   readonly edge?: string
   /** Overrides the catalog's fix with a more specific one. */
-  readonly fix?: string
+  readonly fix?: string | undefined
   /** Overrides the catalog's default effect. */
   readonly effect?: Effect
   /** The minimum delay before a retry, in ms. It is sent as `Retry-After`. */
@@ -121,7 +121,11 @@ export function findHoldfastError(thrown: unknown): HoldfastError | undefined {
  */
 export class InvalidTokenError extends HoldfastError {
   constructor(message: string) {
-    super('HF_INPUT_INVALID', { detail: message, data: [{ path: '', message }] })
+    super('HF_INPUT_INVALID', {
+      detail: message,
+      fix: 'Pass the value exactly as you received it.',
+      data: [{ path: '', message }],
+    })
   }
 }
 

@@ -36,7 +36,8 @@ export class CronSlots extends Slots {
     // An expression has no year, so it matches either repeatedly or never.
     if (this.#cron.nextRun(toDate(0)) !== null) return
     throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `${where}: the cron expression '${expression}' never matches a date. Check the day of the month and the month`,
+      detail: `${where}: the cron expression '${expression}' never matches a date`,
+      fix: 'Check the day of the month and the month.',
     })
   }
 
@@ -81,7 +82,8 @@ function loadZone(where: string, timeZone: string): TimeZone {
     return new TimeZone(timeZone)
   } catch {
     throw new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `${where}: unknown time zone '${timeZone}'. Use an IANA name, such as 'Europe/Berlin' or 'UTC'`,
+      detail: `${where}: unknown time zone '${timeZone}'`,
+      fix: "Use an IANA name, such as 'Europe/Berlin' or 'UTC'.",
     })
   }
 }

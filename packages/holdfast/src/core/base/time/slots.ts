@@ -1,5 +1,6 @@
 /**
- * The times at which a schedule is due, which are called slots. Nothing here reads a clock.
+ * The times at which a schedule is due, which users know as occurrences. The code calls them slots, as the stored
+ * columns do. Nothing here reads a clock.
  *
  * Invariants:
  *   slots-are-fixed-instants: The slots of a schedule are one fixed set of instants: `nextAfter` returns the first one
@@ -49,7 +50,7 @@ export abstract class Slots {
     }
     if (slots.length > 0 && slots.length <= BACKFILL_SLOTS_MAX) return slots
     throw new HoldfastError('HF_USAGE', {
-      detail: `a backfill needs 1 to ${BACKFILL_SLOTS_MAX} past slots, but this period has ${slots.length === 0 ? 'none' : 'more'}`,
+      detail: `a backfill needs 1 to ${BACKFILL_SLOTS_MAX} past occurrences, but this period has ${slots.length === 0 ? 'none' : 'more'}`,
     })
   }
 

@@ -65,7 +65,7 @@ interface RuntimeHooks {
     result: Promise<unknown>,
   ) => void
   onEmbeddedDatabase?: (
-    directory: string,
+    directory: string | undefined,
     borrow: (waitMsMax: number) => Promise<BorrowedSession>,
   ) => void
 }

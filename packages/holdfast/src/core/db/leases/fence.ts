@@ -74,7 +74,7 @@ export async function fence(tx: object, lease: LeaderLease): Promise<void> {
  * The database remembers the highest token for each `name` and rejects lower ones.
  *
  * It also works under `tenancy` or `SET LOCAL ROLE`. With a query builder as `tx`, run
- * `select hf.accept_token(name, token)` instead, which needs privileges (docs/services/reference/leaders.md).
+ * `select hf.accept_token(name, token)` instead, which needs privileges (docs/services/reference/experimental.md).
  *
  * @experimental This API can change in any minor version.
  * @throws HF_LEASE_LOST (effect none) if a higher token was accepted. The database has then aborted

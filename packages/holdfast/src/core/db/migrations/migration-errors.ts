@@ -20,7 +20,7 @@ export const NOT_PERMITTED = '42501'
 
 /** The fix for a role that may not apply a migration. */
 export const MIGRATION_ROLE_FIX =
-  'This role may not make the change. Run `holdfast migrate` as the migration role, which owns the tables, and then start again (docs/services/postgres.md#a-separate-role-for-migrations). Give that command the same environment variables, except for the role. If this is that role, grant it the missing privilege.'
+  'This role may not make the change. Run `holdfast migrate` as the migration role, which owns the tables, and then start again. Give that command the same environment variables, except for the role. If this is that role, grant it the missing privilege.'
 
 const SCHEMA_RECIPE = 'docs/services/migrations.md#a-schema-per-service'
 

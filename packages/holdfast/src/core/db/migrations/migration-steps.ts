@@ -155,6 +155,7 @@ export class StepRunner {
     }
     throw new HoldfastError('HF_DB_TIMEOUT', {
       detail: `another process has been running a statement of ${fileNameOf(migration)} for 24 hours`,
+      fix: 'Find that statement in `pg_stat_activity`. Let it finish or cancel it, and start again.',
     })
   }
 }

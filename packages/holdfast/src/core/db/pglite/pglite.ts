@@ -147,8 +147,7 @@ class PglitePool implements ConnectionPool {
 
   static async start(options: OpenOptions): Promise<PglitePool> {
     const pool = new PglitePool(options, await startInstance(options))
-    if (options.directory !== undefined)
-      devHooks.onEmbeddedDatabase?.(options.directory, (waitMsMax) => pool.#lend(waitMsMax))
+    devHooks.onEmbeddedDatabase?.(options.directory, (waitMsMax) => pool.#lend(waitMsMax))
     return pool
   }
 

@@ -83,6 +83,8 @@ async function findSchema(client: PgPoolClientLike): Promise<string> {
 
 async function within<T>(pending: Promise<T>, ms: number): Promise<T> {
   const detail = `the pg pool provided no connection within ${Math.ceil(ms)} ms`
-  const createError = (): Error => new HoldfastError('HF_DB_UNREACHABLE', { detail })
+  const fix =
+    'Check that the database is reachable. If the pool is busy, release its connections sooner or raise its `max`.'
+  const createError = (): Error => new HoldfastError('HF_DB_UNREACHABLE', { detail, fix })
   return withTimeout(nodeTimers, ms, pending, createError)
 }

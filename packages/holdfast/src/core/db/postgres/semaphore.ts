@@ -104,6 +104,9 @@ export class Semaphore {
   }
 
   #unreachableError(reason: string): HoldfastError {
-    return new HoldfastError('HF_DB_UNREACHABLE', { detail: `${this.#options.name}: ${reason}` })
+    return new HoldfastError('HF_DB_UNREACHABLE', {
+      detail: `${this.#options.name}: ${reason}`,
+      fix: 'Make the transactions shorter. In a worker, you can also raise HOLDFAST_DB_POOL_SIZE.',
+    })
   }
 }

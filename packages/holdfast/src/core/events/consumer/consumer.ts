@@ -89,6 +89,7 @@ import { runWithinOverrides } from './overrides.ts'
 import { isOverridden } from '../../runtime/active-overrides.ts'
 import type { PlacedKey } from '../../runtime/placement.ts'
 import { isTrustedProducer } from '../../runtime/work.ts'
+import { quoteOwner } from '../../model/worker-name.ts'
 
 /** Larger data should be stored elsewhere, with a reference in the event. */
 const BODY_BYTES_MAX = 1_048_576
@@ -561,7 +562,7 @@ function findSubscription(runtime: Runtime, { edge, event }: Envelope): Subscrip
   )
   if (found !== undefined) return found
   throw new HoldfastError('HF_EVENT_NO_SUBSCRIPTION', {
-    detail: `${runtime.work.name} has no subscription to ${event} over ${edge}`,
+    detail: `${quoteOwner(runtime.work.name)} has no subscription to ${event} over ${edge}`,
   })
 }
 
@@ -684,12 +685,14 @@ async function validatePayload(
     if (result.issues === undefined) return result.value
     throw new HoldfastError('HF_EVENT_INVALID', {
       detail: `${envelope.event}: ${describeIssues(result.issues)}`,
+      fix: "Let the event's schema accept the stored payload, and run `holdfast dead-letters redrive`.",
     })
   } catch (cause) {
     if (isHoldfastError(cause)) throw cause
     const kind = isError(cause) ? cause.name : typeof cause
     throw new HoldfastError('HF_EVENT_INVALID', {
       detail: `${envelope.event}: its upcaster threw ${kind}`,
+      fix: 'Correct the `upcast` function, and run `holdfast dead-letters redrive`.',
       cause,
     })
   }
@@ -762,14 +765,18 @@ function awaitUntilDeadline<T>(
   step: string,
 ): Promise<T> {
   const detail = `the sender's deadline passed before ${step}`
-  const createError = (): Error => new HoldfastError('HF_DEADLINE_EXPIRED', { detail })
+  const createError = (): Error =>
+    new HoldfastError('HF_DEADLINE_EXPIRED', { detail, fix: SLOW_HANDLER_FIX })
   return withTimeout(runtime.world.timers, deadline.remainingMs(), work, createError)
 }
+
+const SLOW_HANDLER_FIX = 'Speed up the handler, or let it enqueue a job for the slow work.'
 
 function createDeadlineError({ edge, event }: Envelope): HoldfastError {
   return new HoldfastError('HF_DEADLINE_EXPIRED', {
     edge,
     detail: `the sender's deadline passed before ${event} could be committed: ${TIMEOUT_ADVICE}`,
+    fix: SLOW_HANDLER_FIX,
   })
 }
 

@@ -219,7 +219,7 @@ function flattenHeaders(headers: IncomingMessage['headers']): IncomingRequest['h
 function alreadyReadError(): HoldfastError {
   return new HoldfastError('HF_REQUEST_MALFORMED', {
     detail: 'the body has already been read',
-    fix: 'Mount the service before any middleware that parses bodies, or use an adapter from docs/services/mounting.md.',
+    fix: "Mount Holdfast's handler before any middleware that parses bodies, or use the adapter for your framework.",
   })
 }
 

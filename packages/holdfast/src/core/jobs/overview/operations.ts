@@ -5,6 +5,7 @@
  * stored name: that of a job, `workflow:NAME` or `@SCHEDULE`. Only a `message` is a payload.
  */
 import type { Database } from '../../db/database.ts'
+import type { Job } from '../../model/jobs/job.ts'
 import { findOrphanedWork, ORPHAN_SCAN_ROWS } from '../../queue/orphans.ts'
 import { measureQueues } from '../../queue/measure.ts'
 import {
@@ -112,8 +113,8 @@ function redact<Item extends { readonly message: string | null }>(
 }
 
 /** Runs its statements one after the other, so that it needs only one connection. */
-async function readShard({ work }: OperationCall, database: Database, queue: string | undefined) {
-  const measured = await measureQueues(database, 'job', work.jobs, MEASURE_MS)
+async function readShard(declared: readonly Job[], database: Database, queue: string | undefined) {
+  const measured = await measureQueues(database, 'job', declared, MEASURE_MS)
   const problems: (WorkProblem & { readonly name: string })[] = []
   for (const each of await countErrors(database, queue))
     problems.push({ ...each, kind: each.state })
@@ -142,7 +143,14 @@ export function mergeProblems(problems: readonly WorkProblem[]): WorkProblem[] {
 
 async function readOverview(call: OperationCall): Promise<OverviewResults['jobs.overview']> {
   const queue = call.parameters.optionalText('queue')
-  const shards = await onEachDatabase(call, (each) => readShard(call, each, queue))
+  const paused = await listPausedTargets(call)
+  const isPaused = (name: string): boolean => paused.includes(storedTargetOf(call.work.name, name))
+  // A schedule that starts a job or a run never has work under its own name. So a schedule is listed only when it
+  // has such work, has a problem or is paused.
+  const declared = call.work.jobs.filter(
+    ({ name, schedule }) => schedule === undefined || isPaused(name),
+  )
+  const shards = await onEachDatabase(call, (each) => readShard(declared, each, queue))
   const statistics = shards.map((each) => each.statistics)
   const measured = Map.groupBy(
     shards.flatMap((each) => each.measured),
@@ -155,7 +163,6 @@ async function readOverview(call: OperationCall): Promise<OverviewResults['jobs.
   const sampled = statistics.flatMap(({ samples }) => Array.from(samples.keys()))
   const names =
     queue === undefined ? new Set([...measured.keys(), ...problems.keys(), ...sampled]) : [queue]
-  const paused = await listPausedTargets(call)
   const queues = [...names].toSorted().map((name): QueueOverview => {
     const [counts, points] = [measured.get(name) ?? [], toPoints(statistics, name)]
     const waiting = addCounts(
@@ -168,7 +175,7 @@ async function readOverview(call: OperationCall): Promise<OverviewResults['jobs.
     return {
       name,
       problems: mergeProblems(problems.get(name) ?? []).map((each) => redact(call, each)),
-      isPaused: paused.includes(storedTargetOf(call.work.name, name)),
+      isPaused: isPaused(name),
       backlog: toBacklog(statistics, name, points),
       ageMs: Math.max(0, ...counts.map(({ ageMs }) => ageMs)),
       running: addCounts(counts.map(({ running }) => toCount(running))),

@@ -110,10 +110,10 @@ export interface ScheduleSnapshot {
   /** The expression, or an interval as in `every: 90m`. */
   readonly cron: string
   readonly timeZone: string
-  /** The oldest slot that has been neither enqueued nor skipped. */
+  /** The oldest occurrence that has been neither enqueued nor skipped. */
   readonly nextAt: Date
   readonly lastAt: Date | undefined
-  /** Why the job of the last slot is failing or has failed. */
+  /** Why the job of the last occurrence is failing or has failed. */
   readonly error: string | undefined
 }
 
@@ -132,8 +132,8 @@ export interface StartOptions extends TenantOption {
 /** The options of a start, and what makes a job a duplicate. */
 export interface EnqueueOptions extends StartOptions {
   /**
-   * 1 to 255 characters. Each tenant has its own keys. The job's `onDuplicate` says what happens
-   * if the key is in use.
+   * Text of any length, of which only a hash is stored. Each tenant has its own keys. The job's `onDuplicate` says
+   * what happens if the key is in use.
    *
    * @defaultValue none
    */
@@ -247,7 +247,7 @@ export interface JobClient extends JobWriter, JobWaiter {
    * and the limits. Workers obey within about 3 seconds, and running jobs continue. Each tenant can have its own pause
    * and limits as well, which code that runs for the tenant sets.
    *
-   * @throws HF_USAGE (effect none) if a limit is not below the declared one, or after 1,000 changes within a day.
+   * @throws HF_USAGE (effect none) if a limit is above the declared one, or after 1,000 changes within a day.
    */
   override(
     job: JobReference,
@@ -318,8 +318,8 @@ export interface JobWriter extends JobReader {
    */
   setRate(job: JobReference, key: string, rate: KeyRate | null): Promise<void>
   /**
-   * Creates or replaces a schedule. Each slot enqueues the job once, for the current principal. A slot
-   * waits for the previous job, or replaces it if it is failing. `missed` says which late slots run.
+   * Creates or replaces a schedule. Each occurrence enqueues the job once, for the current principal. An occurrence
+   * waits for the previous job, or replaces it if it is failing. `missed` says which late occurrences run.
    *
    * @param id - 1 to 255 characters. Each job and tenant has its own IDs.
    * @throws HF_JOB_INVALID (effect none) if the ID, an option or the input is invalid.

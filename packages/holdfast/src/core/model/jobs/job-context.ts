@@ -40,7 +40,7 @@ export interface JobContext<C extends EventGroup, Tx, Input, Result, Checkpoint>
   /** The input, as parsed by the job's schema, or as plain data if it has none. */
   readonly input: Input
   /** The time for which a schedule has enqueued the job, if one has. */
-  readonly slot: Date | undefined
+  readonly scheduledAt: Date | undefined
   /** What an earlier attempt has saved last, if anything. */
   readonly checkpoint: Checkpoint | undefined
   /**

@@ -132,7 +132,7 @@ export interface Job<Input = never, Result = unknown>
   readonly shardBy?: ShardKeyFunction | undefined
   /** Set if it stands for the runs of this workflow. Its name is then `workflow:NAME`. */
   readonly workflow?: string
-  /** Set if it runs the slots of this schedule. Its name is then `@SCHEDULE`. */
+  /** Set if it runs the occurrences of this schedule. Its name is then `@SCHEDULE`. */
   readonly schedule?: JobSchedule
   /** The file and line of the declaration, if the stack trace provides them. */
   readonly location: string | undefined
@@ -141,13 +141,13 @@ export interface Job<Input = never, Result = unknown>
 /** The part of a declared schedule that its job needs. */
 export interface JobSchedule extends Timing {
   readonly name: string
-  /** If it is set, no slot runs `handler`. */
+  /** If it is set, no occurrence runs `handler`. */
   readonly starts?: ScheduledWork | undefined
   readonly timeoutMs: number
   readonly handler: Handler<never, never, void>
 }
 
-/** What each slot of a schedule without a handler starts. */
+/** What each occurrence of a schedule without a handler starts. */
 export interface ScheduledWork {
   /** The job, or that of the workflow. */
   readonly job: Job
@@ -189,7 +189,6 @@ const OPTIONS: readonly string[] = [
   'retention',
   'version',
   'upcast',
-  'shardBy',
 ]
 
 /** Precedes the name of a workflow in that of its job. No declared job's name starts with it. */
@@ -255,7 +254,7 @@ export function job(...args: unknown[]): Job {
   const { name, input = unchecked(), result, checkpoint, run, key, onFailed } = options
   const { onDuplicate = 'ignore', version = 1, upcast = {} } = options
   const where = `job '${name}'`
-  assertKnownOptions(where, options, OPTIONS)
+  assertKnownOptions(where, options, OPTIONS, ['shardBy'])
   assertOneOf(where, 'onDuplicate', onDuplicate, ['ignore', 'replace', 'ignore-until-finished'])
   const declared: Job = {
     name,

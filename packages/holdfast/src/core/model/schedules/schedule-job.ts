@@ -1,5 +1,5 @@
 /**
- * The job that runs the slots of a declared schedule.
+ * The job that runs the occurrences of a declared schedule.
  */
 import type { Job } from '../jobs/job.ts'
 import { unchecked } from '../unchecked.ts'

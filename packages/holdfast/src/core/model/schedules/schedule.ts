@@ -46,16 +46,16 @@ type StartingOptions<Input> = TimingOptions &
     ? { readonly input?: NoInfer<Input> }
     : { readonly input: NoInfer<Input> })
 
-/** The context of a schedule's prepare phase: the slot and `call`, but no transaction. */
+/** The context of a schedule's prepare phase: the occurrence and `call`, but no transaction. */
 export interface SchedulePrepareContext<Tx = unknown> extends BasePrepareContext<Tx> {
   /** The time for which the run was scheduled. It is the same in every attempt. */
-  readonly slot: Date
+  readonly scheduledAt: Date
 }
 
 /** The context of a schedule's transaction phase. */
 export interface ScheduleContext<C extends EventGroup, Tx> extends TransactionContext<C, Tx> {
   /** The time for which the run was scheduled. It is the same in every attempt. */
-  readonly slot: Date
+  readonly scheduledAt: Date
 }
 
 /** A declared schedule, with the defaults applied. */
@@ -73,18 +73,20 @@ export interface Schedule<C extends EventGroup = EventGroup, Tx = unknown> exten
 const TIMEOUT_MS_MAX = 3_600_000
 
 /**
- * Declares a handler that runs on a schedule, by the database's clock. Each slot commits at
+ * Declares a handler that runs on a schedule, by the database's clock. Each occurrence commits at
  * most once across all instances, in order. It runs as a job named `@NAME`. In a prepare
- * phase, generated idempotency keys are the same in every attempt of a slot.
+ * phase, generated idempotency keys are the same in every attempt of an occurrence.
  *
- * With `job` or `workflow` instead of `run`, each slot starts that once, after the previous one has ended. Another
- * worker can run it. A run has the ID `NAME:SLOT`, such as `report:2027-01-01T03:00:00.000Z`.
+ * With `job` or `workflow` instead of `run`, each occurrence starts that once, after the previous one has ended.
+ * Another worker can run it. A run has the ID `NAME:TIME`, such as `report:2027-01-01T03:00:00.000Z`.
  *
  * @example
  * schedule({
  *   name: 'expire',
  *   cron: '30 2 * * *',
- *   run: async ({ tx, slot }) => void (await tx.query('delete from hold where expires_at < $1', [slot])),
+ *   run: async ({ tx, scheduledAt }) => {
+ *     await tx.query('delete from hold where expires_at < $1', [scheduledAt])
+ *   },
  * })
  *
  * @throws HF_DECLARATION_INVALID if the name or an option is invalid, or if the expression never
@@ -149,7 +151,7 @@ function toScheduledWork(
 /** The handler of a schedule that has lost its own. It throws, so that an instance of the old release can retry. */
 function rejectOldSlot(): never {
   throw new Error(
-    'this slot was enqueued for a `run` that the schedule no longer has. Cancel its job',
+    'this occurrence was enqueued for a `run` that the schedule no longer has. Cancel its job',
   )
 }
 

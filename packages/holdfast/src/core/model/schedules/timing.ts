@@ -8,15 +8,15 @@ import type { Duration } from '../../base/time/duration.ts'
 import { IntervalSlots, type Slots } from '../../base/time/slots.ts'
 import { assertOneOf, invalidDeclaration, optionMs } from '../options.ts'
 
-/** When a schedule is due, and what happens to the slots that it misses. It needs either `cron` or `every`. */
+/** When a schedule is due, and what happens to the occurrences that it misses. It needs either `cron` or `every`. */
 export interface TimingOptions {
   /**
    * Five fields (minute, hour, day of the month, month, day of the week), six fields with the
-   * second first, or a name such as `@daily`. Each matching time is a slot.
+   * second first, or a name such as `@daily`. Each matching time is an occurrence.
    */
   readonly cron?: string | undefined
   /**
-   * An interval in whole seconds, of at most 366 days. The slots are its multiples since the Unix epoch, so the first
+   * An interval in whole seconds, of at most 366 days. The occurrences are its multiples since 1970, so the first
    * one can come sooner than a whole interval.
    */
   readonly every?: Duration | undefined
@@ -28,18 +28,18 @@ export interface TimingOptions {
    */
   readonly timeZone?: string | undefined
   /**
-   * What happens to slots that pass during an outage, a pause or a long run.
+   * What happens to occurrences that pass during an outage, a pause or a long run.
    *
    * - `'latest'` runs only the most recent one.
-   * - `'all'` runs each in order, up to `maxCatchUp`. Later slots wait for the retries of a failing
-   *   one. With the other two values, the next slot replaces it, unless it is a workflow or has `onFailed`.
+   * - `'all'` runs each in order, up to `maxCatchUp`. Later occurrences wait for the retries of a failing
+   *   one. With the other two values, the next occurrence replaces it, unless it is a workflow or has `onFailed`.
    * - `'skip'` runs the most recent one only if it is at most a minute old.
    *
    * @defaultValue 'latest'
    */
   readonly missed?: Timing['missed'] | undefined
   /**
-   * With `missed: 'all'`, the number of most recent slots that are kept, from 1 to 1,000.
+   * With `missed: 'all'`, the number of most recent occurrences that are kept, from 1 to 1,000.
    *
    * @defaultValue 100
    */
@@ -52,7 +52,7 @@ export interface Timing {
   readonly cron: string
   readonly timeZone: string
   readonly missed: 'latest' | 'all' | 'skip'
-  /** The number of due slots that are kept. It is 1 unless `missed` is `'all'`. */
+  /** The number of due occurrences that are kept. It is 1 unless `missed` is `'all'`. */
   readonly maxCatchUp: number
 }
 
@@ -88,7 +88,7 @@ export function resolveTiming(where: string, options: TimingOptions): Timing {
   }
 }
 
-/** Returns the slots of a timing. @throws HF_DECLARATION_INVALID */
+/** Returns the occurrences of a timing. @throws HF_DECLARATION_INVALID */
 export function slotsOf({
   name,
   cron,

@@ -284,8 +284,8 @@ export interface WorkflowWriter extends WorkflowReader {
    */
   readonly erase: WorkflowChange
   /**
-   * Creates or replaces a schedule. Each slot starts one run for the current principal, after the previous run has
-   * ended. The run has the ID `ID@SLOT`, such as `acme@2027-01-01T03:00:00.000Z`, whatever the workflow's `id` returns.
+   * Creates or replaces a schedule. Each occurrence starts one run for the current principal, after the previous run
+   * has ended. Its ID is `ID@TIME`, such as `acme@2027-01-01T03:00:00.000Z`, whatever the workflow's `id` returns.
    *
    * @param id - 1 to 230 characters. Each workflow and tenant has its own IDs.
    * @throws HF_WORKFLOW_INVALID (effect none) if the ID, an option or the input is invalid, or the service is sharded.

@@ -184,7 +184,7 @@ export interface WorkflowSteps<
   /** The ID of the run. */
   readonly id: string
   /** The time for which the run was scheduled, or `undefined` if no schedule has started it. */
-  readonly slot: Date | undefined
+  readonly scheduledAt: Date | undefined
   /** The tenant for which the run was started, if any. The work that the run starts inherits it. */
   readonly tenant: string | undefined
   /** The user who started the run, as they were at that time, or `undefined` if no user did. */

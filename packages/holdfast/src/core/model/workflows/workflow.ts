@@ -69,7 +69,7 @@ export function on<E extends NamedOperation<Event>, C extends EventGroup = Event
     readonly shardBy?: EventShardKey<C, E>
   } = {},
 ): EventSource<E> {
-  assertKnownOptions(`on(${event.contract}.${event.name})`, options, ['tenant', 'shardBy'])
+  assertKnownOptions(`on(${event.contract}.${event.name})`, options, ['tenant'], ['shardBy'])
   // The service checks that `shardBy` is a function.
   return { event, id, ...(options as Pick<EventSource, 'tenant' | 'shardBy'>) }
 }
@@ -187,7 +187,6 @@ const OPTIONS: readonly string[] = [
   'retention',
   'version',
   'upcast',
-  'shardBy',
 ]
 
 /** The function whose annotated parameter gives the type of an input without a schema. */
@@ -269,7 +268,7 @@ export function workflow(...args: unknown[]): Workflow {
       where,
       'a workflow has no `rate`. Declare a `quota`, and pass it as the `rate` of the steps that use it',
     )
-  assertKnownOptions(where, options, OPTIONS)
+  assertKnownOptions(where, options, OPTIONS, ['shardBy'])
   const job: Job = {
     name: WORKFLOW_JOB_PREFIX + storedName,
     workflow: name,

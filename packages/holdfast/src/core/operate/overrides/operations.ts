@@ -378,9 +378,9 @@ function readLimits(parameters: Parameters, { name, kind, declared }: Target): O
         `${name} has a command without an idempotency key, whose effect a shorter deadline could repeat`,
       )
     if (max === undefined) throw usage(`${text} applies only to calls, and not to ${name}`)
-    if (value >= max)
+    if (value > max)
       throw usage(
-        `${text} is not below the ${max} that ${toDeclaredName(name)} declares. An override can only tighten`,
+        `${text} is above the ${max} that ${toDeclaredName(name)} declares. An override can only tighten`,
       )
   }
   return pause ? { pause } : limits

@@ -5,7 +5,7 @@ import { hash } from 'node:crypto'
 import { toServerEncoding } from '../../db/server-encoding.ts'
 import type { Code } from '../../base/errors/code.ts'
 import { escapeText } from '../../base/errors/escape.ts'
-import { HoldfastError } from '../../base/errors/error.ts'
+import { HoldfastError, type HoldfastErrorOptions } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
 import { describeIssues, type Schema } from '../../model/schema.ts'
 import type { Principal } from '../../model/principal.ts'
@@ -40,8 +40,11 @@ export class StoredValues {
     this.#bytesMax = bytesMax
   }
 
-  readonly invalidValue = (detail: string, cause?: unknown): HoldfastError =>
-    new HoldfastError(this.#code, { detail, cause })
+  readonly invalidValue = (
+    detail: string,
+    options: Pick<HoldfastErrorOptions, 'cause' | 'fix'> = {},
+  ): HoldfastError =>
+    new HoldfastError(this.#code, { detail, cause: options.cause, fix: options.fix })
 
   /** Validates a value, and returns the text to store, which includes its defaults. */
   readonly serializeBounded = async (
@@ -63,10 +66,15 @@ export class StoredValues {
 
   #checkSerialized<Result extends Serialized>(result: Result | Rejection, what: string): Result {
     if (result.issues !== undefined)
-      throw this.invalidValue(`${what} is invalid: ${describeIssues(result.issues)}`, result.cause)
+      throw this.invalidValue(`${what} is invalid: ${describeIssues(result.issues)}`, {
+        cause: result.cause,
+        fix: 'Correct the fields that the message names, or the schema if it is too strict.',
+      })
     const bytes = Buffer.byteLength(result.text ?? '')
     if (bytes <= this.#bytesMax) return result
-    throw this.invalidValue(`${what} has ${bytes} bytes, but the limit is ${this.#bytesMax}`)
+    throw this.invalidValue(`${what} has ${bytes} bytes, but the limit is ${this.#bytesMax}`, {
+      fix: 'Store the data elsewhere, and pass its ID.',
+    })
   }
 
   /** Upcasts a stored value to the current version and parses it. */
@@ -86,7 +94,11 @@ export class StoredValues {
       const converted = await serialize(schema, read(), 'stored')
       if (converted.issues === undefined) return converted.parsed
     }
-    throw this.invalidValue(`${what} does not match its schema: ${describeIssues(result.issues)}`)
+    throw this.invalidValue(`${what} does not match its schema: ${describeIssues(result.issues)}`, {
+      fix:
+        'Let the schema accept what is stored, for example with a default. ' +
+        'For an input or an event, you can instead increase `version` and add an `upcast` function.',
+    })
   }
 
   /** Returns the data of stored text in the current version. */
@@ -98,13 +110,18 @@ export class StoredValues {
     what: string,
   ): unknown => {
     if (version !== current.version && current.upcast[version] === undefined)
-      throw this.invalidValue(`${what} has version ${version}, which this release cannot read`)
+      throw this.invalidValue(`${what} has version ${version}, which this release cannot read`, {
+        fix: `Deploy code that has version ${version}, or an \`upcast\` function for it.`,
+      })
     let value = text === null ? undefined : readStored(schema, text)
     try {
       for (let from = version; from < current.version; from += 1)
         value = current.upcast[from]?.(value)
     } catch (cause) {
-      throw this.invalidValue(`an upcaster of ${what} threw ${describeError(cause)}`, cause)
+      throw this.invalidValue(`an upcaster of ${what} threw ${describeError(cause)}`, {
+        cause,
+        fix: 'Correct the `upcast` function, and deploy it.',
+      })
     }
     return value
   }
@@ -112,6 +129,12 @@ export class StoredValues {
   /** Checks a key, which can have any characters, and returns the result of `toStoredKey`. */
   readonly checkKey = (value: unknown, what: string): string =>
     toStoredKey(this.#checkLength(value, what))
+
+  /** Like `checkKey`, but for any length, because only a hash of a unique key is stored. */
+  readonly checkUniqueKey = (value: unknown): string => {
+    if (typeof value === 'string' && value !== '') return toStoredKey(value)
+    throw this.invalidValue('`uniqueKey` must be a string that is not empty')
+  }
 
   /** Checks an ID, which is stored as it is, because the application reads it back. */
   readonly checkIdentifier = (value: unknown, what: string): string => {

@@ -92,6 +92,7 @@ export class ApplicationOutbox {
     if (all.length > EVENTS_PER_TRANSACTION_MAX)
       throw new HoldfastError('HF_EVENT_INVALID', {
         detail: `one transaction emitted more than ${EVENTS_PER_TRANSACTION_MAX} events`,
+        fix: 'Split the work into several transactions.',
       })
     const writes: OutboxWrite[] = []
     for (const [name, captured] of Map.groupBy(all, ({ event }) => event.contract)) {

@@ -63,6 +63,7 @@ export function createEmitter(
     if (emitted.length + events.length > EVENTS_PER_TRANSACTION_MAX) {
       throw new HoldfastError('HF_EVENT_INVALID', {
         detail: `one transaction emitted more than ${EVENTS_PER_TRANSACTION_MAX} events`,
+        fix: 'Split the work into several transactions.',
       })
     }
     emitted.push(...events)
@@ -149,6 +150,7 @@ function createPendingEvent(
   if (result.issues !== undefined) {
     const errorOptions = {
       detail: `${name}: ${describeIssues(result.issues)}`,
+      fix: 'Emit a payload that matches its schema.',
       cause: result.cause,
     }
     if (result.isUnstorable === true)

@@ -125,7 +125,7 @@ export class AdminApi {
         )
       const operation = this.#operations.get(name ?? '')
       if (operation === undefined)
-        return failure(404, 'No such method. Use the same version of holdfast and holdfast-dev.')
+        return failure(404, 'No such method. Use the same version of both Holdfast packages.')
       if (!isPermitted(operation, token)) return failure(403, 'The admin token is read-only.')
       return await this.#run(operation, await readJson(request), token)
     } catch (error) {

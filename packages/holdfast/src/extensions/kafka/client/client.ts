@@ -125,7 +125,8 @@ export function isRejectedRecord({ code }: HoldfastError): boolean {
   return code === 'HF_BODY_TOO_LARGE' || code === 'HF_EVENT_INVALID'
 }
 
-const ACL_FIX = 'Grant the ACLs that docs/services/kafka.md lists, or create the topic in advance.'
+const ACL_FIX =
+  'Grant the ACLs that docs/services/reference/brokers.md lists, or create the topic in advance.'
 
 /** The errors that a retry does not resolve. */
 const FIXES = {

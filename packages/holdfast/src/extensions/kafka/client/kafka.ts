@@ -2,7 +2,7 @@
  * Entry point of `holdfast/kafka`, which delivers a system's events through Apache Kafka, and
  * connects it to the topics of other programs.
  *
- * @see docs/services/kafka.md for its guarantees and limitations, and ADR 0095 for its design.
+ * @see docs/services/brokers.md for its guarantees and limitations, and ADR 0095 for its design.
  */
 import type { ConnectionOptions } from '@platformatic/kafka'
 import { HoldfastError } from '../../../core/base/errors/error.ts'

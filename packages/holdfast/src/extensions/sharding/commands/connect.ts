@@ -72,6 +72,6 @@ function readAddress(instance: string): AdminAddress {
     return { origin: url.origin, token: token.secret }
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems.join('; '),
-    fix: 'Set it to one of the tokens that the instance accepts. See docs/library/console.md.',
+    fix: 'Set it to one of the tokens that the instance accepts. See docs/reference/console.md.',
   })
 }

@@ -59,7 +59,7 @@ const CLOSE = `
 // Without an end of the pause, the service does not reopen the buckets (`stalled-cut-overs.ts`).
 const KEEP_CLOSED = `update hf.move_part set pause_ends_at = null where phase = 'sealed' and buckets && $1::int[]`
 
-const GUIDE = 'See "Restore a shard" in docs/library/backup-and-restore.md.'
+const GUIDE = 'See "Restore a shard" in docs/services/backup-and-restore.md.'
 
 /** Compares the shards with each other and with the directory. It changes nothing. @throws HF_DB_* */
 export async function compareOwners(readable: ReadableShards): Promise<OwnerFindings> {

@@ -1,0 +1,26 @@
+/** The edit that changes the packages' version. */
+
+/** Returns the new text of a file. */
+export type Edit = (path: string, text: string) => string
+
+/** Sets the version in the manifests and lock files, and gives it to the changelog's unreleased section. */
+export function setVersion(runtime: string, version: string): Edit {
+  const update = (manifest: {
+    version: string
+    peerDependencies?: Record<string, string>
+  }): void => {
+    manifest.version = version
+    if (manifest.peerDependencies?.[runtime] !== undefined)
+      manifest.peerDependencies[runtime] = version
+  }
+  return (path, text) => {
+    if (path === 'CHANGELOG.md') return text.replace(/^## Unreleased$/m, `## ${version}`)
+    const isManifest = /^packages\/[^/]+\/package\.json$/.test(path)
+    if (!isManifest && !path.endsWith('package-lock.json')) return text
+    const json = JSON.parse(text)
+    if (isManifest) update(json)
+    for (const folder of Object.keys(json.packages ?? {}))
+      if (/^(?:\.\.\/)*packages\/[^/]+$/.test(folder)) update(json.packages[folder])
+    return `${JSON.stringify(json, null, 2)}\n`
+  }
+}

@@ -1,0 +1,28 @@
+/**
+ * `npm start`: runs the demo of `examples/payouts` on an empty database in memory.
+ *
+ * `holdfast db run` would do too, but it starts the application only after it has created a database on disk. Here the
+ * application loads while another thread creates the database, and its first statements wait for that.
+ */
+import { randomUUID } from 'node:crypto'
+import type { Borrow } from '../packages/dev/src/cli/db/client-session.ts'
+import { devHooks } from '../packages/holdfast/src/core/base/world/dev-hooks.ts'
+import { nodeTimers } from '../packages/holdfast/src/core/base/world/node.ts'
+import { connectPglite } from '../packages/holdfast/src/core/db/pglite/pglite.ts'
+
+const opened = new Promise<Borrow>((resolve, reject) => {
+  devHooks.onEmbeddedDatabase = (_directory, borrow) => resolve(borrow)
+  connectPglite().catch(reject)
+})
+
+const { openSqlPort } = await import('../packages/dev/src/cli/db/sql-port.ts')
+const password = randomUUID()
+const { port } = await openSqlPort({
+  preferredPort: 0,
+  password,
+  databases: new Map([['payouts', async (waitMsMax) => (await opened)(waitMsMax)]]),
+  timers: nodeTimers,
+})
+process.env['DATABASE_URL'] = `postgres://payouts:${password}@127.0.0.1:${port}/postgres`
+
+await import('../examples/payouts/demo/start.ts')
