@@ -60,9 +60,14 @@ test("a worker's declarations are found in src, but a part of a service is not m
   writeFileSync(
     `${folder}/src/jobs.ts`,
     `import { job } from 'holdfast'
-     export const mail = job({ name: 'mail', run() {} })`,
+     export const mail = job({ name: 'mail', run() {} })
+     export const work = { jobs: [mail, job({ name: 'other', run() {} })] }`,
   )
-  assert.equal((await loadSystem(folder)).services[0]?.jobs[0]?.name, 'mail')
+  const { jobs = [] } = (await loadSystem(folder)).services[0] ?? {}
+  assert.deepEqual(
+    jobs.map(({ name }) => name),
+    ['mail', 'other'],
+  )
 
   writeFileSync(`${folder}/src/system.ts`, '')
   await assert.rejects(loadSystem(folder), { code: 'HF_SYSTEM_NOT_FOUND', fix: /src\/system\.ts/ })

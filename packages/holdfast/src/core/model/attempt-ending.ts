@@ -14,6 +14,9 @@ export interface EndingContext {
    * Return this to fail without further attempts, as after a provider's status 400. A job becomes `failed`,
    * a step throws `StepFailed` in its workflow, and an event becomes a dead letter. The reason is a text, or an
    * error that you have caught, whose stack is then kept.
+   *
+   * In a pivot, or with `maxAttempts: 1`, it also declares that nothing has happened, so that compensations and
+   * `onFailed` run. Do not return it there for a timeout or a lost connection.
    */
   readonly fail: (reason: unknown) => AttemptEnding
   /**

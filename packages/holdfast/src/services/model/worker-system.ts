@@ -36,9 +36,21 @@ export function workerSystem(
   return system(WORKER, { services: [service(declared, { ...db, migrations }, options)] })
 }
 
+const LISTS = ['jobs', 'workflows', 'schedules', 'subscriptions', 'dependencies']
+
+/** Returns the items of an exported list, or those in the lists of an object that is meant for `startWorker`. */
+function unpack(value: unknown): readonly unknown[] {
+  if (Array.isArray(value)) return value
+  const object = Object(value)
+  // A service has such lists too, but only its system can run them.
+  if (Object.hasOwn(object, 'contract')) return []
+  const lists = LISTS.filter((name) => Object.hasOwn(object, name)).map((name) => object[name])
+  return [value, ...lists.filter(Array.isArray).flat()]
+}
+
 /** Returns the declarations among the exports of a module, except those without `run`. */
 export function findDeclarations(exports: Readonly<Record<string, unknown>>): WorkerDeclarations {
-  const values = [...new Set(Object.values(exports).flat())]
+  const values = [...new Set(Object.values(exports).flatMap(unpack))]
   // Only the function that declares each kind creates objects with both members.
   const having = <T>(...members: readonly (keyof T & string)[]): T[] =>
     values.filter((value) => members.every((each) => each in Object(value))) as T[]
