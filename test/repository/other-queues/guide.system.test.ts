@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, describe, test, type TestContext } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type Job, job, schedule, startWorker, type WorkerOptions } from 'holdfast'
 import { eventually } from '../../support/eventually.ts'
 import { blockWith, loadRecipe, ROWS } from './guide.ts'
@@ -44,6 +45,22 @@ describe('the migration guide', async () => {
     t.after(() => worker.drain())
     return worker
   }
+
+  test('a handler that ignores its signal still completes after its timeout', async (t) => {
+    const late = job({ name: 'late', timeout: '10ms', run: () => sleep(100) })
+    const { id } = await jobs.enqueue(late, undefined)
+    await (await work(t, { jobs: [late] })).settle()
+
+    const { status, failures } = (await jobs.get(late, id)) ?? assert.fail()
+    assert.deepEqual([status, failures], ['completed', 0])
+  })
+
+  test('a schedule that skips missed occurrences is listed with its own expression', async () => {
+    const skipping = job({ name: 'skipping' })
+    await jobs.schedule(skipping, 'a', { cron: '0 3 * * *', missed: 'skip', input: undefined })
+
+    assert.equal((await jobs.schedules(skipping)).items[0]?.cron, '0 3 * * *')
+  })
 
   const statusesOf = async (declared: Job) =>
     (await jobs.list(declared)).items.map(({ status }) => status)

@@ -74,6 +74,28 @@ export async function runDuplicates(trial: Trial): Promise<string[]> {
   return trial.seen.started
 }
 
+async function assertCancelsWaiting(trial: Trial): Promise<void> {
+  await trial.call({ id: await trial.add('canceled') })
+  await trial.add('kept')
+  assert.deepEqual(await runDue(trial), ['kept'])
+}
+
+/** Makes the call while a job is running that then throws. Returns true if the job is not retried. */
+async function cancelRunning(trial: Trial): Promise<boolean> {
+  const release = trial.hold()
+  const options = trial.queueName === 'BullMQ' ? 'attempts: 2' : ''
+  const id = await trial.add('throws', { options })
+  await eventually(() => trial.seen.running > 0)
+  await trial.call({ id }).catch((error: Error) => assert.match(error.message, /locked/))
+  release()
+  const isRetried = () => trial.seen.started.filter((label) => label === 'throws').length > 1
+  await eventually(async () => {
+    await trial.skipDelays()
+    return isRetried() || trial.hasEnded(id)
+  })
+  return !isRetried()
+}
+
 /** The scenarios, by the title of their row. */
 export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   'Default attempts': (trial) => exhaust(trial, Number(trial.code)),
@@ -144,10 +166,13 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
     await trial.call({ id: await trial.add('later', { options: codeOf('Delay', trial) }) })
     assert.deepEqual(await runDue(trial), ['later'])
   },
+  async 'Cancel unless running'(trial) {
+    await assertCancelsWaiting(trial)
+    assert.equal(await cancelRunning(trial), false)
+  },
   async Cancel(trial) {
-    await trial.call({ id: await trial.add('canceled') })
-    await trial.add('kept')
-    assert.deepEqual(await runDue(trial), ['kept'])
+    await assertCancelsWaiting(trial)
+    assert.equal(await cancelRunning(trial), true)
   },
   async Pause(trial) {
     await trial.call()

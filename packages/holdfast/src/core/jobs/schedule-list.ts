@@ -1,6 +1,7 @@
 /**
  * Lists stored schedules in the order of their primary key, for code and for operators.
  */
+import { parseTiming } from '../model/schedules/timing.ts'
 import { InvalidTokenError } from '../base/errors/error.ts'
 import { toDate } from '../base/world/timestamp.ts'
 import type { Executor } from '../db/connection.ts'
@@ -81,7 +82,7 @@ export async function listSchedules(
         name.replace(call.kind.isRun ? WORKFLOW_JOB_PREFIX : scheduleJobName(''), ''),
       tenant: tenant || undefined,
       id,
-      cron,
+      cron: parseTiming({ cron, timeZone }).cron,
       timeZone,
       nextAt: toDate(slotMs),
       lastAt: toOptionalDate(lastSlotMs),

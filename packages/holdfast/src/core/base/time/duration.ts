@@ -33,6 +33,6 @@ export function durationMs(duration: Duration): number {
   if (ms > 0 && ms <= DURATION_MS_MAX) return ms
   throw new HoldfastError('HF_DECLARATION_INVALID', {
     detail: `Invalid duration '${duration}'. Use a positive duration of at most 366 days, such as '800ms' or '3s'.`,
-    fix: 'Write a number and one of the units ms, s, m, h and d, without a space.',
+    fix: 'Write a number above zero and one of the units ms, s, m, h and d, without a space.',
   })
 }

@@ -172,7 +172,10 @@ function readLasting(
   const isPause = parameters.flag('pause') !== undefined
   const fields = Object.entries(given).filter(([, value]) => value !== undefined)
   if (isPause ? fields.length > 1 : fields.length === 0)
-    throw usage('`override` takes either `pause`, or any of `concurrency` and `rate`')
+    throw usage(
+      '`override` takes either `pause`, or any of `concurrency` and `rate`',
+      'To change both, make two calls. Neither undoes the other.',
+    )
   const kept = fields.filter(([, value]) => value !== (isPause ? false : null))
   const part = isPause ? 'pause' : 'limits'
   if (kept.length === 0) return { part }
@@ -381,6 +384,7 @@ function readLimits(parameters: Parameters, { name, kind, declared }: Target): O
     if (value > max)
       throw usage(
         `${text} is above the ${max} that ${toDeclaredName(name)} declares. An override can only tighten`,
+        'Nothing was changed. To allow more, raise the limit in your code and deploy it.',
       )
   }
   return pause ? { pause } : limits
@@ -396,9 +400,9 @@ function readDuration(parameters: Parameters, name: string): number | undefined 
   }
 }
 
-function usage(detail: string): HoldfastError {
-  return new HoldfastError('HF_USAGE', {
-    detail,
-    fix: 'Nothing was changed. `holdfast overrides targets` lists what can be overridden.',
-  })
+function usage(
+  detail: string,
+  fix = 'Nothing was changed. `holdfast overrides targets` lists what can be overridden.',
+): HoldfastError {
+  return new HoldfastError('HF_USAGE', { detail, fix })
 }
