@@ -11,7 +11,7 @@ const PATTERNS = [
   '*.md',
   'LICENSE',
   'docs/**/*.{md,svg,webp,json}',
-  'examples/**/*.{md,ts,js,sql,json,yaml,prisma,py,go,mod,sum}',
+  'examples/**/*.{md,svg,html,css,ts,js,sql,json,yaml,prisma,py,go,mod,sum}',
 ]
 const EXCLUDED = [
   '**/node_modules/**',

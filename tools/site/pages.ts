@@ -63,7 +63,7 @@ function markdownOf(file: string): string {
 function listFiles(folder: string): string {
   return execFileSync('git', ['ls-files'], { cwd: folder, encoding: 'utf8' })
     .split('\n')
-    .filter((file) => !/^(README\.md)?$|package-lock|\.html$|(^|\/)\./.test(file))
+    .filter((file) => !/^(README\.md)?$|package-lock|\.(html|svg)$|(^|\/)\./.test(file))
     .map((file) => `- [\`${file}\`](${file})`)
     .join('\n')
 }
