@@ -3,6 +3,7 @@
  *
  * `holdfast db run` would do too, but it starts the application only after it has created a database on disk. Here the
  * application loads while another thread creates the database, and its first statements wait for that.
+ * The script passes `--liftoff-only`, because optimizing the database's WebAssembly would take CPU time from the start.
  */
 import { randomUUID } from 'node:crypto'
 import type { Borrow } from '../packages/dev/src/cli/db/client-session.ts'

@@ -19,7 +19,7 @@ const FOREIGN = new Set(
   DescribeConfigs subPath enableOpenTelemetrySetup skipOpenTelemetrySetup inboxPrefix RateLimit PayPal withSchema
   serverExternalPackages parseBody lazyAsync discriminatedUnion findOrCreate findCreateFind skipLibCheck
   addJob startAfter retryLimit expireInSeconds singletonKey jobKey jobKeyMode localConcurrency deadLetter
-  lockDuration maxStalledCount setGlobalConcurrency completeJobs pauseQueue resumeQueue removeJobScheduler singletonSeconds runInBand
+  lockDuration maxStalledCount removeOnComplete removeOnFail setGlobalConcurrency completeJobs pauseQueue resumeQueue removeJobScheduler singletonSeconds runInBand
   smoothStream
 `
     .trim()
