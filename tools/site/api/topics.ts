@@ -52,7 +52,12 @@ export const TOPICS: readonly Topic[] = [
     'services/authentication',
     /model\/(auth|principal|tenancy)|services\/auth\/|jwt|dev\/src\/tokens/,
   ),
-  topic('dependencies', 'Dependencies', 'services/dependencies', /model\/(dependency|configuration)/),
+  topic(
+    'dependencies',
+    'Dependencies',
+    'services/dependencies',
+    /model\/(dependency|configuration)/,
+  ),
   topic('workflows', 'Workflows', 'library/workflows', /holdfast\/src\/.*workflow/),
   topic(
     'schedules',
@@ -66,7 +71,12 @@ export const TOPICS: readonly Topic[] = [
     'services/event-sourcing',
     /extensions\/event-sourcing\//,
   ),
-  topic('reconciliation', 'Reconciliation', 'services/reconciliation', /extensions\/reconciliation\//),
+  topic(
+    'reconciliation',
+    'Reconciliation',
+    'services/reconciliation',
+    /extensions\/reconciliation\//,
+  ),
   topic('sharding', 'Sharding', 'services/sharding', /holdfast\/src\/.*(shard|scatter)/),
   topic('errors', 'Errors', 'reference/errors', /holdfast\/src\/core\/base\/errors\//),
   topic(

@@ -501,7 +501,11 @@ function alreadyEnded(run: RunName, status: WorkflowStatus): HoldfastError {
 }
 
 function notFound(run: RunName): HoldfastError {
-  return refuse(run, 'was not found', 'Run `holdfast workflows list` to see the stored runs. If the run has a tenant, pass --tenant.')
+  return refuse(
+    run,
+    'was not found',
+    'Run `holdfast workflows list` to see the stored runs. If the run has a tenant, pass --tenant.',
+  )
 }
 
 /** True for the refusal of one run. Any other error concerns a whole change. */
