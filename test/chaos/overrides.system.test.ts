@@ -45,7 +45,7 @@ test('an invalid override is rejected and changes nothing', async (t) => {
     [{ attempts: 9 }, /can only tighten/],
     [{ concurrency: 5_000 }, /can only tighten/],
     [{ concurrency: 1.5 }, /whole number/],
-    [{ target: 'front>middle.check', deadline: '5s' }, /can only tighten/],
+    [{ target: 'front>middle.check', deadline: '6s' }, /can only tighten/],
     [{ deadline: '1s' }, /without an idempotency key/],
     [{ target: 'front#print', attempts: 1 }, /only to calls/],
     [{ tenant: '' }, /is empty/],

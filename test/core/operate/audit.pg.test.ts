@@ -179,7 +179,10 @@ test('a change by filter needs --yes, and reaches only what matches, on every sh
   assert.match(await run('jobs cancel scan --all'), /cancel 4 jobs/)
   assert.equal((await office.send('jobs.cancel', { name: 'scan' })).status, 400)
   assert.match(await run('jobs cancel scam --all'), /unknown job/)
-  assert.match(await run('workflows cancel file a --tenant=other'), /'@other\/a' was not found/)
+  assert.match(
+    await run('workflows cancel file a --tenant=other'),
+    /'a' \(tenant other\) was not found/,
+  )
   for (const filter of ['--error=paper', '--tenant=other'])
     assert.match(await run(`workflows cancel file --all --yes ${filter}`), /no runs match/)
   assert.match(await run(`${skip} --yes --tenant=other`), /0 skipped/)
