@@ -18,10 +18,16 @@ const { createConsole } = await import('holdfast/console')
 const { app } = await import('../app.ts')
 const { pool } = await import('../db.ts')
 
-await pool.query(readFileSync(new URL('../schema.sql', import.meta.url), 'utf8'))
-const { balance: opening } = await readAccount()
-
 let payouts = 0
+let opening = 0
+
+// Creating the database takes seconds, during which the visitor can already open the page.
+const started = Promise.all([createAccount(), workerStarted])
+
+async function createAccount(): Promise<void> {
+  await pool.query(readFileSync(new URL('../schema.sql', import.meta.url), 'utf8'))
+  opening = (await readAccount()).balance
+}
 
 /** Uses the application's own route, as a customer would. */
 async function pay(cents: unknown): Promise<number> {
@@ -48,6 +54,7 @@ async function readAccount() {
 const visitor = { name: 'visitor', canView: true, canReadPayloads: true, canChange: true }
 const server = express()
   .use(express.static(`${import.meta.dirname}/page`))
+  .use((_req, _res, next) => started.then(() => next()))
   .use('/console', createConsole({ pool, user: () => visitor }).node)
   .get('/demo', async (_req, res) => {
     const account = await readAccount()
@@ -75,8 +82,8 @@ await once(server, 'listening').catch(async (error: Error) => {
 })
 const origin = `http://127.0.0.1:${Object(server.address()).port}`
 
-await workerStarted
 console.log(`\nMake a payout, break the vendor and kill the worker at ${origin}\n`)
+await started
 
 const traffic = setInterval(payAsCustomer, TRAFFIC_MS)
 payAsCustomer()
