@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { after, describe, test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Job, job, schedule, startWorker, type WorkerOptions } from 'holdfast'
+import { type Job, job, type Schedule, schedule, startWorker, type WorkerOptions } from 'holdfast'
 import { eventually } from '../../support/eventually.ts'
 import { blockWith, loadRecipe, ROWS } from './guide.ts'
 import { startServers } from './queues.ts'
@@ -121,6 +121,34 @@ describe('the migration guide', async () => {
     await work(t, options)
 
     await eventually(() => occurrences.size > 1)
+  })
+
+  test("a schedule's job with a unique key is dropped while one with that key runs", async (t) => {
+    let canEnd = false
+    const occurrences = new Set<number>()
+    const { purge, weekly } = loadRecipe<{ purge: Job<undefined>; weekly: Schedule }>(
+      'const purge',
+      {
+        job,
+        deleteOldRows: () => eventually(() => canEnd),
+        schedule: ({ name, run }: { name: string; run: (context: object) => Promise<void> }) =>
+          schedule({
+            name,
+            every: '1s',
+            async run(context) {
+              await run(context)
+              occurrences.add(Number(context.scheduledAt))
+            },
+          }),
+      },
+    )
+    await jobs.enqueue(purge, undefined, { uniqueKey: 'purge' })
+    await work(t, { jobs: [purge], schedules: [weekly] })
+    await eventually(() => occurrences.size > 1)
+
+    assert.equal((await statusesOf(purge)).length, 1)
+    canEnd = true
+    await eventually(async () => (await statusesOf(purge)).length > 1)
   })
 
   test("onFailed enqueues once after the last attempt, as pg-boss's deadLetter does", async (t) => {
