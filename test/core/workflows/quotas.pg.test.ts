@@ -295,7 +295,9 @@ test('unused-permits-are-returned: runs that have passed their deadlines use non
   await startAll(rig, ask, 'a b c d e')
   await rig.time.advanceUntil(() => rig.time.nowMs >= 100 * SECOND)
   await startAll(rig, ask, 'late')
-  await rig.time.advanceUntil(() => rig.time.nowMs >= 130 * SECOND)
+  // The third permit is due after two minutes, and the fourth after three. A claim that overlaps the return of a permit
+  // does not see it, so each of the three expired runs can cause a wait of 10 seconds for the next claim.
+  await rig.time.advanceUntil(() => rig.time.nowMs >= 170 * SECOND)
 
   assert.deepEqual(rig.labels(), ['a', 'b', 'late'])
 })
