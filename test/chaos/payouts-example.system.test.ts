@@ -43,10 +43,6 @@ function start(t: TestContext, args: readonly string[], env: Record<string, stri
   }
 }
 
-/** Leaves out the demo's own traffic, which has smaller amounts. */
-const own = (items: { cents: number; iban: string; status?: string }[]) =>
-  items.filter(({ cents }) => cents === 25_000)
-
 test('`npm start` pays once across a lost response and a kill', { timeout: 180_000 }, async (t) => {
   const demo = start(t, manifest.scripts.start.split(' ').slice(1), { PORT: '0' })
   await eventually(() => demo.output().includes('http'))
@@ -57,11 +53,20 @@ test('`npm start` pays once across a lost response and a kill', { timeout: 180_0
     assert.equal((await fetch(origin + path)).status, 200, path)
 
   await fetch(`${origin}/demo/vendor/flaky`, { method: 'PUT' })
-  await fetch(`${origin}/demo/payouts`, {
-    method: 'POST',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ cents: 25_000 }),
+  // The demo's own traffic has smaller amounts. On a busy machine, a request can time out while it waits for the only
+  // session, and may still have an effect, so each attempt has its own amount.
+  let cents = 25_000
+  await eventually(async () => {
+    cents += 1
+    const { status } = await fetch(`${origin}/demo/payouts`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ cents }),
+    })
+    return status === 202
   })
+  const own = (items: { cents: number; iban: string; status?: string }[]) =>
+    items.filter((item) => item.cents === cents)
   await eventually(async () => own((await read()).vendor.transfers).length > 0)
   await fetch(`${origin}/demo/worker`, { method: 'DELETE' })
   await eventually(async () => own((await read()).payouts)[0]?.status === 'paid')
