@@ -94,7 +94,8 @@ const payout = workflow(wallets, database, {
   input: OwnedAmount,
   id: ({ id }) => id,
   shardBy: ({ input }) => input.tenant,
-  retry: { maxDelay: '2s' },
+  // Faults can keep a tenant frozen for longer than the default attempts last, and its payouts must still succeed.
+  retry: { maxAttempts: 1_000, maxDelay: '2s' },
   deadline: workflowTimeout,
   retention,
   events: {
