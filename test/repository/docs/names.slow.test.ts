@@ -20,7 +20,7 @@ const FOREIGN = new Set(
   serverExternalPackages parseBody lazyAsync discriminatedUnion findOrCreate findCreateFind skipLibCheck
   addJob startAfter retryLimit expireInSeconds singletonKey jobKey jobKeyMode localConcurrency deadLetter
   lockDuration maxStalledCount removeOnComplete removeOnFail setGlobalConcurrency completeJobs pauseQueue resumeQueue removeJobScheduler singletonSeconds runInBand
-  smoothStream
+  moveToDelayed finishedOn updateData smoothStream
 `
     .trim()
     .split(/\s+/),
