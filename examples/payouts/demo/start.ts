@@ -54,7 +54,10 @@ async function readAccount() {
 const visitor = { name: 'visitor', canView: true, canReadPayloads: true, canChange: true }
 const server = express()
   .use(express.static(`${import.meta.dirname}/page`))
-  .use((_req, _res, next) => started.then(() => next()))
+  .use(async (_req, _res, next) => {
+    await started
+    next()
+  })
   .use('/console', createConsole({ pool, user: () => visitor }).node)
   .get('/demo', async (_req, res) => {
     const account = await readAccount()
