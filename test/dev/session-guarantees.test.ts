@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { checkSessions, type SessionEntry } from '../support/replicas/session-guarantees.ts'
 
 function entry(
@@ -105,8 +105,8 @@ function simulateReplica(plan: Plan, lagMs: number): readonly SessionEntry[] {
   )
 }
 
-test('staleness never exceeds the replica lag, and a replica without lag violates no rule', () => {
-  fc.assert(
+test('staleness never exceeds the replica lag, and a replica without lag violates no rule', async () => {
+  await fc.assert(
     fc.property(plans, fc.integer({ min: 1, max: 8 }), (plan, lagMs) => {
       assert.deepEqual(violatedRules(simulateReplica(plan, 0), 0), [])
       assert.ok(!violatedRules(simulateReplica(plan, lagMs), lagMs - 1).includes('stale'))
@@ -115,8 +115,8 @@ test('staleness never exceeds the replica lag, and a replica without lag violate
   )
 })
 
-test('sessions-read-their-own-writes: a lagging replica is reported if and only if a session reads too soon after its own write', () => {
-  fc.assert(
+test('sessions-read-their-own-writes: a lagging replica is reported if and only if a session reads too soon after its own write', async () => {
+  await fc.assert(
     fc.property(plans, fc.integer({ min: 1, max: 8 }), (plan, lagMs) => {
       const history = simulateReplica(plan, lagMs)
       const isOwnMissed = plan.some(

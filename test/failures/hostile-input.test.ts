@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { RequestOptions } from '../support/test-server.ts'
 import { paymentsShop } from '../support/payments-shop.ts'
 import { sendUntilAdmitted } from './support/send-until-admitted.ts'
@@ -82,7 +82,7 @@ test('each of 300 random requests gets an expected status', async () => {
     key,
   })
 
-  for (const { method, path: to, value: body, key: id } of fc.sample(request, {
+  for (const { method, path: to, value: body, key: id } of await fc.sample(request, {
     numRuns: 300,
     seed: 1,
   })) {

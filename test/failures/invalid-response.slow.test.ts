@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type ListResponse, importPrices } from './support/prices.ts'
 
 const valid: ListResponse = [200, '{"cents":500}']
@@ -51,7 +51,7 @@ test('of 200 random responses and one valid response, only the valid one is stor
     fc.json(),
     fc.record({ cents: fc.json() }).map((each) => JSON.stringify(each)),
   )
-  const bodies = [...fc.sample(arbitraryBody, { numRuns: 200, seed: 1 }), '{"cents":7}']
+  const bodies = [...(await fc.sample(arbitraryBody, { numRuns: 200, seed: 1 })), '{"cents":7}']
 
   const { stored } = await importPrices(
     'importPrice',

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { z } from 'zod'
 import {
   receive,
@@ -134,7 +134,7 @@ test('each version of an input keeps its own values', async () => {
 test('a record restores any plain value, whatever data was stored', async () => {
   const key = fc.constantFrom('a', '0', 'length', 'constructor', '~date')
   const plain = fc.anything({ key, values: [fc.constantFrom(null, 1, NaN, 'a', 2n, new Date(5))] })
-  const property = fc.asyncProperty(plain, plain, async (data, first) => {
+  const property = fc.property(plain, plain, async (data, first) => {
     const returning = (value: unknown): StoredValue => ({
       what: 'the value',
       schema: unchecked(),

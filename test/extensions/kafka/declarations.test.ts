@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { event, subscribe } from 'holdfast'
 import { contract, serve, service, sql, system, topic } from 'holdfast/services'
 import { z } from 'zod'
@@ -93,7 +93,7 @@ test('any-message-yields-an-envelope: any bytes yield an envelope that PostgreSQ
     fc.constantFrom('__proto__', 'traceparent', 'ce_id', 'ce_holdfastprincipal'),
   )
   await fc.assert(
-    fc.asyncProperty(bytes, bytes, fc.array(fc.tuple(name, bytes)), async (key, value, headers) => {
+    fc.property(bytes, bytes, fc.array(fc.tuple(name, bytes)), async (key, value, headers) => {
       const message = { key, value, headers: new Map(headers) }
       const { body } = writeTopicEnvelope(raw, message, { target: 'own', position: '0', time })
       const decoded = await decodeTopicEnvelope(readEnvelope(body), raw)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type Counterexample, describeCounterexample } from './counterexample.ts'
 import type { History, Operation } from './history.ts'
 import { checkLinearizable } from './linearizable.ts'
@@ -171,9 +171,9 @@ function canBeOrdered(
   })
 }
 
-test('every-reduction-is-verified, cutting-creates-no-violation: brute force confirms that a counterexample fails from every listed state', () => {
+test('every-reduction-is-verified, cutting-creates-no-violation: brute force confirms that a counterexample fails from every listed state', async () => {
   let counterexamples = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(arbitraryOperation, { maxLength: 9 }), (generated) => {
       const history = generated.map((each, index) => ({ ...each, process: `p${index}` }))
       const result = checkLinearizable(register, history)

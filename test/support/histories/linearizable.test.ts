@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { History, Operation } from './history.ts'
 import { kv, type KvInput, type KvOutput } from './kv.ts'
 import { checkLinearizable } from './linearizable.ts'
@@ -180,16 +180,16 @@ function buildWidenedHistory(plans: readonly Plan[]): History<RegisterInput, Reg
   })
 }
 
-test('a sequential history stays linearizable when its intervals are widened', () => {
-  fc.assert(
+test('a sequential history stays linearizable when its intervals are widened', async () => {
+  await fc.assert(
     fc.property(fc.array(plan, { maxLength: 40 }), (plans) => {
       assert.equal(checkLinearizable(register, buildWidenedHistory(plans)).verdict, 'linearizable')
     }),
   )
 })
 
-test('a stale read appended to a linearizable history is detected', () => {
-  fc.assert(
+test('a stale read appended to a linearizable history is detected', async () => {
+  await fc.assert(
     fc.property(fc.array(plan, { maxLength: 20 }), value, (plans, stale) => {
       const history = buildWidenedHistory(plans.filter(({ isLost }) => !isLost))
       const withStaleRead = [
@@ -242,9 +242,9 @@ function bruteForce(history: History<RegisterInput, RegisterOutput>): boolean {
   return extend(register.initial, history)
 }
 
-test('search-is-exhaustive: the search agrees with brute force on histories of up to six operations', () => {
+test('search-is-exhaustive: the search agrees with brute force on histories of up to six operations', async () => {
   const seen = new Set<string>()
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(arbitraryOperation, { maxLength: 6 }), (history) => {
       const { verdict } = checkLinearizable(register, history)
       seen.add(verdict)
@@ -255,13 +255,13 @@ test('search-is-exhaustive: the search agrees with brute force on histories of u
   assert.deepEqual([...seen].toSorted(), ['linearizable', 'not linearizable'])
 })
 
-test('verdict-ignores-input-order: the verdict does not depend on the order of the operations in the input', () => {
+test('verdict-ignores-input-order: the verdict does not depend on the order of the operations in the input', async () => {
   const shuffled = fc
     .array(arbitraryOperation, { maxLength: 10 })
     .chain((history) =>
       fc.tuple(fc.constant(history), fc.shuffledSubarray(history, { minLength: history.length })),
     )
-  fc.assert(
+  await fc.assert(
     fc.property(shuffled, ([history, other]) => {
       assert.equal(verdictOf(...history), verdictOf(...other))
     }),

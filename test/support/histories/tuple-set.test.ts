@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SearchBudget } from './search-limits.ts'
 import { TupleSet } from './tuple-set.ts'
 
@@ -8,8 +8,8 @@ const tuples = fc.array(fc.tuple(fc.integer({ min: 0, max: 9 }), fc.nat(), fc.co
   maxLength: 600,
 })
 
-test('tuples-are-added-once: add returns true exactly once for each tuple', () => {
-  fc.assert(
+test('tuples-are-added-once: add returns true exactly once for each tuple', async () => {
+  await fc.assert(
     fc.property(tuples, (all) => {
       const set = new TupleSet(3, new SearchBudget())
       const known = new Set<string>()

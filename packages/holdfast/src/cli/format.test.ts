@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { computeInFlight, computeHeadroom } from '../../../dev/src/map/analysis/capacity.ts'
 import { slowRequestRatio } from '../../../dev/src/map/analysis/tail-latency.ts'
 import { formatCount, formatDuration, formatList, formatPercent } from './format.ts'
@@ -27,7 +27,7 @@ test('a count is rounded, and an infinite count is shown as unbounded', () => {
   ])
 })
 
-test('percentages-round-down: a percentage is rounded down and keeps its nines', () => {
+test('percentages-round-down: a percentage is rounded down and keeps its nines', async () => {
   assert.deepEqual([1, 0.999, 0.998001, 0.99999, 0.5].map(formatPercent), [
     '100 %',
     '99.90 %',
@@ -35,7 +35,7 @@ test('percentages-round-down: a percentage is rounded down and keeps its nines',
     '99.999 %',
     '50.00 %',
   ])
-  fc.assert(
+  await fc.assert(
     fc.property(fc.double({ min: 0, max: 1, noNaN: true }), (ratio) => {
       assert.ok(Number.parseFloat(formatPercent(ratio)) <= ratio * 100 + 1e-6)
     }),

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { job, schedule, unchecked, workflow, type Workflow } from 'holdfast'
 import { z } from 'zod'
 import { deriveKey } from '../../../../packages/holdfast/src/core/jobs/idempotency-key.ts'
@@ -28,9 +28,9 @@ const { data } = fc.letrec((tie) => ({
     fc.dictionary(text, tie('data'), { noNullPrototype: true }),
   ),
 }))
-const inputs = fc
-  .sample(fc.tuple(text, data), { seed: 74, numRuns: byLevel({ push: 12, full: 100 }) })
-  .map(([key, value], index) => ({ id: String(index), key, value }))
+const numRuns = byLevel({ push: 12, full: 100 })
+const samples = await fc.sample(fc.tuple(text, data), { seed: 74, numRuns })
+const inputs = samples.map(([key, value], index) => ({ id: String(index), key, value }))
 
 type Input = (typeof inputs)[number]
 

@@ -1,7 +1,8 @@
 /**
  * The fast-check arbitraries for programs, and for the faults of the workers that run them.
  */
-import fc, { type Arbitrary } from 'fast-check'
+import type { Arbitrary } from 'fast-check'
+import * as fc from 'fast-check'
 import type { Faults } from './faults.ts'
 import {
   type Action,
@@ -296,15 +297,13 @@ export interface Batch {
 }
 
 /** Every third batch has reliable workers, which allows stricter checks of timing. */
-export function generateBatch(seed: number, size: number): Batch {
+export async function generateBatch(seed: number, size: number): Promise<Batch> {
   const reliable = fc.constant({ hasOldReleases: false, losesConnections: false, workers: [] })
   const batch = fc.record({
     faults: seed % 3 === 0 ? reliable : faults,
     programs: list(program, size, size),
   })
+  const [sample] = await fc.sample(fc.noBias(batch), { seed, numRuns: 1 })
   // Statements are named by identity, so the copy must share no objects.
-  return {
-    seed,
-    ...JSON.parse(JSON.stringify(fc.sample(batch, { seed, numRuns: 1, unbiased: true })[0])),
-  }
+  return { seed, ...JSON.parse(JSON.stringify(sample)) }
 }

@@ -42,7 +42,7 @@ export async function searchPrograms({
   }
   const counts = new Map<string, number>()
   for (let done = 0; done < runs; done += BATCH_SIZE) {
-    const batch = generateBatch(seed + done / BATCH_SIZE, Math.min(BATCH_SIZE, runs - done))
+    const batch = await generateBatch(seed + done / BATCH_SIZE, Math.min(BATCH_SIZE, runs - done))
     const command =
       `npm run test:extended -- workflow-programs --seed ${batch.seed} ` +
       `--runs ${batch.programs.length}${isReal ? ' --real' : ''}`

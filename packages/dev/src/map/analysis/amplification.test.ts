@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { findHeaviestPath, type Load, computeLoads } from './amplification.ts'
 import { at } from '../lookup.ts'
@@ -111,8 +111,8 @@ function productOverPaths(graph: Graph, from: string, to: string): number {
   )
 }
 
-test('product-is-the-upper-bound: one pass in topological order gives the same result as following every path', () => {
-  fc.assert(
+test('product-is-the-upper-bound: one pass in topological order gives the same result as following every path', async () => {
+  await fc.assert(
     fc.property(graphs, (graph) => {
       const callGraph = buildCallGraph(graph)
       const root = callGraph.handlers.findIndex(({ name }) => name === 's0.get')
@@ -128,12 +128,12 @@ test('product-is-the-upper-bound: one pass in topological order gives the same r
   )
 })
 
-test('product-is-the-upper-bound: retry budgets and retry suppression never add requests', () => {
+test('product-is-the-upper-bound: retry budgets and retry suppression never add requests', async () => {
   const changes = fc.record({
     budgetRatio: fc.option(fc.double({ min: 0, max: 3, noNaN: true }), { nil: undefined }),
     suppressesRetries: fc.boolean(),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(graphs, changes, (graph, change) => {
       const callGraph = withPolicy(graph, change)
       const root = callGraph.handlers.findIndex(({ name }) => name === 's0.get')

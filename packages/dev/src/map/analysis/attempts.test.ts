@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { attemptsThatFit } from './attempts.ts'
 import type { EdgePolicySummary } from '../edge-policy.ts'
 
@@ -24,8 +24,8 @@ test('backoffs of up to 100, 200, 400 and 800 ms limit how many of five attempts
   assert.deepEqual(attemptsThatFit(policy(750, 5)), { slow: 2, fast: 4 })
 })
 
-test('attempt-counts-are-ordered, at-most-two-slow-attempts: 1 ≤ slow ≤ fast ≤ attemptsMax, and slow never exceeds 2', () => {
-  fc.assert(
+test('attempt-counts-are-ordered, at-most-two-slow-attempts: 1 ≤ slow ≤ fast ≤ attemptsMax, and slow never exceeds 2', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 60_000 }),
       fc.integer({ min: 1, max: 5 }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { stronglyConnectedComponents } from './components.ts'
 
 const graphs = fc.integer({ min: 1, max: 12 }).chain((count) =>
@@ -16,8 +16,8 @@ function reachableFrom(targets: readonly (readonly number[])[], from: number): S
   return seen
 }
 
-test('one-component-per-node: two nodes share a component if and only if they can reach each other', () => {
-  fc.assert(
+test('one-component-per-node: two nodes share a component if and only if they can reach each other', async () => {
+  await fc.assert(
     fc.property(graphs, (targets) => {
       const found = stronglyConnectedComponents(targets)
 
@@ -38,8 +38,8 @@ test('one-component-per-node: two nodes share a component if and only if they ca
   )
 })
 
-test('reachable-components-come-first: a component is listed before all components that can reach it', () => {
-  fc.assert(
+test('reachable-components-come-first: a component is listed before all components that can reach it', async () => {
+  await fc.assert(
     fc.property(graphs, (targets) => {
       const found = stronglyConnectedComponents(targets)
       const rank = new Map(found.flatMap((each, index) => each.map((node) => [node, index])))

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { callLatency } from './latency.ts'
 import type { EdgePolicySummary } from '../edge-policy.ts'
@@ -45,8 +45,8 @@ test('a call to a callee that responds within 10 ms takes at most its attempts p
   assert.equal(callLatency(policy(2_000, 3), uniformLatency(10)).enforcedMs, 330)
 })
 
-test('enforced-latency-fits-deadline: the enforced latency exceeds neither the deadline nor the unenforced latency', () => {
-  fc.assert(
+test('enforced-latency-fits-deadline: the enforced latency exceeds neither the deadline nor the unenforced latency', async () => {
+  await fc.assert(
     fc.property(policies, times, (each, calleeMs) => {
       const { enforcedMs, unenforcedMs } = callLatency(each, uniformLatency(calleeMs))
 
@@ -56,8 +56,8 @@ test('enforced-latency-fits-deadline: the enforced latency exceeds neither the d
   )
 })
 
-test('latency-bounds-are-monotonic: a longer deadline, another attempt or a slower callee never makes a call faster', () => {
-  fc.assert(
+test('latency-bounds-are-monotonic: a longer deadline, another attempt or a slower callee never makes a call faster', async () => {
+  await fc.assert(
     fc.property(policies, times, fc.integer({ min: 0, max: 5_000 }), (each, calleeMs, more) => {
       const before = callLatency(each, uniformLatency(calleeMs))
       const worse = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { at } from '../lookup.ts'
 import { type Component, computeReliability, SHARED_MAX } from './reliability.ts'
 
@@ -89,8 +89,8 @@ function enumerateStates(components: readonly Component[]): number {
   return sum
 }
 
-test('few-shared-components-are-exact: the result equals the sum over all states', () => {
-  fc.assert(
+test('few-shared-components-are-exact: the result equals the sum over all states', async () => {
+  await fc.assert(
     fc.property(systems, (components) => {
       const { low, high } = computeReliability(components, 0)
 
@@ -101,8 +101,8 @@ test('few-shared-components-are-exact: the result equals the sum over all states
   )
 })
 
-test('the system fails whenever a required component fails', () => {
-  fc.assert(
+test('the system fails whenever a required component fails', async () => {
+  await fc.assert(
     fc.property(systems, (components) => {
       for (const each of computeReliability(components, 0).required)
         assert.equal(
@@ -115,8 +115,8 @@ test('the system fails whenever a required component fails', () => {
   )
 })
 
-test('improvements-never-lower-reliability: improving a component never lowers the result', () => {
-  fc.assert(
+test('improvements-never-lower-reliability: improving a component never lowers the result', async () => {
+  await fc.assert(
     fc.property(systems, fc.nat(), (components, which) => {
       const index = which % components.length
       const better = components.with(index, { ...at(components, index), availability: 1 })

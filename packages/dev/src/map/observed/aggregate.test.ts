@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { TelemetryEvent } from '../../../../holdfast/src/core/telemetry/events.ts'
 import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { Histogram } from './histogram.ts'
@@ -81,7 +81,7 @@ test('deliveries, duplicates and dead letters are counted per event edge', () =>
   )
 })
 
-test('the order of events does not matter, and unrelated events are skipped', () => {
+test('the order of events does not matter, and unrelated events are skipped', async () => {
   const telemetry = fc.array(
     fc.oneof(
       fc.integer({ min: 0, max: 9_999 }).map((ms) => callEvent('a>b.c', ms)),
@@ -90,16 +90,16 @@ test('the order of events does not matter, and unrelated events are skipped', ()
       fc.constant({ type: 'call.completed' }),
     ),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(telemetry, (all) => {
       assert.deepEqual(aggregateTelemetry(all), aggregateTelemetry(all.toReversed()))
     }),
   )
 })
 
-test('quantile-is-never-underestimated: a quantile is never below the true one and at most 2 % above', () => {
+test('quantile-is-never-underestimated: a quantile is never below the true one and at most 2 % above', async () => {
   const durations = fc.array(fc.double({ min: 0.01, max: 1e6, noNaN: true }), { minLength: 1 })
-  fc.assert(
+  await fc.assert(
     fc.property(durations, fc.constantFrom(0.01, 0.5, 0.99, 1), (all, fraction) => {
       const histogram = new Histogram()
       for (const each of all) histogram.add(each)

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { at, get } from '../lookup.ts'
 import { type LayoutEdge, type LayoutNode, layOut, type Point, type Size } from './layout.ts'
 
@@ -99,8 +99,8 @@ function edge(pair: string): LayoutEdge {
   return { source, target, label: { width: 30, height: 15 } }
 }
 
-test('nodes-never-overlap, edges-avoid-nodes: nothing overlaps in the layout of a random graph', () => {
-  fc.assert(
+test('nodes-never-overlap, edges-avoid-nodes: nothing overlaps in the layout of a random graph', async () => {
+  await fc.assert(
     fc.property(graphs, ({ nodes, edges }) => assertValidLayout(nodes, edges)),
     { numRuns: 200 },
   )
@@ -145,8 +145,8 @@ test('nodes are reordered to avoid crossings', () => {
   for (const index of at(routes, 0).points.keys()) assert.deepEqual(order(index), order(0))
 })
 
-test('layout-is-deterministic: the same input produces the same layout', () => {
-  fc.assert(
+test('layout-is-deterministic: the same input produces the same layout', async () => {
+  await fc.assert(
     fc.property(graphs, ({ nodes, edges }) => {
       assert.deepEqual(layOut(nodes, edges), layOut(nodes, edges))
     }),

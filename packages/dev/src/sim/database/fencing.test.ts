@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { checkFencing, type FencingEntry } from './fencing.ts'
 
 function entry(
@@ -49,9 +49,9 @@ test('fencing-token-is-never-shared: two holders with the same fencing token are
   ])
 })
 
-test('old-token-is-never-accepted: a store that compares fencing tokens passes, and one that does not fails', () => {
+test('old-token-is-never-accepted: a store that compares fencing tokens passes, and one that does not fails', async () => {
   const attempts = fc.array(fc.integer({ min: 1, max: 9 }), { maxLength: 40 })
-  fc.assert(
+  await fc.assert(
     fc.property(attempts, (tokens) => {
       const highest = (count: number): number => Math.max(0, ...tokens.slice(0, count))
       const fenced = tokens.map((token, index) =>

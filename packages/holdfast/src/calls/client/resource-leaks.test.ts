@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { edge } from '../model/edge.ts'
 import type { Network } from '../../core/base/world/world.ts'
@@ -189,7 +189,7 @@ const plan: fc.Arbitrary<Plan> = fc.record({
 
 test('calls leave no permits, timers or listeners behind and never exceed a limit', async () => {
   await fc.assert(
-    fc.asyncProperty(plan, async (each) => {
+    fc.property(plan, async (each) => {
       const { results, durationsMs, network, permits, timers, listeners } = await runPlan(each)
 
       assert.deepEqual(

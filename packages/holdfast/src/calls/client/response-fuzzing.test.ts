@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { z } from 'zod'
 import { edge } from '../model/edge.ts'
 import type { WireResponse } from '../../core/base/world/network.ts'
@@ -81,7 +81,7 @@ async function callWithResponse(response: WireResponse) {
 test('every mutated response either matches the schema or is reported as a failure', async () => {
   const seen = { done: 0, invalid: 0, failed: 0 }
   await fc.assert(
-    fc.asyncProperty(fc.array(mutation, { minLength: 1, maxLength: 3 }), async (mutations) => {
+    fc.property(fc.array(mutation, { minLength: 1, maxLength: 3 }), async (mutations) => {
       const response = mutations.reduce((each, mutate) => mutate(each), VALID)
       const outcome = await callWithResponse(response)
       const isSuccess = response.status >= 200 && response.status <= 299

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type {
   EdgeRuntime,
   ResponseHook,
@@ -131,7 +131,7 @@ const behaviors = fc.array(
 
 test('client-stages-unwind-in-reverse, ended-call-only-unwinds: response hooks run in reverse order for exactly the stages that let the call continue', async () => {
   await fc.assert(
-    fc.asyncProperty(behaviors, async (before) => {
+    fc.property(behaviors, async (before) => {
       const seen: string[] = []
       const sequence = [...before, 'ends' as const]
       const stages = sequence.map((behavior, position) => createStage(behavior, position, seen))

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import { command, contract, query } from '../model/contract.ts'
 import { edge, type EdgeOptions } from '../model/edge.ts'
@@ -336,7 +336,7 @@ test('calls leave no slots, timers or listeners behind and never exceed the conc
     ops: { rate: { retry: { maxAttempts: 3 } } },
   })
   await fc.assert(
-    fc.asyncProperty(plan, async ({ behaviors, calls }) => {
+    fc.property(plan, async ({ behaviors, calls }) => {
       const world = new ManualWorld()
       const state = { started: 0, running: 0, peak: 0 }
       const sleep = async (ms: number): Promise<void> =>

@@ -8,7 +8,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { AdmissionController, criticalities, type Criticality, priorityLevel } from './admission.ts'
 import { percentile, QueueSimulator } from '../../../../../test/support/queue-simulator.ts'
 
@@ -317,13 +317,13 @@ test('the admit ratio recovers from its minimum within four seconds of light tra
   assert.equal(admission.admitRatio(), 1)
 })
 
-test('the admit ratio stays within bounds and higher levels are admitted first', () => {
+test('the admit ratio stays within bounds and higher levels are admitted first', async () => {
   const window = fc.record({
     levels: fc.array(fc.nat({ max: 511 }), { minLength: 20, maxLength: 60 }),
     oldestWaitMs: fc.nat({ max: 200 }),
     finished: fc.nat({ max: 60 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(window, { maxLength: 20 }), (windows) => {
       const admission = new AdmissionController(0)
       for (const [index, { levels, oldestWaitMs, finished }] of windows.entries()) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   type AttemptOutcome,
   AttemptScheduler,
@@ -357,8 +357,8 @@ interface ScheduledStep {
   readonly run: () => AttemptStep
 }
 
-test('no sequence of outcomes, hedges, waits and cancellations exceeds the limits', () => {
-  fc.assert(
+test('no sequence of outcomes, hedges, waits and cancellations exceeds the limits', async () => {
+  await fc.assert(
     fc.property(call, (scenario) => {
       const { attemptsMax, isIdempotent, retriesMax, results, cancelMs } = scenario
       const random = seededRandom(scenario.seed)

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { BACKOFF_BASE_MS, BACKOFF_CAP_MS } from '../../core/model/limits.ts'
 import { backoffMs, jitterRetryAfterMs } from './backoff.ts'
 
 const roll = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
-test('backoff-delay-is-bounded: the delay is never negative and stays below a limit that doubles up to one second', () => {
-  fc.assert(
+test('backoff-delay-is-bounded: the delay is never negative and stays below a limit that doubles up to one second', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 60 }), roll, (retry, sample) => {
       const delayMs = backoffMs({ retry, roll: sample })
 
@@ -35,8 +35,8 @@ test('the delays of a thousand callers that failed together are spread over the 
   )
 })
 
-test('jitter never shortens a Retry-After delay and adds at most one second', () => {
-  fc.assert(
+test('jitter never shortens a Retry-After delay and adds at most one second', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 300_000 }), roll, (afterMs, sample) => {
       const delayMs = jitterRetryAfterMs({ afterMs, roll: sample })
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LoadBalancer, type Endpoint } from './balancer.ts'
 import { QueueSimulator, seededRandom } from '../../../../../test/support/queue-simulator.ts'
 
@@ -33,9 +33,9 @@ function recordSuccess(
 
 const unit = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
 
-test('cheaper-of-two-is-picked: the more expensive of two endpoints is never picked', () => {
+test('cheaper-of-two-is-picked: the more expensive of two endpoints is never picked', async () => {
   const latency = fc.double({ min: 1, max: 1_000, noNaN: true })
-  fc.assert(
+  await fc.assert(
     fc.property(latency, latency, fc.nat({ max: 5 }), unit, unit, (one, other, pending, a, b) => {
       const balancer = createBalancer(2)
       recordSuccess(balancer, '0', one, 0)
@@ -73,8 +73,8 @@ test('the latency estimate rises immediately and decays with its time constant',
   assert.ok(Math.abs(findEndpoint(balancer, '0').cost(10_002) - 500 / Math.E) < 2)
 })
 
-test('idle-cost-decays: the cost decays while there are no new samples', () => {
-  fc.assert(
+test('idle-cost-decays: the cost decays while there are no new samples', async () => {
+  await fc.assert(
     fc.property(
       fc.double({ min: 1, max: 5_000, noNaN: true }),
       fc.nat({ max: 40_000 }),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Bulkhead } from './bulkhead.ts'
 import { QueueSimulator } from '../../../../../test/support/queue-simulator.ts'
 
@@ -15,8 +15,8 @@ const step = fc.record({
   which: fc.nat(),
 })
 
-test('any sequence of entering, leaving and abandoning keeps the count correct and wastes no slot', () => {
-  fc.assert(
+test('any sequence of entering, leaving and abandoning keeps the count correct and wastes no slot', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const bulkhead = new Bulkhead<Waiter>({ inFlightMax: 3, queueMax: 4, waitMsMax: 50 })
       let nowMs = 0

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ResponseCache, type CacheDecision, type InFlightRequest } from './cache.ts'
 
 const middle = (): number => 0.5
@@ -96,9 +96,9 @@ test('only-current-response-is-cached: the response to a canceled request is dis
   assert.deepEqual(lookup(cache, 3), { decision: 'serve', value: 8, isStale: false })
 })
 
-test('entry-age-is-bounded: fresh, stale-while-revalidate and stale-if-error responses stay within their age limits', () => {
+test('entry-age-is-bounded: fresh, stale-while-revalidate and stale-if-error responses stay within their age limits', async () => {
   const roll = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
-  fc.assert(
+  await fc.assert(
     fc.property(roll, fc.nat({ max: 80_000 }), (sample, ageMs) => {
       const cache = createCache()
       cache.recordResponse(expectLead(lookup(cache, 0)), 7, 0, () => sample)
@@ -156,13 +156,13 @@ test('tenants with different keys do not share entries', () => {
   assert.equal(lookup(cache, 1, 'tenant 2 balance').decision, 'lead')
 })
 
-test('misses-share-one-request, only-current-response-is-cached, cache-entries-are-bounded: any sequence of events keeps one request per key and respects both limits', () => {
+test('misses-share-one-request, only-current-response-is-cached, cache-entries-are-bounded: any sequence of events keeps one request per key and respects both limits', async () => {
   const step = fc.record({
     key: fc.constantFrom('a', 'b', 'c', 'd'),
     action: fc.constantFrom('ask', 'ask', 'fill', 'fail', 'leave'),
     waitMs: fc.nat({ max: 3_000 }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const cache = createCache(3)
       const inFlight = new Map<string, { request: InFlightRequest; waiters: number }>()

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { CircuitBreaker, type BreakerPermit, type BreakerVerdict } from './circuit-breaker.ts'
 
 const middle = (): number => 0.5
@@ -145,8 +145,8 @@ test('open-period-backs-off: closing the circuit resets the open period', () => 
   assert.equal(breaker.retryAfterMs(3_000), 1_000)
 })
 
-test('open-period-backs-off: the open period starts at 500 ms and doubles up to 30 s, with 20% jitter', () => {
-  fc.assert(
+test('open-period-backs-off: the open period starts at 500 ms and doubles up to 30 s, with 20% jitter', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })),
       (rolls) => {
@@ -198,8 +198,8 @@ const step = fc.record({
   which: fc.nat(),
 })
 
-test('a half-open circuit admits at most five calls, and no sequence blocks calls forever', () => {
-  fc.assert(
+test('a half-open circuit admits at most five calls, and no sequence blocks calls forever', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const breaker = new CircuitBreaker()
       let nowMs = 0

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { QueueDelayEstimator } from './queue-delay.ts'
 import { QueueSimulator } from '../../../../../test/support/queue-simulator.ts'
 import { type Waiter, DropHeadQueue } from './drop-head-queue.ts'
@@ -24,8 +24,8 @@ const history = fc.array(
   { maxLength: 60 },
 )
 
-test('only the head is evicted, for an equally or more important request with much more time', () => {
-  fc.assert(
+test('only the head is evicted, for an equally or more important request with much more time', async () => {
+  await fc.assert(
     fc.property(history, (moves) => {
       const dropHead = new DropHeadQueue<NamedWaiter>()
       const waiting: NamedWaiter[] = []

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { EndpointCache } from './endpoint-cache.ts'
 
 const middle = (): number => 0.5
@@ -93,8 +93,8 @@ test('lookups-are-rate-limited: unreachable addresses trigger at most one lookup
   assert.equal(lookups, 5)
 })
 
-test('lookups-follow-the-ttl: the next lookup is due after the TTL, capped at ten seconds, with jitter', () => {
-  fc.assert(
+test('lookups-follow-the-ttl: the next lookup is due after the TTL, capped at ten seconds, with jitter', async () => {
+  await fc.assert(
     fc.property(
       fc.record({
         ttlMs: fc.option(fc.integer({ min: 0, max: 1e6 }), { nil: undefined }),

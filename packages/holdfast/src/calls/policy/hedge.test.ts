@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { Hedge } from './hedge.ts'
 import { percentile, seededRandom } from '../../../../../test/support/queue-simulator.ts'
 
-test('hedges-follow-calls: in any interval, hedges do not exceed the burst plus 5% of calls', () => {
+test('hedges-follow-calls: in any interval, hedges do not exceed the burst plus 5% of calls', async () => {
   const events = fc.array(fc.constantFrom('call', 'call', 'hedge'), { maxLength: 500 })
-  fc.assert(
+  await fc.assert(
     fc.property(events, fc.nat(), (all, cut) => {
       const hedge = new Hedge()
       const from = cut % (all.length + 1)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { LatencyHistogram } from './latency-histogram.ts'
 
 const latencies = fc.array(fc.double({ min: 0.0625, max: 130_000, noNaN: true }), {
@@ -8,8 +8,8 @@ const latencies = fc.array(fc.double({ min: 0.0625, max: 130_000, noNaN: true })
   maxLength: 200,
 })
 
-test('quantile-error-is-bounded: a quantile is never underestimated and is overestimated by at most 4.4%', () => {
-  fc.assert(
+test('quantile-error-is-bounded: a quantile is never underestimated and is overestimated by at most 4.4%', async () => {
+  await fc.assert(
     fc.property(latencies, fc.double({ min: 0, max: 1, noNaN: true }), (durations, fraction) => {
       const latency = new LatencyHistogram()
       for (const durationMs of durations) latency.record({ durationMs, nowMs: 5 })
@@ -34,8 +34,8 @@ test('quantile-error-is-bounded: an empty histogram has no quantile, and out-of-
   assert.equal(latency.quantile({ fraction: 1, nowMs: 0 }), Number.POSITIVE_INFINITY)
 })
 
-test('latency-samples-expire: a sample expires after 20 to 30 s, even without traffic', () => {
-  fc.assert(
+test('latency-samples-expire: a sample expires after 20 to 30 s, even without traffic', async () => {
+  await fc.assert(
     fc.property(fc.double({ min: 0, max: 100_000, noNaN: true }), (atMs) => {
       const latency = new LatencyHistogram()
       latency.record({ durationMs: 10, nowMs: atMs })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { OutlierDetector } from './outlier-detection.ts'
 import { seededRandom } from '../../../../../test/support/queue-simulator.ts'
 
@@ -43,14 +43,14 @@ test('ejections-are-bounded: at most half of the endpoints are ejected, even if 
   }
 })
 
-test('ejections-are-bounded, ejection-period-backs-off: any sequence of results respects the ejection limit and duration', () => {
+test('ejections-are-bounded, ejection-period-backs-off: any sequence of results respects the ejection limit and duration', async () => {
   const result = fc.record({
     which: fc.nat({ max: 4 }),
     isSuccess: fc.boolean(),
     waitMs: fc.nat({ max: 2_000 }),
     roll: fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 5 }), fc.array(result), (count, results) => {
       const detector = createDetector(count)
       let nowMs = 0

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { QueueDelayEstimator } from './queue-delay.ts'
 
 /** Simulates `workers` that each take `serviceMs` per request. All `requests` arrive at time 0. */
@@ -25,10 +25,10 @@ function simulateQueue(
   return { queue, nowMs }
 }
 
-test('the estimate is close to the actual wait for any number of workers', () => {
+test('the estimate is close to the actual wait for any number of workers', async () => {
   const workers = fc.integer({ min: 1, max: 16 })
   const serviceMs = fc.integer({ min: 5, max: 100 })
-  fc.assert(
+  await fc.assert(
     fc.property(
       workers,
       serviceMs,

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RetryAfterHold } from './retry-after.ts'
 
 const HOLD_MS_MAX = 1_000
@@ -18,8 +18,8 @@ const step = fc.record({
   roll: fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }),
 })
 
-test('no call proceeds before every hold has expired or waits past its deadline', () => {
-  fc.assert(
+test('no call proceeds before every hold has expired or waits past its deadline', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100 }), (steps) => {
       const hold = new RetryAfterHold({ holdMsMax: HOLD_MS_MAX, waitingMax: WAITING_MAX })
       const ends: number[] = []

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RetryBudget } from './retry-budget.ts'
 
 const event = fc.oneof(
@@ -9,8 +9,8 @@ const event = fc.oneof(
   { weight: 5, arbitrary: fc.record({ what: fc.constant('retry'), ms: fc.constant(0) }) },
 )
 
-test('balance-is-bounded, retries-follow-successes: in any interval, retries are limited by the burst, the successes and the timed refill', () => {
-  fc.assert(
+test('balance-is-bounded, retries-follow-successes: in any interval, retries are limited by the burst, the successes and the timed refill', async () => {
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 300 }), fc.nat(), (events, cut) => {
       let nowMs = 7
       const budget = new RetryBudget({}, nowMs)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { SlidingWindow } from './sliding-window.ts'
 
 const steps = fc.array(
@@ -8,8 +8,8 @@ const steps = fc.array(
   { maxLength: 200 },
 )
 
-test('events-expire-with-their-slice: an event counts for between (slices - 1) and slices times the slice duration', () => {
-  fc.assert(
+test('events-expire-with-their-slice: an event counts for between (slices - 1) and slices times the slice duration', async () => {
+  await fc.assert(
     fc.property(steps, fc.integer({ min: -5_000, max: 5_000 }), (events, startMs) => {
       const counts = new SlidingWindow({ slices: 4, sliceMs: 100, columns: 3 })
       const seen: { readonly atMs: number; readonly column: number }[] = []

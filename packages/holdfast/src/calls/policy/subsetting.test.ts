@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { selectSubset } from './subsetting.ts'
 
 const fleet = (size: number): readonly string[] =>
@@ -12,8 +12,8 @@ const input = fc.record({
   seed: fc.nat(),
 })
 
-test('subset-size-is-fixed: the subset has up to endpointsMax endpoints, in their original order', () => {
-  fc.assert(
+test('subset-size-is-fixed: the subset has up to endpointsMax endpoints, in their original order', async () => {
+  await fc.assert(
     fc.property(input, ({ size, ...options }) => {
       const all = fleet(size)
       const subset = selectSubset(all, options)
@@ -27,8 +27,8 @@ test('subset-size-is-fixed: the subset has up to endpointsMax endpoints, in thei
   )
 })
 
-test('subset-is-stable: removing one endpoint adds at most one other to the subset', () => {
-  fc.assert(
+test('subset-is-stable: removing one endpoint adds at most one other to the subset', async () => {
+  await fc.assert(
     fc.property(input, fc.nat(), ({ size, ...options }, removed) => {
       const all = fleet(size + 1)
       const before = new Set(selectSubset(all, options))

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { isHoldfastError } from '../base/errors/error.ts'
 import { DEADLINE_MS_MAX } from '../model/limits.ts'
 import { parseTraceparent } from '../telemetry/trace-context.ts'
@@ -30,8 +30,8 @@ const field = fc.oneof(
   fc.string({ maxLength: 20 }).map((text) => text.repeat(1_000)),
 )
 
-test('a deadline is between 1 ms and the maximum, or the request is rejected', () => {
-  fc.assert(
+test('a deadline is between 1 ms and the maximum, or the request is rejected', async () => {
+  await fc.assert(
     fc.property(field, (text) => {
       try {
         const ms = readDeadlineMs({ 'holdfast-deadline-ms': text })
@@ -80,9 +80,9 @@ test('`Retry-After` is parsed as seconds, or as a date relative to the `Date` he
   assert.equal(readRetryAfterMs('Wed, 21 Oct 2015 07:28:30 GMT', undefined), undefined)
 })
 
-test('an idempotency key is 1 to 255 visible characters, or the request is rejected', () => {
+test('an idempotency key is 1 to 255 visible characters, or the request is rejected', async () => {
   const quoted = fc.string({ maxLength: 300 }).map((text) => `"${text}"`)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(field, quoted), (text) => {
       try {
         assert.match(readKey(text), /^[\x21-\x7e]{1,255}$/)
@@ -95,8 +95,8 @@ test('an idempotency key is 1 to 255 visible characters, or the request is rejec
   )
 })
 
-test('an invalid retry hint, Retry-After, caller, criticality or traceparent is ignored', () => {
-  fc.assert(
+test('an invalid retry hint, Retry-After, caller, criticality or traceparent is ignored', async () => {
+  await fc.assert(
     fc.property(field, (text) => {
       const delayMs = readRetryAfterMs(text, text) ?? 0
       assert.ok(delayMs >= 0 && delayMs <= RETRY_AFTER_MS_MAX, `${text}: ${delayMs}`)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { isHoldfastError } from '../base/errors/error.ts'
 import { deriveKey, readKey, writeKey } from './idempotency-key.ts'
 
@@ -10,12 +10,12 @@ const visible = fc.string({
   maxLength: 255,
 })
 
-test('caller-keys-are-visible-ascii: every visible ASCII key round-trips through the header', () => {
-  fc.assert(fc.property(visible, (key) => assert.equal(readKey(writeKey(key)), key)))
+test('caller-keys-are-visible-ascii: every visible ASCII key round-trips through the header', async () => {
+  await fc.assert(fc.property(visible, (key) => assert.equal(readKey(writeKey(key)), key)))
 })
 
-test('a derived key that is not valid in a header is encoded deterministically', () => {
-  fc.assert(
+test('a derived key that is not valid in a header is encoded deterministically', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme', minLength: 1, maxLength: 60 }), (key) => {
       assert.equal(writeKey(key), writeKey(key))
       assert.doesNotThrow(() => readKey(writeKey(key)))

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { pay } from '../../../../../test/support/payments.ts'
 import { charge, json, startScripted } from '../../../../../test/support/scripted-server.ts'
 import { classifyResponse } from './retry-hints.ts'
@@ -97,7 +97,7 @@ for (const [name, status, headers, hint] of [
   })
 }
 
-test('own-retry-hint-takes-precedence: no header value produces a delay that is negative or longer than a day', () => {
+test('own-retry-hint-takes-precedence: no header value produces a delay that is negative or longer than a day', async () => {
   const number = fc.bigInt({ min: -(10n ** 20n), max: 10n ** 20n }).map(String)
   const text = fc.oneof(
     number,
@@ -108,7 +108,7 @@ test('own-retry-hint-takes-precedence: no header value produces a delay that is 
   const headers = fc.record(Object.fromEntries(names.map((name) => [name, text])), {
     requiredKeys: [],
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(429, 500, 503), headers, (status, generated) => {
       const { retryAfterMs = 0 } = classifyResponse(status, generated)
 

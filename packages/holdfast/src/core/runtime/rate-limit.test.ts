@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RateLimiter } from './rate-limit.ts'
 
 const waits = fc.array(
@@ -16,8 +16,8 @@ const rate = fc.record({
   burst: fc.integer({ min: 1, max: 5 }),
 })
 
-test('accepted-requests-follow-the-rate: no window of any length admits more than the burst and rate allow', () => {
-  fc.assert(
+test('accepted-requests-follow-the-rate: no window of any length admits more than the burst and rate allow', async () => {
+  await fc.assert(
     fc.property(rate, waits, (options, waitsMs) => {
       const limit = new RateLimiter(options)
       const accepted: number[] = []
@@ -54,8 +54,8 @@ test('accepted-requests-follow-the-rate: an idle hour accumulates no more than t
   assert.equal(requests.filter((isAllowed) => isAllowed).length, 3)
 })
 
-test('rate-limited-request-costs-nothing: a rejection costs nothing, and the request is accepted after its Retry-After', () => {
-  fc.assert(
+test('rate-limited-request-costs-nothing: a rejection costs nothing, and the request is accepted after its Retry-After', async () => {
+  await fc.assert(
     fc.property(rate, fc.nat({ max: 50 }), (options, extraRequests) => {
       const limit = new RateLimiter(options)
       let last = limit.take('a', 1_000)
@@ -71,8 +71,8 @@ test('rate-limited-request-costs-nothing: a rejection costs nothing, and the req
   )
 })
 
-test('remaining-is-exact: exactly the remaining number of requests is accepted at the same instant', () => {
-  fc.assert(
+test('remaining-is-exact: exactly the remaining number of requests is accepted at the same instant', async () => {
+  await fc.assert(
     fc.property(rate, waits, (options, waitsMs) => {
       const limit = new RateLimiter(options)
       let nowMs = 0

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { z } from 'zod'
 import type { Versioned } from './siblings.ts'
 import { versioned } from './versioned.ts'
@@ -66,7 +66,7 @@ function runHistory(history: typeof steps extends fc.Arbitrary<infer T> ? T : ne
   return all
 }
 
-test('a value is kept until an author who read it replaces or deletes it, and never returns (replaced-writes-never-return, unread-writes-are-kept)', () => {
+test('a value is kept until an author who read it replaces or deletes it, and never returns (replaced-writes-never-return, unread-writes-are-kept)', async () => {
   const property = fc.property(steps, (history) => {
     for (const { copy, written, removed } of runHistory(history))
       assert.deepEqual(
@@ -74,10 +74,10 @@ test('a value is kept until an author who read it replaces or deletes it, and ne
         [...written].filter((each) => !removed.has(each)).toSorted(),
       )
   })
-  fc.assert(property, { numRuns: 500 })
+  await fc.assert(property, { numRuns: 500 })
 })
 
-test('merging is commutative, associative and idempotent (merge-order-is-irrelevant)', () => {
+test('merging is commutative, associative and idempotent (merge-order-is-irrelevant)', async () => {
   const property = fc.property(steps, fc.nat(), fc.nat(), fc.nat(), (history, i, j, k) => {
     const all = runHistory(history)
     const pick = (index: number) => all[index % all.length]?.copy ?? text.empty
@@ -88,7 +88,7 @@ test('merging is commutative, associative and idempotent (merge-order-is-irrelev
     assert.deepEqual(merge(x, x), x)
     assert.match(text.compare(x, merge(x, y)), /^(before|equal)$/)
   })
-  fc.assert(property, { numRuns: 500 })
+  await fc.assert(property, { numRuns: 500 })
 })
 
 test('two clients that alternate at one replica never leave more than two siblings', () => {
@@ -174,7 +174,7 @@ test('malformed and forged contexts are rejected', () => {
   assert.equal(text.hasSeen(copy, 'a:1,b:1'), false)
 })
 
-test('malformed copies are rejected', () => {
+test('malformed copies are rejected', async () => {
   const sibling = { replica: 'a', counter: 1, value: 'A' }
   const valid = { vector: { a: 1 }, pruned: 0, siblings: [sibling] }
   const changes = [
@@ -190,7 +190,9 @@ test('malformed copies are rejected', () => {
 
   assert.deepEqual(text.parse(valid), valid)
   for (const change of changes) assert.throws(() => text.parse({ ...valid, ...change }), INVALID)
-  fc.assert(fc.property(fc.anything(), (json) => assert.throws(() => text.parse(json), INVALID)))
+  await fc.assert(
+    fc.property(fc.anything(), (json) => assert.throws(() => text.parse(json), INVALID)),
+  )
 })
 
 test('values that JSON would change, and unknown options, are rejected', () => {

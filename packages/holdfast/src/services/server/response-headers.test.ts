@@ -4,17 +4,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { RateLimiter } from '../../core/runtime/rate-limit.ts'
 import { formatRateLimitPolicy } from './response-headers.ts'
 
-test('advertised-policy-is-sufficient: a caller that follows the advertised policy is never rate limited', () => {
+test('advertised-policy-is-sufficient: a caller that follows the advertised policy is never rate limited', async () => {
   const quotas = fc.record({
     perSecond: fc.double({ min: 0.1, max: 500, noNaN: true }),
     burst: fc.integer({ min: 1, max: 20 }),
   })
   const gaps = fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { maxLength: 200 })
-  fc.assert(
+  await fc.assert(
     fc.property(quotas, gaps, (quota, fractions) => {
       const advertised = /^"caller";q=(\d+);w=(\d+)$/.exec(
         formatRateLimitPolicy({ ...quota, scope: 'instance' }),

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { ServerContext, Stage, RequestContext, OnRequest, Continuation } from './types.ts'
 import { composePipeline } from './run-pipeline.ts'
 import { createReply } from '../../core/http/problem-details.ts'
@@ -72,7 +72,7 @@ const behaviors = fc.array(
 
 test('server-stages-unwind-in-reverse, response-skips-later-stages: each stage that passed the request on is unwound once, in reverse order', async () => {
   await fc.assert(
-    fc.asyncProperty(behaviors, async (chosen) => {
+    fc.property(behaviors, async (chosen) => {
       const seen: string[] = []
       const all: readonly Behavior[] = [...chosen, 'responds']
       const stages = all.map((behavior, index) => createStage(behavior, index, seen))
@@ -95,7 +95,7 @@ test('server-stages-unwind-in-reverse, response-skips-later-stages: each stage t
 
 test('nearest-hook-handles-the-error: an error is handled by the nearest outer onError hook, or is thrown if there is none', async () => {
   await fc.assert(
-    fc.asyncProperty(behaviors, async (above) => {
+    fc.property(behaviors, async (above) => {
       const all: readonly Behavior[] = [
         ...above.filter((behavior) => !behavior.startsWith('responds')),
         'throws',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { ddmin } from './ddmin.ts'
 
 test('the result still fails, and no item can be removed from it', async () => {
@@ -8,7 +8,7 @@ test('the result still fails, and no item can be removed from it', async () => {
   const cases = items.chain((all) => fc.tuple(fc.subarray(all), fc.constant(all)))
 
   await fc.assert(
-    fc.asyncProperty(cases, async ([needed, all]) => assertFindsNeeded(needed, all)),
+    fc.property(cases, async ([needed, all]) => assertFindsNeeded(needed, all)),
     { numRuns: 200 },
   )
 })

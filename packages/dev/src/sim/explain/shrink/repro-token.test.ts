@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { formatHalvings, shortHash } from '../../kernel/faults/fault.ts'
 import { appendCodeHash, appendDatabase, parseReproToken, formatReproToken } from './repro-token.ts'
 
@@ -15,8 +15,8 @@ const subsetArbitrary = fc.record({
   database: fc.constantFrom('pglite', 'postgres'),
 })
 
-test('repro-token-round-trips: parsing a token returns what was formatted', () => {
-  fc.assert(
+test('repro-token-round-trips: parsing a token returns what was formatted', async () => {
+  await fc.assert(
     fc.property(subsetArbitrary, ({ faults, clients, operations, times, seed, database }) => {
       const halvings = Object.fromEntries(faults.map((name) => [name, times]))
       const subset = { faults, halvings, operations, clients: clients?.toSorted((a, b) => a - b) }

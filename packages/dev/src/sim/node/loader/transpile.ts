@@ -11,7 +11,7 @@
 import { hash } from 'node:crypto'
 import { createRequire } from 'node:module'
 import type { Options } from '@swc/core'
-import { initSync, parse } from 'es-module-lexer'
+import { type Import, parse } from 'es-module-lexer'
 import { isError } from 'holdfast/internal'
 import { readCached, writeCached } from '../disk-cache.ts'
 import { isTypeScript } from './resolve.ts'
@@ -145,10 +145,10 @@ function removeNullTypes(source: string): string {
  */
 function markImportPositions(source: string): string {
   return findImports(source)
-    .filter(({ d, n }) => d === -1 && n !== undefined)
+    .filter((each) => (each.type === 'static' || each.type === 'reexport-star') && !each.typeOnly)
     .reduceRight(
-      (text, { ss, n }) =>
-        `${text.slice(0, ss)};${IMPORT}.at(${JSON.stringify(n)});${text.slice(ss)}`,
+      (text, { importStart: start, specifier }) =>
+        `${text.slice(0, start)};${IMPORT}.at(${JSON.stringify(specifier)});${text.slice(start)}`,
       source,
     )
 }
@@ -188,13 +188,16 @@ const IMPORT_IN_STRING = /(\b(?:Function|eval)\((?:\s*['"]\w+['"],)*\s*['"`][^'"
 export function renameImportKeyword(code: string): string {
   if (!/\bimport\s*[(.]/.test(code)) return code
   return findImports(code)
-    .filter(({ d }) => d !== -1)
-    .reduce((text, { ss }) => text.slice(0, ss) + IMPORT + text.slice(ss + IMPORT.length), code)
+    .filter(({ type }) => type === 'dynamic' || type === 'import-meta')
+    .reduce(
+      (text, { importStart: start }) =>
+        text.slice(0, start) + IMPORT + text.slice(start + IMPORT.length),
+      code,
+    )
     .replaceAll(IMPORT_IN_STRING, (_, before: string) => `${before}${EVALUATED_IMPORT}(`)
 }
 
-function findImports(source: string): ReturnType<typeof parse>[0] {
-  initSync()
+function findImports(source: string): readonly Import[] {
   try {
     return parse(source)[0]
   } catch {

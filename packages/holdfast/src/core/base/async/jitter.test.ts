@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { jitter } from './jitter.ts'
 
-test('jitter-stays-within-ratio: a jittered duration stays within its range and covers all of it', () => {
+test('jitter-stays-within-ratio: a jittered duration stays within its range and covers all of it', async () => {
   const unit = fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat({ max: 60_000 }), unit, unit, (ms, ratio, roll) => {
       const jitteredMs = jitter({ ms, ratio }, () => roll)
 

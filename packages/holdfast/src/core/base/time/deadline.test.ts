@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import type { Clock } from '../world/world.ts'
 import { Deadline } from './deadline.ts'
 
@@ -27,9 +27,9 @@ test('a deadline counts down on the monotonic clock and stops at zero', () => {
   assert.equal(deadline.hasPassed(), true)
 })
 
-test('derived-deadline-is-never-later: a derived deadline is never later than its parent', () => {
+test('derived-deadline-is-never-later: a derived deadline is never later than its parent', async () => {
   const ms = fc.integer({ min: 0, max: 100_000 })
-  fc.assert(
+  await fc.assert(
     fc.property(ms, ms, (outer, own) => {
       const clock = clockAt(7)
       const parent = Deadline.in(clock, outer)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { isHoldfastError } from '../errors/error.ts'
 import {
   compareHlc,
@@ -19,7 +19,7 @@ function wall(ms: number): { ms: number; wallMs: () => number } {
   return clock
 }
 
-test('timestamps-increase, receive-exceeds-received-timestamp: effects have later timestamps than their causes, however three wall clocks drift', () => {
+test('timestamps-increase, receive-exceeds-received-timestamp: effects have later timestamps than their causes, however three wall clocks drift', async () => {
   const moves = fc.array(
     fc.record({
       who: fc.nat({ max: 2 }),
@@ -28,7 +28,7 @@ test('timestamps-increase, receive-exceeds-received-timestamp: effects have late
     }),
     { maxLength: 100 },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(moves, (steps) => {
       const walls = [wall(10_000), wall(10_150), wall(9_900)]
       const clocks = walls.map((each) => new HybridClock(each))
@@ -85,9 +85,9 @@ test('timestamps-increase: the counter overflows into the next millisecond', () 
   )
 })
 
-test('formatted timestamps and their UUIDs sort in timestamp order', () => {
+test('formatted timestamps and their UUIDs sort in timestamp order', async () => {
   const timestamp = fc.record({ ms: fc.nat({ max: 2 ** 31 - 1 }), count: fc.nat({ max: 0xffff }) })
-  fc.assert(
+  await fc.assert(
     fc.property(timestamp, timestamp, (left, right) => {
       const order = Math.sign(compareHlc(left, right))
       const texts = [formatHlc, (each: HlcTimestamp) => createHlcUuid(each, random)]

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { nodeRandom } from './node.ts'
 import { randomInteger, uuid } from './random.ts'
 
-test('a random integer is at least 0 and below its bound', () => {
-  fc.assert(
+test('a random integer is at least 0 and below its bound', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 1_000_000 }),
       fc.double({ min: 0, max: 1 - 2 ** -32, noNaN: true }),

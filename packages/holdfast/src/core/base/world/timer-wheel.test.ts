@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { type HostTimer, TimerWheel } from './timer-wheel.ts'
 
 /** A timer wheel with a fake clock and host timer, which the test advances. */
@@ -69,8 +69,8 @@ const move: fc.Arbitrary<Move> = fc.oneof(
   fc.record({ do: fc.constantFrom('advance' as const, 'stall' as const), ms: delay }),
 )
 
-test('timers fire once, in order, at most 1 ms late, and keep the process alive while pending', () => {
-  fc.assert(fc.property(fc.array(move, { maxLength: 60 }), play), { numRuns: 400, seed: 11 })
+test('timers fire once, in order, at most 1 ms late, and keep the process alive while pending', async () => {
+  await fc.assert(fc.property(fc.array(move, { maxLength: 60 }), play), { numRuns: 400, seed: 11 })
 })
 
 interface ExpectedTimer {

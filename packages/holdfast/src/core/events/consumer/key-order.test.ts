@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { runInKeyOrder, type Schedulable } from './key-order.ts'
 
 const single = {}
@@ -21,7 +21,7 @@ test('event-waits-for-its-predecessors, delivery-concurrency-is-bounded: every e
     fc.constantFrom<Schedulable['subscription']>(single, batchOfThree, batchOfHundred),
   )
   await fc.assert(
-    fc.asyncProperty(fc.array(pair, { maxLength: 40 }), fc.scheduler(), async (pairs, order) => {
+    fc.property(fc.array(pair, { maxLength: 40 }), fc.scheduler(), async (pairs, order) => {
       const events = eventsOf(pairs)
       const committed = new Set<number>()
       let running = 0

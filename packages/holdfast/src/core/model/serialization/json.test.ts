@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { canonicalJson, checkShape, isRepresentableAsJson, parseJson } from './json.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
@@ -21,8 +21,8 @@ test('parsed-json-is-safe: the key __proto__ is rejected at any depth and when e
   }
 })
 
-test('any other JSON document gives the same result as JSON.parse', () => {
-  fc.assert(
+test('any other JSON document gives the same result as JSON.parse', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 10 }), (value) => {
       const text = JSON.stringify(value)
       fc.pre(!text.includes('__proto__'))
@@ -32,9 +32,9 @@ test('any other JSON document gives the same result as JSON.parse', () => {
   )
 })
 
-test('canonical-json-ignores-key-order: the canonical form does not depend on the order of keys', () => {
+test('canonical-json-ignores-key-order: the canonical form does not depend on the order of keys', async () => {
   const keys = fc.dictionary(fc.string(), fc.jsonValue({ maxDepth: 3 }))
-  fc.assert(
+  await fc.assert(
     fc.property(keys, (value) => {
       const reversed = Object.fromEntries(Object.entries(value).toReversed())
 
@@ -43,8 +43,8 @@ test('canonical-json-ignores-key-order: the canonical form does not depend on th
   )
 })
 
-test('canonical-json-ignores-key-order: different JSON values have different canonical forms', () => {
-  fc.assert(
+test('canonical-json-ignores-key-order: different JSON values have different canonical forms', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 3 }), fc.jsonValue({ maxDepth: 3 }), (left, right) => {
       const isSame = canonicalJson(left) === canonicalJson(right)
       const parsed: unknown[] = [left, right].map((each) => JSON.parse(JSON.stringify(each)))

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Type, type } from 'arktype'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { validate } from './validate.ts'
@@ -159,7 +159,7 @@ const cases = models(3).chain((model) => model.samples.map((sample) => ({ model,
 
 for (const library of ['zod', 'valibot', 'arktype'] as const) {
   test(`transforms-apply-once, undeclared-fields-are-never-sent, sender-validates-what-receiver-parses: a value of a ${library} schema arrives transformed once, without undeclared fields`, async () => {
-    const property = fc.asyncProperty(cases, async ({ model, sent, expected }) => {
+    const property = fc.property(cases, async ({ model, sent, expected }) => {
       const result = await serialize(model[library], sent, 'output')
       if (result.issues !== undefined) assert.fail(JSON.stringify(result.issues))
 

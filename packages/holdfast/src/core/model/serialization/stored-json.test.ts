@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runInNewContext } from 'node:vm'
 import { type } from 'arktype'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
@@ -118,7 +118,7 @@ test('payloads-cannot-imitate-marks: JSON is stored as it is, and is read unchan
   )
   const json = fc.array(fc.oneof(fc.jsonValue(), imitation, fc.dictionary(imitation, imitation)))
   await fc.assert(
-    fc.asyncProperty(json, async (generated) => {
+    fc.property(json, async (generated) => {
       const text = JSON.stringify(generated)
       const value: unknown = JSON.parse(text)
       assert.equal(await write(z.any(), value), text)

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createTraceState, INVALID_SPAN_CONTEXT, trace } from '@opentelemetry/api'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import {
   ACTIVE_SPAN,
   createRemoteSpan,
@@ -21,10 +21,10 @@ test("Holdfast and the API find each other's spans in a context", () => {
   assert.equal(findSpanContext(ROOT_CONTEXT), undefined)
 })
 
-test("a sampler can change a trace state as it changes the API's", () => {
+test("a sampler can change a trace state as it changes the API's", async () => {
   const keys = ['a', 'ab', 'c@d']
   const change = fc.tuple(fc.constantFrom(...keys), fc.constantFrom('x', 'y,z=1', undefined))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change), (changes) => {
       const [ours, theirs] = [parseTraceState, createTraceState].map((parse) => {
         let state = parse('ab=1, ,a=2')

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { FrequentKeys } from './frequent-keys.ts'
 
-test('frequent-keys-are-bounded, counts-are-never-too-high: counts stay within their error bound, in any order of keys', () => {
+test('frequent-keys-are-bounded, counts-are-never-too-high: counts stay within their error bound, in any order of keys', async () => {
   const key = fc.oneof(fc.nat(2), fc.nat(500)).map(String)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(key, { size: 'large' }), fc.integer({ min: 1, max: 20 }), (keys, size) => {
       const counter = new FrequentKeys(size)
       for (const each of keys) counter.add(each, 0)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { diagnose } from './findings.ts'
 import { createPlan, type Plan } from './plan.ts'
 import { type Goal, type Layout, planOwners, sum, sumOn } from './planner.ts'
@@ -61,9 +61,9 @@ test('small-improvements-are-not-planned: a difference within the tolerance or t
   assert.notDeepEqual(plan(layoutOf('ab', 'ab', (bucket) => 10 * few(bucket))).moves, [])
 })
 
-test('the prediction holds for later traffic, although the sample was noisy', () => {
+test('the prediction holds for later traffic, although the sample was noisy', async () => {
   // All buckets are equally popular. The sample has between 0 and 4 operations for each.
-  const noise = fc.sample(fc.noBias(fc.nat(4)), { numRuns: BUCKETS, seed: 1 })
+  const noise = await fc.sample(fc.noBias(fc.nat(4)), { numRuns: BUCKETS, seed: 1 })
   const { shards } = plan(layoutOf('ab', 'a', (bucket) => noise[bucket] ?? 0))
   for (const { after } of shards) assert.ok(Math.abs(after.buckets / BUCKETS - after.share) < 0.03)
 })
@@ -143,8 +143,8 @@ const anyLayout = fc
     return { shards, owners, loads: buckets.map(([, load]) => load), isolated: [] }
   })
 
-test('plans-drain-and-isolate: any drained shard ends empty, and any isolated bucket ends alone', () => {
-  fc.assert(
+test('plans-drain-and-isolate: any drained shard ends empty, and any isolated bucket ends alone', async () => {
+  await fc.assert(
     fc.property(anyLayout, (layout) => {
       assert.ok(!planOwners(layout, { kind: 'rebalance', drain: ['a'] }).includes('a'))
       const owners = planOwners(layout, { kind: 'isolate', bucket: 0, to: undefined })
@@ -155,8 +155,8 @@ test('plans-drain-and-isolate: any drained shard ends empty, and any isolated bu
   )
 })
 
-test('small-improvements-are-not-planned: repeated plans for the same load come to an end, within one bucket of the mean', () => {
-  fc.assert(
+test('small-improvements-are-not-planned: repeated plans for the same load come to an end, within one bucket of the mean', async () => {
+  await fc.assert(
     fc.property(anyLayout, (layout) => {
       const { shards, loads } = layout
       let { owners } = layout
