@@ -10,7 +10,6 @@ export type { Code } from './core/base/errors/code.ts'
 export { escapeLines, escapeText } from './core/base/errors/escape.ts'
 export { HoldfastError, isHoldfastError } from './core/base/errors/error.ts'
 export { isError } from './core/base/errors/is-error.ts'
-export { CleanupStack } from './core/base/async/cleanup-stack.ts'
 export { CronSlots } from './core/base/time/cron.ts'
 export { type Duration, durationMs } from './core/base/time/duration.ts'
 export type {

@@ -4,7 +4,6 @@ import { test } from 'node:test'
 import { job, startWorker } from 'holdfast'
 import { Pool } from 'pg'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { CleanupStack } from '../../../packages/holdfast/src/core/base/async/cleanup-stack.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -19,7 +18,7 @@ import { eventually } from '../../support/eventually.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
-async function openPooler(stack: CleanupStack, ...settings: string[]) {
+async function openPooler(stack: AsyncDisposableStack, ...settings: string[]) {
   const direct = await freshPostgresUrl()
   const all = [`admin_users = ${new URL(direct).username}`, ...settings]
   const pooler = await startPgBouncer([direct], 'transaction', all, installTool('pgbouncer-trixie'))
@@ -30,7 +29,7 @@ async function openPooler(stack: CleanupStack, ...settings: string[]) {
 }
 
 /** Starts a worker on the application's pool. Each of its jobs writes one row. */
-async function openWorker(stack: CleanupStack, url: string, DATABASE_LISTEN_URL: string) {
+async function openWorker(stack: AsyncDisposableStack, url: string, DATABASE_LISTEN_URL: string) {
   await queryOnce(url, 'create table if not exists written (id text)')
   const starts: string[] = []
   const errors: string[] = []
@@ -57,7 +56,7 @@ async function openWorker(stack: CleanupStack, url: string, DATABASE_LISTEN_URL:
 }
 
 test('each claim uses a plan that the server has kept', async () => {
-  await using stack = new CleanupStack()
+  await using stack = new AsyncDisposableStack()
   const { url, direct } = await openPooler(stack, 'default_pool_size = 1')
   const { runOne } = await openWorker(stack, url, direct)
 
@@ -79,7 +78,7 @@ test('each claim uses a plan that the server has kept', async () => {
 })
 
 test('nothing stays prepared behind a pooler that does not track statements', async () => {
-  await using stack = new CleanupStack()
+  await using stack = new AsyncDisposableStack()
   const { url, direct } = await openPooler(
     stack,
     'default_pool_size = 1',
@@ -98,7 +97,7 @@ for (const [before, command] of [
   [200, 'reconnect'],
 ] as const) {
   test(`each job starts and writes once if the pooler receives \`${command}\` under load`, async () => {
-    await using stack = new CleanupStack()
+    await using stack = new AsyncDisposableStack()
     const { url, direct, admin } = await openPooler(
       stack,
       'default_pool_size = 3',
@@ -119,7 +118,7 @@ for (const [before, command] of [
 
 for (const command of ['show version', 'reconnect']) {
   test(`a statement returns its new columns after a migration and \`${command}\``, async () => {
-    await using stack = new CleanupStack()
+    await using stack = new AsyncDisposableStack()
     const { url, admin } = await openPooler(stack, 'default_pool_size = 1')
     const database = openDatabase(connectPostgres({ url }), world)
     stack.defer(() => database.close())
@@ -138,7 +137,7 @@ for (const command of ['show version', 'reconnect']) {
 }
 
 test("a direct URL receives each notification on the channel of the pool's schema", async () => {
-  await using stack = new CleanupStack()
+  await using stack = new AsyncDisposableStack()
   const { url, direct } = await openPooler(stack)
   await queryOnce(url, 'create schema orders')
   const listen = { url: direct, onError: assert.ifError }
@@ -154,14 +153,14 @@ test("a direct URL receives each notification on the channel of the pool's schem
 })
 
 test('a worker listens on DATABASE_LISTEN_URL, or reports why it cannot and keeps working', async () => {
-  await using stack = new CleanupStack()
+  await using stack = new AsyncDisposableStack()
   const { url, direct } = await openPooler(stack)
   for (const [listenUrl, reason] of [
     [url, /is a pooler/],
     [await freshPostgresUrl(), /is not the same database/],
     ['postgres://ada:secret@127.0.0.1:1/shop', /127.0.0.1:1\/shop: the connection was refused/],
   ] as const) {
-    await using own = new CleanupStack()
+    await using own = new AsyncDisposableStack()
     const { runOne, errors } = await openWorker(own, url, listenUrl)
     const report = await eventually(() => errors[0] ?? false)
     assert.match(report, /DATABASE_LISTEN_URL cannot be used/)

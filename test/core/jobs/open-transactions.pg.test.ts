@@ -8,7 +8,6 @@ import { job, type Job, type Workflow, workflow } from 'holdfast'
 import { service, system } from 'holdfast/services'
 import { z } from 'zod'
 import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
-import { CleanupStack } from '../../../packages/holdfast/src/core/base/async/cleanup-stack.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, media } from './rig.ts'
@@ -22,7 +21,7 @@ const MIGRATIONS = [{ number: 1, name: 'log', sql: 'create table log (line text)
 const usage = () => ({ used: 0, max: 30, waiting: 0 })
 
 /** Starts a worker. `inside` uses the application's transaction, and `outside` commits at once. */
-async function openRig(stack: CleanupStack, work: { jobs: Job[]; workflows?: Workflow[] }) {
+async function openRig(stack: AsyncDisposableStack, work: { jobs: Job[]; workflows?: Workflow[] }) {
   const pool = await postgres.fresh('virtual workflows')
   stack.defer(() => pool.close())
   const time = new VirtualTime(pool)
@@ -131,7 +130,7 @@ for (const ending of ['rollback', 'commit']) {
             await w.transaction('write', async ({ tx }) => void (await tx.query(LOG, [id])))
         },
       })
-      await using stack = new CleanupStack()
+      await using stack = new AsyncDisposableStack()
       const rig = await openRig(stack, { jobs, workflows: [order] })
       const { time, inside, outside } = rig
       const jobIds = new Map<string, string>()
@@ -222,7 +221,7 @@ test('an uncommitted rate or schedule delays no other key or schedule', TIMEOUT,
     concurrency: { perInstance: 1 },
     run: ({ input }) => void starts.push(input),
   })
-  await using stack = new CleanupStack()
+  await using stack = new AsyncDisposableStack()
   const { time, inside, outside, problems } = await openRig(stack, { jobs: [sync] })
   const schedule = ({ jobs }: typeof inside, input: string) =>
     jobs.schedule(sync, input, { cron: '* * * * *', input })
@@ -259,7 +258,7 @@ test(
       events: { paid: z.int() },
       run: (w) => w.child('child', hang, 'child'),
     })
-    await using stack = new CleanupStack()
+    await using stack = new AsyncDisposableStack()
     const rig = await openRig(stack, { jobs: [hang], workflows: [parent] })
     const { time, inside, outside } = rig
     await outside.workflows.start(parent, 'one')

@@ -15,7 +15,6 @@ import { judgeObjectives } from '../services/metrics/objective-events.ts'
 import { Instruments } from '../core/telemetry/process/instruments.ts'
 import type { TelemetryListener } from '../core/telemetry/events.ts'
 import { httpNetwork } from '../calls/http/network.ts'
-import { CleanupStack } from '../core/base/async/cleanup-stack.ts'
 import { nodeWorld } from '../core/base/world/node.ts'
 import { openMetrics } from '../core/metrics/export/open-metrics.ts'
 import { createRecorder } from '../services/metrics/recorder.ts'
@@ -61,7 +60,7 @@ export async function startSystem(
   const onTelemetry: TelemetryListener = instruments.onTelemetry
   await instruments.open()
   const network = httpNetwork()
-  const networks = new CleanupStack()
+  const networks = new AsyncDisposableStack()
   networks.defer(async () => instruments.close())
   networks.defer(async () => network.close())
   const wrapNetwork = networkWrapperOf(options)
@@ -103,13 +102,13 @@ export async function startSystem(
     metrics.observe(async () => readGauges(system, await running.inspect(), EXTENSIONS))
     const drainAndClose = async (): Promise<void> => {
       await running.drain()
-      await networks.dispose()
+      await networks.disposeAsync()
     }
     let draining: Promise<void> | undefined
     // A repeated call, such as for SIGINT after SIGTERM, waits for the same drain.
     return { ...running, adminOrigin, drain: () => (draining ??= drainAndClose()) }
   } catch (error) {
-    await networks.dispose()
+    await networks.disposeAsync()
     throw error
   }
 }

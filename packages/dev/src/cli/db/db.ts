@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { CleanupStack, FileLock, HoldfastError, isHoldfastError, print } from 'holdfast/internal'
+import { FileLock, HoldfastError, isHoldfastError, print } from 'holdfast/internal'
 import pg from 'pg'
 import { loadEnvFile } from '../dev/env-file.ts'
 import { readDatabaseUrl, readPublicUrl } from './access.ts'
@@ -78,7 +78,7 @@ export async function reset({ yes = false }: { readonly yes?: boolean }): Promis
   const what = `the data of ${names.join(', ')} and the state of the stubs`
   if (!yes) return print(`This would delete ${what}. Repeat it with --yes.`)
   const folders = names.map((name) => join(directory, 'db', name))
-  await using locks = new CleanupStack()
+  await using locks = new AsyncDisposableStack()
   for (const folder of folders) {
     const held = lock(folder)
     locks.defer(() => held.release())

@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { CleanupStack, connectPglite, HoldfastError, print, WORKER } from 'holdfast/internal'
+import { connectPglite, HoldfastError, print, WORKER } from 'holdfast/internal'
 import { onSignal } from '../signals.ts'
 import { ensureStateFolder } from '../state-dir.ts'
 import { collectDatabases, openDatabaseAccess, readDatabaseUrl } from './access.ts'
@@ -22,7 +22,7 @@ export async function run(file: string, args: readonly string[]): Promise<void> 
       fix: 'Name the file that starts your application.',
     })
   const directory = findDirectory()
-  await using cleanup = new CleanupStack()
+  await using cleanup = new AsyncDisposableStack()
   const url = process.env['DATABASE_URL'] || (await serveDatabase(directory, cleanup))
   const child = spawn(process.execPath, [...process.execArgv, resolve(file), ...args], {
     env: { ...process.env, DATABASE_URL: url },
@@ -41,7 +41,7 @@ export async function run(file: string, args: readonly string[]): Promise<void> 
 /** Returns the URL. */
 async function serveDatabase(
   directory: string,
-  cleanup: CleanupStack,
+  cleanup: AsyncDisposableStack,
 ): Promise<string | undefined> {
   const databases = collectDatabases(directory)
   const folder = join(ensureStateFolder(directory, 'db'), WORKER)

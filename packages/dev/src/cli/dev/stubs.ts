@@ -7,7 +7,6 @@
  */
 import { join } from 'node:path'
 import {
-  CleanupStack,
   type Config,
   httpNetwork,
   isForeign,
@@ -41,10 +40,10 @@ export async function startStubs(
 ): Promise<RunningStubs> {
   const variables: Record<string, string> = {}
   const listeners: Listener[] = []
-  const networks = new CleanupStack()
+  const networks = new AsyncDisposableStack()
   const stop = async (): Promise<void> => {
     await Promise.allSettled(listeners.map(async (each) => each.close()))
-    await networks.dispose()
+    await networks.disposeAsync()
   }
   try {
     for (const [index, external] of system.external.entries()) {

@@ -6,7 +6,6 @@ import type { LaunchedWorker } from './launch-worker.ts'
 import type { Work } from '../runtime/work.ts'
 import type { WorkerConfig } from './worker-config.ts'
 import { type InstrumentOptions, Instruments } from '../telemetry/process/instruments.ts'
-import { CleanupStack } from '../base/async/cleanup-stack.ts'
 import { createWorkSeries, type MetricSink, relayLeases, SeriesFactory } from '../metrics/series.ts'
 import type { TelemetryListener } from '../telemetry/events.ts'
 import { recordWork } from '../metrics/recorder.ts'
@@ -31,7 +30,7 @@ export async function openObservers(
   work: Work,
   config: WorkerConfig,
   options: InstrumentOptions,
-  resources: CleanupStack,
+  resources: AsyncDisposableStack,
 ): Promise<Observers> {
   const { name } = work
   const admin =
@@ -86,5 +85,8 @@ async function loadAdmin(name: string, config: AdminConfig, onTelemetry: Telemet
     objectives: [],
     onTelemetry,
   })
-  return { api, openPort: (resources: CleanupStack) => openAdminPort(api, config, resources) }
+  return {
+    api,
+    openPort: (resources: AsyncDisposableStack) => openAdminPort(api, config, resources),
+  }
 }

@@ -20,7 +20,6 @@ import type { TelemetryListener } from '../telemetry/events.ts'
 import type { WorkerSnapshot } from '../metrics/snapshot.ts'
 import { withoutActiveSpan } from '../telemetry/process/application-sdk.ts'
 import { readWorkerConfig, readWorkerSettings, type WorkerConfig } from './worker-config.ts'
-import { CleanupStack } from '../base/async/cleanup-stack.ts'
 import { findWorkerSimulator } from './simulated-worker.ts'
 import { openObservers } from './observers.ts'
 import { reportError } from '../telemetry/report-error.ts'
@@ -160,7 +159,7 @@ async function start(options: WorkerOptions): Promise<RunningWorker> {
   const settings = readWorkerSettings({ lease, jobConcurrency: concurrency }, environment)
   const address = await locateDatabase('`startWorker`', options)
   const common = { environment, replacements, settings, shutdownGraceMs: config.shutdownGraceMs }
-  const resources = new CleanupStack()
+  const resources = new AsyncDisposableStack()
   const simulated = findWorkerSimulator()
   // A simulated worker opens no ports and exports no telemetry.
   if (simulated !== undefined)
@@ -180,7 +179,7 @@ async function start(options: WorkerOptions): Promise<RunningWorker> {
     observers.observe(launched)
     return { ...toRunningWorker(launched, resources), adminOrigin: observers.adminOrigin }
   } catch (error) {
-    await resources.dispose()
+    await resources.disposeAsync()
     throw error
   }
 }
@@ -203,14 +202,14 @@ async function openWorkerDatabase(
   return { world, connections, database: await openApplicationDatabase(connections, world) }
 }
 
-function toRunningWorker(launched: LaunchedWorker, resources: CleanupStack): RunningWorker {
+function toRunningWorker(launched: LaunchedWorker, resources: AsyncDisposableStack): RunningWorker {
   const { worker } = launched
   const { work } = worker.runtime
   const drainAndClose = async (graceMs: number | undefined): Promise<void> => {
     try {
       await launched.drain(graceMs)
     } finally {
-      await resources.dispose()
+      await resources.disposeAsync()
     }
   }
   let draining: Promise<void> | undefined

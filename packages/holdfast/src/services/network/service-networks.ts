@@ -1,7 +1,6 @@
 /**
  * Gives each service of a process a network with its own identity, as the configuration specifies.
  */
-import type { CleanupStack } from '../../core/base/async/cleanup-stack.ts'
 import type { Config } from '../config/config.ts'
 import { expandServiceName } from '../../calls/policy/service-identity.ts'
 import { reportError } from '../../core/telemetry/report-error.ts'
@@ -20,7 +19,7 @@ import { mutualTlsNetwork } from '../../calls/tls/tls-network.ts'
 export async function openServiceNetworks(
   { security, services, opensInternalPorts }: Config,
   shared: Network,
-  resources: CleanupStack,
+  resources: AsyncDisposableStack,
   onTelemetry: TelemetryListener,
   wrap: (network: Network) => Network = (network) => network,
 ): Promise<ReadonlyMap<string, Network>> {

@@ -2,7 +2,6 @@
  * Reports whether a URL leads to a pooler, for diagnostics. Holdfast's behavior does not depend on
  * the pooler's mode.
  */
-import { CleanupStack } from '../../base/async/cleanup-stack.ts'
 import { databaseError } from '../sqlstate.ts'
 import type { PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, Connector } from './connector.ts'
@@ -19,7 +18,7 @@ const ROUNDS = 5
 /** Opens two connections and changes nothing. @throws HF_DB_*, HF_CONFIG_INVALID (effect none) */
 export async function detectPoolerMode(options: PostgresOptions): Promise<PoolerMode> {
   const connector = new Connector(options)
-  await using opened = new CleanupStack()
+  await using opened = new AsyncDisposableStack()
   const open = async (): Promise<PgConnection> => {
     const connection = await connector.open(CONNECT_MS_MAX)
     opened.defer(() => connection.destroy())

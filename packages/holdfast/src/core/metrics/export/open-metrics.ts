@@ -2,7 +2,6 @@
  * Connects a process to the Prometheus port and to the application's OpenTelemetry SDK.
  * Without either, nothing is recorded.
  */
-import type { CleanupStack } from '../../base/async/cleanup-stack.ts'
 import type { GaugeValue } from '../gauges.ts'
 import { MemorySink } from '../memory-sink.ts'
 import type { Environment } from '../../model/dependency.ts'
@@ -34,7 +33,7 @@ export interface Metrics {
 /** What every destination needs. */
 interface Source extends MetricsOptions {
   readonly measure: () => Promise<readonly GaugeValue[]>
-  readonly resources: CleanupStack
+  readonly resources: AsyncDisposableStack
 }
 
 /**
@@ -44,7 +43,7 @@ interface Source extends MetricsOptions {
  */
 export async function openMetrics(
   options: MetricsOptions,
-  resources: CleanupStack,
+  resources: AsyncDisposableStack,
 ): Promise<Metrics> {
   const address = readMetricsAddress(options.environment, options.defaultHost)
   let measure: Source['measure'] | undefined
@@ -87,7 +86,7 @@ function joinSdk({ createRecorder, measure, resources }: Source): TelemetryListe
   resources.defer(() => close?.())
   return (event) => {
     const provider = record === undefined ? findRegistrations()?.metrics : undefined
-    if (provider !== undefined && !resources.isDisposed) {
+    if (provider !== undefined && !resources.disposed) {
       const sink = createMeterSink(provider, measure)
       close = () => sink.close()
       record = createRecorder(sink)

@@ -4,7 +4,6 @@
 import { readFile } from 'node:fs/promises'
 import type { Server, ServerOptions } from 'node:https'
 import { createSecureContext, type SecureContextOptions } from 'node:tls'
-import type { CleanupStack } from '../../base/async/cleanup-stack.ts'
 import { AdminApi, type AdminApiOptions } from './admin-api.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { AdminConfig } from './admin-config.ts'
@@ -30,7 +29,7 @@ export function createAdminApi(
 export async function openAdminPort(
   api: AdminApi,
   { host, port, tls }: AdminConfig,
-  resources: CleanupStack,
+  resources: AsyncDisposableStack,
 ): Promise<string> {
   const options = tls === undefined ? {} : { createTlsServer: await prepareTls(tls) }
   const listener = await listen({ host, port, isPublic: true }, api.handle, options)
