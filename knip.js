@@ -33,7 +33,12 @@ export default {
         'test/package/environments/apps/**',
         'test/package/libraries/programs/**',
       ],
-      ignoreDependencies: ['@electric-sql/pglite-pgvector', 'reflect-metadata', ...linked],
+      ignoreDependencies: [
+        '@electric-sql/pglite-pgvector',
+        'pglite-0.5',
+        'reflect-metadata',
+        ...linked,
+      ],
     },
     'packages/holdfast': {
       entry: [
@@ -58,6 +63,8 @@ export default {
     'packages/dev': {
       entry: ['src/sim/**/*-thread.ts', 'src/**/*.test.ts'],
       project: ['src/**/*.ts'],
+      // The runtime loads it for an embedded database that has the files of PostgreSQL 18.
+      ignoreDependencies: ['pglite-0.5'],
     },
   },
   exclude: ['types', 'optionalPeerDependencies'],

@@ -19,13 +19,14 @@ interface FileTarget {
 /** Where PostgreSQL is installed in PGlite's file system. */
 const PREFIX = '/pglite'
 
-/** Copies the files of all bundled extensions into an open PGlite. */
-export function installExtensions(database: FileTarget): void {
+/** Copies the files of all bundled extensions into an open PGlite. `olderPackage` names it, unless it is the application's. */
+export function installExtensions(database: FileTarget, olderPackage?: string): void {
   if (typeof database.copyToFS !== 'function')
     throw new Error(
       'this version of PGlite cannot load extensions. Install @electric-sql/pglite 0.5 or later',
     )
-  for (const [path, content] of readBundles()) database.copyToFS(`${PREFIX}/${path}`, content)
+  for (const [path, content] of readBundles(olderPackage))
+    database.copyToFS(`${PREFIX}/${path}`, content)
 }
 
 /**
@@ -48,19 +49,22 @@ export function librariesFor(sql: string): readonly string[] | undefined {
   return [...libraries]
 }
 
-function readBundles(): ReadonlyMap<string, Buffer> {
-  const own = dirname(resolveOptional('@electric-sql/pglite'))
-  // With pnpm, the application's packages are not beside PGlite.
-  const scopes = [join(own, '../../..'), resolve('node_modules/@electric-sql')]
-  const packages = scopes
-    .flatMap((scope) => list(scope, /^pglite-/))
-    .map((each) => join(each, 'dist'))
+function readBundles(olderPackage?: string): ReadonlyMap<string, Buffer> {
+  const own = dirname(resolveOptional(olderPackage ?? '@electric-sql/pglite'))
+  // The package of an extension is compiled for the PostgreSQL of the application's own PGlite.
+  const packages = olderPackage === undefined ? listExtensionFolders(own) : []
   const archives = [own, ...packages].flatMap((folder) => list(folder, /\.tar\.gz$/))
   return new Map(
     [...new Set(archives.map((each) => realpathSync(each)))]
       .flatMap((path) => filesInArchive(gunzipSync(readFileSync(path))))
       .filter(([path]) => /^(?:lib|share)\/postgresql\//.test(path)),
   )
+}
+
+function listExtensionFolders(pgliteFolder: string): readonly string[] {
+  // With pnpm, the application's packages are not beside PGlite.
+  const scopes = [join(pgliteFolder, '../../..'), resolve('node_modules/@electric-sql')]
+  return scopes.flatMap((scope) => list(scope, /^pglite-/)).map((each) => join(each, 'dist'))
 }
 
 function list(folder: string, pattern: RegExp): readonly string[] {

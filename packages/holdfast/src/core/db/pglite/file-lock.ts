@@ -53,13 +53,8 @@ export class FileLock {
    * @throws HF_DB_IN_USE (effect none), which names the process that holds it.
    */
   static acquire(path: string): FileLock {
-    // Loaded lazily, because Node.js before 24.15 prints an experimental warning for this module.
+    // Most processes that import this module never take a lock, so SQLite is loaded only here.
     const sqlite = process.getBuiltinModule('node:sqlite')
-    if (sqlite === undefined)
-      throw new HoldfastError('HF_CONFIG_INVALID', {
-        detail: 'an embedded database in a folder needs Node.js 22.13 or later',
-        fix: 'Upgrade Node.js, or set DATABASE_URL to a PostgreSQL server.',
-      })
     const database = new sqlite.DatabaseSync(`${path}.held`)
     try {
       // Nothing is ever written, so the journal does not need a file.

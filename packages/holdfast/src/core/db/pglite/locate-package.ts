@@ -2,10 +2,38 @@
  * Locates the PGlite package on first use. It is optional, because applications that use a
  * PostgreSQL server do not need it.
  */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { resolveOptional } from '../../base/modules/optional-module.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
+
+/** The name under which the development tools install PGlite 0.5, beside the application's own PGlite. */
+const PGLITE_FOR_POSTGRES_18 = 'pglite-0.5'
+
+/**
+ * Returns the name of the package that opens the database in `directory`, or `undefined` if the application's own
+ * PGlite does. PostgreSQL reads only the files of its own major version, which is 18 in PGlite 0.5 and 19 in PGlite 0.6.
+ *
+ * Rejected alternative: converting the files. That needs the older package too, and also `pg_dump`.
+ *
+ * @throws HF_DB_UNREACHABLE (effect none) if the package is not installed.
+ */
+export function findOlderPglite(directory: string): string | undefined {
+  const versionFile = join(directory, 'data', 'PG_VERSION')
+  const isPostgres18 = existsSync(versionFile) && readFileSync(versionFile, 'utf8').trim() === '18'
+  if (!isPostgres18 || pgliteVersion().startsWith('0.5.')) return undefined
+  try {
+    resolveOptional(PGLITE_FOR_POSTGRES_18)
+    return PGLITE_FOR_POSTGRES_18
+  } catch (cause) {
+    throw new HoldfastError('HF_DB_UNREACHABLE', {
+      detail: `the embedded database in ${directory} has the files of PostgreSQL 18, which PGlite ${pgliteVersion()} cannot read`,
+      fix: `Run \`npm install --save-dev ${PGLITE_FOR_POSTGRES_18}@npm:@electric-sql/pglite@0.5\`.`,
+      cause,
+    })
+  }
+}
 
 /**
  * Returns the URL of PGlite's `package.json`.
@@ -18,7 +46,7 @@ export function pgliteManifest(): URL {
   } catch (cause) {
     throw new HoldfastError('HF_DB_UNREACHABLE', {
       detail: 'an embedded database needs the package @electric-sql/pglite, which is not installed',
-      fix: 'Run `npm install @electric-sql/pglite@0.5`, or set DATABASE_URL to a PostgreSQL server.',
+      fix: 'Run `npm install @electric-sql/pglite@0.6`, or set DATABASE_URL to a PostgreSQL server.',
       cause,
     })
   }

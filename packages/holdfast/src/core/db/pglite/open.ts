@@ -18,6 +18,8 @@ export interface DatabaseLocation {
   readonly directory: string | undefined
   /** The archive of `initdb` output. If it is undefined, `initdb` is run. */
   readonly template: string | undefined
+  /** The package that opens the directory, if the application's own PGlite is too new for its files. */
+  readonly olderPackage?: string | undefined
 }
 
 /** The subset of an open PGlite instance that the adapter uses. */
@@ -28,14 +30,15 @@ export interface OpenPglite {
 }
 
 /** Opens the database, creating it if necessary. The caller must hold the lock on its directory. */
-export async function openPglite({ directory, template }: DatabaseLocation): Promise<OpenPglite> {
+export async function openPglite(location: DatabaseLocation): Promise<OpenPglite> {
+  const { directory, template, olderPackage } = location
   if (directory === undefined) return create(undefined, template)
   const files = join(directory, 'data')
   if (template !== undefined && !existsSync(files)) unpack(template, files)
   // PostgreSQL's own lock file provides no exclusion here, and if a kill leaves it empty, the
   // database cannot start.
   rmSync(join(files, 'postmaster.pid'), { force: true })
-  return create(files, undefined)
+  return create(files, undefined, olderPackage)
 }
 
 /** Unpacks the template atomically, by renaming a temporary directory once it is complete. */
@@ -65,8 +68,9 @@ const INITDB_ARGS = ['--wal-segsize=1']
 async function create(
   files: string | undefined,
   template: string | undefined,
+  olderPackage?: string,
 ): Promise<OpenPglite> {
-  const { PGlite } = await importPglite()
+  const { PGlite } = await importPglite(olderPackage)
   // PGlite's error does not include the cause, so take it from the PostgreSQL log.
   let reason: string | undefined
   const database = await PGlite.create({
@@ -80,10 +84,12 @@ async function create(
   }).catch((cause: unknown) => {
     throw reason === undefined ? cause : new Error(reason, { cause })
   })
-  installExtensions(database)
+  installExtensions(database, olderPackage)
   return database
 }
 
-async function importPglite(): Promise<typeof import('@electric-sql/pglite')> {
-  return importInMainRealm('@electric-sql/pglite')
+async function importPglite(
+  name = '@electric-sql/pglite',
+): Promise<typeof import('@electric-sql/pglite')> {
+  return importInMainRealm(name)
 }

@@ -23,6 +23,7 @@ import { type BorrowedSession, devHooks } from '../../base/world/dev-hooks.ts'
 import { nodeClock, nodeTimers } from '../../base/world/node.ts'
 import { sleep } from '../../base/world/wait.ts'
 import { FileLock } from './file-lock.ts'
+import { findOlderPglite } from './locate-package.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
 import {
   type Engine,
@@ -91,11 +92,12 @@ export async function connectPglite(options: PgliteOptions = {}): Promise<Connec
   try {
     lock = directory === undefined ? undefined : await lockDirectory(directory)
     const template = templates === undefined ? undefined : await ensureTemplate(templates, thread)
+    const olderPackage = directory === undefined ? undefined : findOlderPglite(directory)
     const open = thread === 'own' ? openInWorker : openInCurrentThread
     return await PglitePool.start({
       directory,
       lock,
-      open: () => open({ directory, template }),
+      open: () => open({ directory, template, olderPackage }),
     })
   } catch (error) {
     lock?.release()
