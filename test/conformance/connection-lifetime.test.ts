@@ -4,14 +4,16 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { createServer as createHttpServer } from 'node:http'
+import { createServer as createHttpServer, type Server } from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
 import { connect } from 'node:net'
-import { test } from 'node:test'
+import { test, type TestContext } from 'node:test'
 import type {
   OutgoingRequest,
   WireResponse,
 } from '../../packages/holdfast/src/core/base/world/network.ts'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
+import { listen } from '../../packages/holdfast/src/core/http/node/server.ts'
 import { settle } from '../support/manual-world.ts'
 import { HOST } from '../support/raw-socket.ts'
 
@@ -96,29 +98,41 @@ test('a closing listener stays open until a slow client has read a large respons
   await network.close()
 })
 
-const closeDelays: readonly (readonly [string, string, number])[] = [
-  ['was opened in advance and sends nothing', '', 1_000],
-  ['has sent half a request', 'GET / HTTP/1.1\r\n', 65_000],
-]
-for (const [name, sentText, waitMs] of closeDelays)
-  test(`a connection that ${name} delays closing the listener by ${waitMs} ms`, async ({
-    mock,
-  }) => {
-    const network = httpNetwork()
-    const listener = await network.listen({ host: HOST, port: 0 }, respondOk)
-    const socket = connect(Number(new URL(listener.origin).port), HOST)
-    socket.on('error', () => undefined).write(sentText)
-    // Connections are accepted in order, so this response proves that the first one was accepted.
-    await network.send(listener.origin, request)
-    await network.close()
-    mock.timers.enable({ apis: ['setTimeout'] })
-    let isClosed = false
+/** Opens a connection that sends `text`, and then closes the listener under mocked timers. */
+async function closeWithConnection({ mock }: TestContext, server: Server, text: string) {
+  const listener = await listen({ host: HOST, port: 0 }, respondOk, {
+    createTlsServer: () => server,
+  })
+  const accepted = once(server, 'connection')
+  const client = connect(Number(new URL(listener.origin).port), HOST)
+  client.on('error', () => undefined).write(text)
+  const [socket] = await accepted
+  while (socket.bytesRead < text.length) await settle()
+  mock.timers.enable({ apis: ['setTimeout'] })
+  return { socket, closed: listener.close() }
+}
 
-    const closed = listener.close().then(() => (isClosed = true))
-    mock.timers.tick(waitMs - 1)
+test('a connection that was opened in advance delays closing the listener by at most 1000 ms', async (t) => {
+  const { socket, closed } = await closeWithConnection(t, createHttpServer(), '')
+
+  t.mock.timers.tick(1_000)
+
+  assert.equal(socket.destroyed, true)
+  await closed
+})
+
+const closeDelays: readonly (readonly [string, () => Server, string, number])[] = [
+  ['has not begun its TLS handshake', createHttpsServer, '', 1_000],
+  ['has sent half a request', createHttpServer, 'GET / HTTP/1.1\r\n', 65_000],
+]
+for (const [name, createServer, sentText, waitMs] of closeDelays)
+  test(`a connection that ${name} delays closing the listener by ${waitMs} ms`, async (t) => {
+    const { socket, closed } = await closeWithConnection(t, createServer(), sentText)
+
+    t.mock.timers.tick(waitMs - 1)
     await settle()
-    const wasClosed = isClosed
-    mock.timers.tick(1)
+    const wasClosed = socket.destroyed
+    t.mock.timers.tick(1)
     await closed
 
     assert.equal(wasClosed, false)

@@ -133,8 +133,9 @@ function getBoundAddress(server: Server): AddressInfo {
 
 /**
  * Stops accepting connections and waits for the open ones to close. Two kinds would otherwise stay
- * open for 65 s: a connection that becomes idle only after its current response, and one that a
- * browser or load balancer opened in advance, which Node.js does not consider idle.
+ * open for long: a connection that becomes idle only after its current response, and one that a
+ * browser or load balancer opened in advance. Node.js does not close the latter before its TLS
+ * handshake, and early releases of Node.js 26 do not close it at all.
  */
 async function closeServer(server: Server, sockets: ReadonlySet<Socket>): Promise<void> {
   server.keepAliveTimeout = 1
