@@ -5,7 +5,7 @@
 import { execSync, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { appendFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { delimiter, dirname, join, resolve } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { tarballOf, VENDORED, VERSIONS } from '../packages/create-holdfast/src/manifest.ts'
 
@@ -72,11 +72,6 @@ function readIfPresent(path: string): string {
 
 function install(folder: string): void {
   const command = `${detectManager(folder)} install`
-  // npm has put the clone's Node.js first, but the project's native addons must be built for the user's own.
-  process.env['PATH'] = (process.env['PATH'] ?? '')
-    .split(delimiter)
-    .filter((entry) => entry !== join(ROOT, 'node_modules', '.bin'))
-    .join(delimiter)
   if (spawnSync(command, { cwd: folder, shell: true, stdio: 'inherit' }).status !== 0)
     throw new Error(
       `Holdfast is in package.json, but \`${command}\` failed. Fix the error above, and run that in ${folder}. ` +

@@ -7,10 +7,12 @@
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { dirname, join, posix } from 'node:path'
 import { buildConsole } from '../packages/console/build.ts'
 import { emitModules, type PackageModules } from './emit-modules.ts'
 import { collectPackagedDocs, createRuntimeReadme } from './packaged-docs.ts'
+
+const VERSION_CHECK = 'core/base/modules/node-version-check'
 
 const RUNTIME: PackageModules = {
   folder: 'packages/holdfast',
@@ -18,7 +20,7 @@ const RUNTIME: PackageModules = {
     'cli/main',
     'extensions/kafka/client/history',
     'extensions/kafka/client/topic-admin',
-    'core/base/modules/node-version-check',
+    VERSION_CHECK,
     'core/db/pglite/worker',
   ],
   dualEntryPoints: [
@@ -34,8 +36,8 @@ const RUNTIME: PackageModules = {
     chunkFileNames: 'chunks/[name]-[hash].js',
     // `holdfast/clocks` also runs in browsers.
     intro: ({ name, isEntry }) =>
-      isEntry && ['index', 'services', 'calls', 'internal'].includes(name)
-        ? 'require("./core/base/modules/node-version-check.js");'
+      isEntry && !['clocks', VERSION_CHECK].includes(name)
+        ? `require("./${posix.relative(posix.dirname(name), VERSION_CHECK)}.js");`
         : '',
   },
 }
@@ -55,6 +57,8 @@ const DEVELOPMENT_TOOLS: PackageModules = {
   output: {
     preserveModules: true,
     preserveModulesRoot: 'src',
+    // The runtime refuses an older Node.js, which could not even parse some of these modules.
+    intro: ({ isEntry }) => (isEntry ? 'require("holdfast/internal");' : ''),
     entryFileNames: ({ name }) => `${name.replaceAll('node_modules', 'third-party')}.js`,
   },
 }

@@ -13,7 +13,7 @@ import { type OutputOptions, rolldown } from 'rolldown'
 import { findViolations } from './check-licenses.ts'
 import { inlineSql } from './inline-sql.ts'
 
-const TARGET = 'node22.12'
+const TARGET = 'node26'
 
 /** A module is named by its path below `src`, without the extension. */
 export interface PackageModules {

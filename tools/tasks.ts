@@ -57,7 +57,7 @@ const TASKS: Readonly<Record<string, Task>> = {
   'test:extended realworld': withLibraries(`${NODE} test/dev/http-api/realworld.ts`),
   'test:extended schemathesis': withLibraries(`${NODE} test/dev/http-api/schemathesis.ts`),
 
-  bench: withLibraries(`${NODE} --disable-warning=ExperimentalWarning bench/main.ts`),
+  bench: withLibraries(`${NODE} bench/main.ts`),
   'bench citus': withLibraries(`${NODE} bench/citus/main.ts`),
   'bench endurance': withLibraries(`${NODE} bench/queue/endurance.ts`),
   'bench event-counts': withLibraries(`${NODE} bench/events/counts.ts`),

@@ -29,6 +29,9 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 26
       - run: .ci/run quick
 
   suites:
@@ -45,7 +48,7 @@ jobs:
           || '["slow", "integration", "package"]') }}
     container:
       # The tests install their servers from Debian 12.
-      image: node:24-bookworm
+      image: node:26-bookworm
       # They also mount file systems and create namespaces. Buildah needs a /tmp that is not an overlay.
       options: --init --privileged --shm-size 2g --volume /tmp
     steps:

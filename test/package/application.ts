@@ -13,7 +13,7 @@ import { assertNothingOfOursIsFetched } from './templates.ts'
 
 /** Creates the application and uses each of its scripts. The plain SQL one starts from the machine's own Node.js. */
 export async function checkApplication(db: DatabaseClient): Promise<void> {
-  const project = await scaffold('app', db, { usesMachineNode: db === 'sql' })
+  const project = await scaffold('app', db)
   assertNothingOfOursIsFetched(project)
 
   // It checks the types, runs the tests, and fails if the sweep finds anything or leaves anything unchecked.

@@ -1,7 +1,7 @@
 /**
  * Builds and runs images with Buildah and runc, without a daemon or an image registry. It needs root.
  *
- * The base image is a substitute for `node:24-slim`, made of this machine's Node.js, npm and shell.
+ * The base image is a substitute for `node:26-slim`, made of this machine's Node.js, npm and shell.
  * Containers have their own processes and file system, and share the machine's network.
  */
 import assert from 'node:assert/strict'
@@ -37,7 +37,7 @@ const CREATE_BASE_IMAGE = String.raw`
   buildah from --name base scratch
   buildah copy base base /
   buildah config --env PATH=/usr/local/bin:/usr/bin:/bin --env NODE_EXTRA_CA_CERTS=${CERTIFICATES} base
-  buildah commit --signature-policy policy.json --rm base docker.io/library/node:24-slim
+  buildah commit --signature-policy policy.json --rm base docker.io/library/node:26-slim
   echo "registry=$(npm config get registry)" > npmrc`
 
 type Shell = (script: string) => Promise<string>

@@ -40,7 +40,7 @@ const SDKS = {
     import { trace } from '@opentelemetry/api'
     import { TracerProvider } from '@opentelemetry/sdk-trace'
     trace.setGlobalTracerProvider(new TracerProvider({ ${SPAN_PROCESSORS} }))`,
-  '@opentelemetry/sdk-node@0.302': `
+  '@opentelemetry/sdk-node@0.303': `
     import { NodeSDK } from '@opentelemetry/sdk-node'
     new NodeSDK({ ${SPAN_PROCESSORS} }).start()`,
   '@sentry/node@10': `

@@ -48,7 +48,7 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   yarn: checkYarn,
   'sql/deployment': async () => checkDeployment(await checkTemplate('sql')),
   'sql/development': async () => {
-    const project = await scaffold('services', 'sql', { usesMachineNode: true })
+    const project = await scaffold('services', 'sql')
     await checkDevServer(project)
     await checkDeclarations(project)
   },

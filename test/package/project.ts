@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { EventEmitter, once } from 'node:events'
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, symlinkSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
 import type { DatabaseClient, Template } from '../../packages/create-holdfast/src/manifest.ts'
@@ -18,11 +18,6 @@ const TIMEOUT_MS = 600_000
 
 const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'holdfast-package-')))
 process.once('exit', () => rmSync(scratch, { recursive: true, force: true }))
-
-/** A folder with only this Node.js, because the repository's other programs must not be found. */
-const nodeFolder = join(scratch, 'bin')
-mkdirSync(nodeFolder)
-symlinkSync(process.execPath, join(nodeFolder, 'node'))
 
 /** A project's folder. */
 export interface Project {
@@ -55,8 +50,6 @@ export interface DevServer extends Program {
 }
 
 interface ProjectOptions {
-  /** Use the machine's own Node.js, which may be as old as 20, instead of the repository's. */
-  readonly usesMachineNode?: boolean
   /** With another one than npm, the caller installs the project. */
   readonly manager?: Project['manager']
   /** A folder of programs that comes first on PATH. */
@@ -76,14 +69,10 @@ export async function scaffold(
 }
 
 /** Creates an empty folder named `shop`. */
-export function emptyProject({
-  usesMachineNode = false,
-  manager = 'npm',
-  tools,
-}: ProjectOptions = {}): Project {
+export function emptyProject({ manager = 'npm', tools }: ProjectOptions = {}): Project {
   const folder = join(mkdtempSync(join(scratch, 'project-')), 'shop')
   mkdirSync(folder)
-  const env = userEnvironment(usesMachineNode)
+  const env = userEnvironment()
   if (tools !== undefined) env['PATH'] = [resolve(folder, tools), env['PATH']].join(delimiter)
   return {
     folder,
@@ -102,7 +91,7 @@ export function emptyProject({
 }
 
 /** Removes what `npm run` has added, and keeps the machine's registry settings. */
-function userEnvironment(usesMachineNode: boolean): NodeJS.ProcessEnv {
+function userEnvironment(): NodeJS.ProcessEnv {
   const added =
     /^(INIT_CWD|NODE|NODE_TEST_CONTEXT|npm_(?!config_).*|npm_config_(local_prefix|loglevel|user_agent))$/
   const path = (process.env['PATH'] ?? '')
@@ -110,7 +99,7 @@ function userEnvironment(usesMachineNode: boolean): NodeJS.ProcessEnv {
     .filter((each) => !each.includes('node_modules/.bin'))
   return {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !added.test(name))),
-    PATH: [...(usesMachineNode ? [] : [nodeFolder]), ...path].join(delimiter),
+    PATH: path.join(delimiter),
     NO_COLOR: '1',
     CHECKPOINT_DISABLE: '1',
     DO_NOT_TRACK: '1',

@@ -15,7 +15,7 @@ const PACKAGES = ['holdfast', 'holdfast-dev', 'create-holdfast']
 interface Registry extends AsyncDisposable {
   readonly url: string
   /** Returns an empty project whose commands use only this registry, and none of the user's credentials. */
-  project(options?: { readonly usesMachineNode: boolean }): Pick<Project, 'folder' | 'run'>
+  project(): Pick<Project, 'folder' | 'run'>
 }
 
 /** Checks `npm run release -- publish`, and the advice in what it publishes. */
@@ -94,7 +94,7 @@ async function checkPublishedFiles(registry: Registry): Promise<string> {
 
 /** Starts from the machine's own Node.js, which may be as old as 20. */
 async function checkCreatedProjects(registry: Registry, guide: string): Promise<void> {
-  const { folder, run } = registry.project({ usesMachineNode: true })
+  const { folder, run } = registry.project()
   await run(commandsOf(guide, 'Create a project'))
   await run('npm create @acme/holdfast shop -- --template services')
 
@@ -160,8 +160,8 @@ async function startRegistry(): Promise<Registry> {
     export npm_config_userconfig='${home.folder}/npmrc' npm_config_audit=false`
   return {
     url,
-    project: (options) => {
-      const project = emptyProject(options)
+    project: () => {
+      const project = emptyProject()
       return {
         folder: project.folder,
         run: async (command) => project.run(`${variables}\n${command}`),

@@ -10,7 +10,7 @@ import { type DevServer, type Project, scaffold } from './project.ts'
 
 /** Scaffolds a template and checks it. The plain SQL one starts from the machine's own Node.js. */
 export async function checkTemplate(db: DatabaseClient): Promise<Project> {
-  const project = await scaffold('services', db, { usesMachineNode: db === 'sql' })
+  const project = await scaffold('services', db)
   assertNothingOfOursIsFetched(project)
   await checkProject(project)
   if (db === 'drizzle')

@@ -16,7 +16,6 @@ import { checkProject } from './templates.ts'
 const PNPM_VERSION = '12.31.0'
 const PNPM = `pnpm@${PNPM_VERSION}`
 const YARN = '@yarnpkg/cli-dist@4.19.0'
-const NEWEST_NODE = '26.15.1'
 
 /** The Kysely template with pnpm and TypeScript 5.9, and its image. */
 export async function checkPnpm(): Promise<void> {
@@ -36,13 +35,12 @@ export async function checkPnpm(): Promise<void> {
   await checkCompiledImage(project)
 }
 
-/** The SQL template with Yarn, TypeScript 6 and the newest Node.js. */
+/** The SQL template with Yarn and TypeScript 6. */
 export async function checkYarn(): Promise<void> {
-  const tools = await installTools(`${YARN} node@${NEWEST_NODE}`)
+  const tools = await installTools(YARN)
   const project = await scaffold('services', 'sql', { manager: 'yarn', tools })
   const install = 'YARN_NPM_REGISTRY_SERVER=$(npm config get registry) yarn install --no-immutable'
   await project.run(`npm pkg set devDependencies.typescript=6.0.3 && ${install}`)
-  assert.equal(await project.run('yarn node --version'), `v${NEWEST_NODE}`)
   // Yarn's default is Plug'n'Play, under which only the runtime works.
   await project.run(`yarn node -e "import('holdfast')" && yarn holdfast --help`)
   for (const script of ['sim', 'test'])
@@ -61,8 +59,8 @@ export async function checkPgBouncer(): Promise<void> {
     cd '${ROOT}'
     export TEST_ENGINES=postgres TEST_PGBOUNCER='${installTool('pgbouncer-trixie')}'
     "$TEST_PGBOUNCER" --version | grep 'PgBouncer 1.24'
-    npx node --conditions=holdfast-src --test test/core/db/regressions/pgbouncer-refuses-start.system.test.ts
-    TEST_DATABASE_ACCESS=pgbouncer npx node --conditions=holdfast-src --test test/conformance/database{,-values,-concurrency}.matrix.test.ts`)
+    node --conditions=holdfast-src --test test/core/db/regressions/pgbouncer-refuses-start.system.test.ts
+    TEST_DATABASE_ACCESS=pgbouncer node --conditions=holdfast-src --test test/conformance/database{,-values,-concurrency}.matrix.test.ts`)
 }
 
 /** Lints the GitHub Actions workflows of the repository and of a new project. */
@@ -88,7 +86,7 @@ async function checkToolchain(project: Project, lockFile: string): Promise<void>
 async function installTools(packages: string): Promise<string> {
   const tools = emptyProject()
   await tools.run(`
-    echo '{ "allowScripts": { "node": true, "pnpm": true } }' > package.json
+    echo '{ "allowScripts": { "pnpm": true } }' > package.json
     npm install --no-audit ${packages}`)
   return join(tools.folder, 'node_modules/.bin')
 }

@@ -42,7 +42,7 @@ const NAME_IN_MANIFEST =
 const COMMANDS: readonly (readonly [RegExp, string])[] = [
   [
     /^npm ci && npm run add -- \S+$/gm,
-    'npm install @SCOPE/holdfast zod\nnpm install --save-dev @SCOPE/holdfast-dev @electric-sql/pglite@0.5',
+    'npm install @SCOPE/holdfast zod\nnpm install --save-dev @SCOPE/holdfast-dev @electric-sql/pglite@0.6',
   ],
   // The new project no longer has to be outside a clone.
   [/(?<=npm run create -- (?:.*\ncd )?)\.\.\//g, ''],

@@ -4,14 +4,14 @@
  *
  * This file must parse on old Node versions, so it checks the runtime before loading anything else.
  */
-const NODE_MAJOR_MIN = 20
+const NODE_MAJOR_MIN = 26
 const { node, bun, deno } = process.versions
 // Bun and Deno also report a Node version.
-const runtime = bun ? `Bun ${bun}` : deno ? `Deno ${deno}` : `Node ${node}`
+const runtime = bun ? `Bun ${bun}` : deno ? `Deno ${deno}` : `Node.js ${node}`
 
 if (bun || deno || Number(node.split('.')[0]) < NODE_MAJOR_MIN) {
   console.error(
-    `create-holdfast requires Node ${NODE_MAJOR_MIN} or later, but this is ${runtime} (${process.execPath}).\n` +
+    `create-holdfast needs Node.js ${NODE_MAJOR_MIN} or later, but this is ${runtime} (${process.execPath}).\n` +
       'Install it from https://nodejs.org.',
   )
   process.exitCode = 3

@@ -8,14 +8,7 @@ import workspace from '../../../package.json' with { type: 'json' }
 import build from '../../../tools/packages/build/package.json' with { type: 'json' }
 import libraries from '../../../tools/packages/libraries/package.json' with { type: 'json' }
 import { create } from './create.ts'
-import {
-  createManifest,
-  DATABASE_CLIENTS,
-  tarballOf,
-  VENDORED,
-  VERSION,
-  VERSIONS,
-} from './manifest.ts'
+import { DATABASE_CLIENTS, tarballOf, VENDORED, VERSION, VERSIONS } from './manifest.ts'
 import { renderProject } from './project-files.ts'
 
 /** Returns an empty folder, and a function that runs the command with made-up tarballs. */
@@ -56,12 +49,7 @@ test('an application is created by default, in a folder that has only .git, with
 
 test('no file of an application has the vocabulary of services', () => {
   for (const db of DATABASE_CLIENTS)
-    for (const [path, text] of renderProject({
-      name: 'shop',
-      template: 'app',
-      db,
-      needsNode: true,
-    }))
+    for (const [path, text] of renderProject({ name: 'shop', template: 'app', db }))
       assert.doesNotMatch(`${path} ${text}`, /contract|\bedge|principal|shard/i, path)
 })
 
@@ -114,7 +102,7 @@ test('an invalid name, a missing name or missing tarballs create nothing', async
 
 test('the scaffolder rejects an old Node, Bun and Deno', () => {
   const runtimes = [
-    ['node', '18.1.0', /but this is (Node )?18\.1\.0/],
+    ['node', '25.9.0', /needs Node\.js 26 or later, but this is Node\.js 25\.9\.0/],
     ['bun', '1.3.0', /but this is Bun 1\.3\.0/],
     ['deno', '2.5.0', /but this is Deno 2\.5\.0/],
   ] as const
@@ -130,24 +118,8 @@ test('the scaffolder rejects an old Node, Bun and Deno', () => {
   }
 })
 
-test('a project installs its own Node.js only if it needs to', () => {
-  const [withNode = '', without = ''] = [true, false].map((needsNode) =>
-    JSON.stringify(createManifest({ name: 'shop', template: 'app', db: 'sql', needsNode })),
-  )
-
-  assert.match(withNode, /"node":"24\.[^]*"node":true/)
-  assert.doesNotMatch(without, /"node":"24\.|"node":true/)
-})
-
 test('services with Drizzle have only generated migrations', () => {
-  const paths = [
-    ...renderProject({
-      name: 'shop',
-      template: 'services',
-      db: 'drizzle',
-      needsNode: false,
-    }).keys(),
-  ]
+  const paths = [...renderProject({ name: 'shop', template: 'services', db: 'drizzle' }).keys()]
 
   assert.deepEqual(
     paths.filter((path) => /^orders.*\.sql$/.test(path)),

@@ -10,8 +10,6 @@ import { readTarballs, renderProject, writeFiles } from './project-files.ts'
 import { projectName } from './target.ts'
 import { UsageError } from './usage-error.ts'
 
-const NODE_MAJOR_MIN = 24
-
 /**
  * Runs the command, and returns its exit code: 0 for success, 2 for incorrect usage, 3 for a problem
  * in the environment, and 130 if the user cancels.
@@ -33,24 +31,13 @@ async function createProject(flags: Flags, pack: (() => string) | undefined): Pr
   if (choices === undefined) return 130
   const { folder, template, db } = choices
   const tarballs = IS_PUBLISHED ? [] : readTarballs(flags.packages ?? pack?.())
-  const needsNode = machineNodeMajor() < NODE_MAJOR_MIN
-  const sources = renderProject({ name: projectName(folder), template, db, needsNode })
+  const sources = renderProject({ name: projectName(folder), template, db })
   writeFiles(folder, new Map([...sources, ...tarballs]))
   console.log(`Created ${resolve(folder)}.`)
-  if (needsNode)
-    console.log(
-      `Your Node.js is too old, so the project's scripts use their own Node.js ${NODE_MAJOR_MIN}.`,
-    )
   if (flags.install) install(folder)
   const steps = [`cd ${quote(folder)}`, ...(flags.install ? [] : ['npm install']), 'npm run dev']
   console.log(`\nNext:\n${steps.map((step) => `  ${step}`).join('\n')}`)
   return 0
-}
-
-/** The version that runs the user's npm. In a clone of Holdfast, this process runs on a newer one. */
-function machineNodeMajor(): number {
-  const version = /\bnode\/v(\S+)/.exec(process.env['npm_config_user_agent'] ?? '')?.[1]
-  return Number.parseInt(version ?? process.versions.node, 10)
 }
 
 function install(folder: string): void {

@@ -20,8 +20,6 @@ export interface ProjectOptions {
   readonly name: string
   readonly template: Template
   readonly db: DatabaseClient
-  /** If true, the project installs its own Node.js, because the machine's is too old. */
-  readonly needsNode: boolean
 }
 
 const own: { readonly name: string; readonly version: string } = JSON.parse(
@@ -39,25 +37,24 @@ const DEV = `${RUNTIME}-dev`
 
 /** The versions of other packages. A test keeps them equal to those that Holdfast is tested with. */
 export const VERSIONS = {
-  '@electric-sql/pglite': '0.5.17',
+  '@electric-sql/pglite': '0.6.4',
   '@opentelemetry/api': '1.10.0',
-  '@opentelemetry/context-async-hooks': '3.1.2',
-  '@opentelemetry/exporter-metrics-otlp-proto': '0.302.0',
-  '@opentelemetry/exporter-trace-otlp-proto': '0.302.0',
-  '@opentelemetry/resources': '3.1.2',
-  '@opentelemetry/sdk-metrics': '3.1.2',
-  '@opentelemetry/sdk-trace': '3.1.2',
+  '@opentelemetry/context-async-hooks': '3.2.0',
+  '@opentelemetry/exporter-metrics-otlp-proto': '0.303.0',
+  '@opentelemetry/exporter-trace-otlp-proto': '0.303.0',
+  '@opentelemetry/resources': '3.2.0',
+  '@opentelemetry/sdk-metrics': '3.2.0',
+  '@opentelemetry/sdk-trace': '3.2.0',
   '@types/express': '5.0.6',
-  '@types/node': '24.19.2',
+  '@types/node': '26.6.13',
   '@types/pg': '8.23.1',
   'drizzle-kit': '0.31.11',
   'drizzle-orm': '0.45.4',
   express: '5.3.0',
-  kysely: '0.29.9',
-  node: '24.21.0',
+  kysely: '0.29.10',
   pg: '8.23.1',
-  typescript: '7.0.2',
-  zod: '4.6.7',
+  typescript: '7.1.2',
+  zod: '4.7.4',
 } as const
 
 const OPENTELEMETRY = [
@@ -109,7 +106,7 @@ const DRIZZLE_KIT_SCRIPTS = Object.fromEntries(
 )
 
 /** Returns the contents of `package.json`. */
-export function createManifest({ name, template, db, needsNode }: ProjectOptions): object {
+export function createManifest({ name, template, db }: ProjectOptions): object {
   const isApp = template === 'app'
   const hasDrizzleKit = !isApp && db === 'drizzle'
   return {
@@ -129,16 +126,14 @@ export function createManifest({ name, template, db, needsNode }: ProjectOptions
       ...fromRegistry('@electric-sql/pglite', '@types/node', 'typescript'),
       ...(isApp && fromRegistry('@types/express', '@types/pg')),
       ...(hasDrizzleKit && fromRegistry('drizzle-kit')),
-      ...(needsNode && fromRegistry('node')),
     }),
     // An older OpenTelemetry SDK asks for an older API, and npm would refuse to add it. It works with this one.
     ...(!isApp && { overrides: { '@opentelemetry/api': '$@opentelemetry/api' } }),
-    engines: { node: '>=24' },
-    // The `node` package downloads its binary in an install script. The others work without theirs.
+    engines: { node: '>=26' },
+    // These packages work without their install scripts.
     allowScripts: {
       '@swc/core': false,
       ...(hasDrizzleKit && { esbuild: false }),
-      ...(needsNode && { node: true }),
     },
   }
 }

@@ -74,7 +74,6 @@ test('a healthy deployment passes every check', async () => {
     'inbox pass',
     'long-transactions pass',
     'migrations pass',
-    'node-version pass',
     'orphaned-work pass',
     'pooler pass',
     'postgres-version pass',

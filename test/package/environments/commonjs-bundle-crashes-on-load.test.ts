@@ -8,7 +8,7 @@ import { checkProgram, install, startDatabase } from './environment.ts'
 import { VERSIONS } from './versions.ts'
 
 const project = await install([
-  `node@${VERSIONS.node} esbuild@${VERSIONS.esbuild} webpack@${VERSIONS.webpack} webpack-cli@6`,
+  `esbuild@${VERSIONS.esbuild} webpack@${VERSIONS.webpack} webpack-cli@8`,
 ])
 
 /** Moves the folder `out` away from the project, and runs a file in it. */

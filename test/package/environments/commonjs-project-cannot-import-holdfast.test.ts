@@ -8,9 +8,9 @@ import { VERSIONS } from './versions.ts'
 
 const project = await install(
   [
-    `node@${VERSIONS.node} typescript@${VERSIONS.typescript} jest@${VERSIONS.jest}`,
+    `typescript@${VERSIONS.typescript} jest@${VERSIONS.jest}`,
     `@nestjs/{common,core,platform-express,testing}@${VERSIONS.nestjs}`,
-    'ts-jest@29 ts-node@10 @types/{node@22,jest@30,pg@8}',
+    'ts-jest@29 ts-node@10 @types/{node@26,jest@30,pg@8}',
     DEV_PACKAGE,
   ],
   'nestjs',

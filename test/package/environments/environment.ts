@@ -22,7 +22,7 @@ export async function install(packages: readonly string[], app = 'program'): Pro
   for (const each of new Set(['program', app]))
     cpSync(join(APPS, each), project.folder, { recursive: true })
   await project.run(`
-    echo '{ "allowScripts": { "node": true, "bun": true } }' > package.json
+    echo '{ "allowScripts": { "bun": true } }' > package.json
     npm install --no-audit '${ROOT}/holdfast-${VERSION}.tgz' pg@8 zod@4 ${packages.join(' ')}`)
   return project
 }

@@ -11,8 +11,8 @@ import { VERSIONS } from './versions.ts'
 test('the standalone server runs the program and its console', async () => {
   const project = await install(
     [
-      `node@${VERSIONS.node} next@${VERSIONS.next} typescript@${VERSIONS.typescript}`,
-      'react@19 react-dom@19 @types/{node@22,react@19,pg@8}',
+      `next@${VERSIONS.next} typescript@${VERSIONS.typescript}`,
+      'react@19 react-dom@19 @types/{node@26,react@19,pg@8}',
     ],
     'nextjs',
   )

@@ -3,10 +3,10 @@
  */
 import { emptyProject } from '../project.ts'
 
-const UNBUNDLED = ['node-22-fails-with-reference-error', 'commonjs-project-cannot-import-holdfast']
+const UNBUNDLED = ['es-modules', 'commonjs-project-cannot-import-holdfast']
 const BUNDLED = ['commonjs-bundle-crashes-on-load', 'nextjs']
 
-/** Checks Node.js 22, and NestJS with CommonJS and Jest. */
+/** Checks ES modules, and NestJS with CommonJS and Jest. */
 export async function checkUnbundledEnvironments(): Promise<void> {
   await runTests(UNBUNDLED)
 }
@@ -21,7 +21,7 @@ export async function checkBundledEnvironments(): Promise<void> {
   await runTests(BUNDLED)
 }
 
-/** Checks the sweep under Vitest on Node.js 22. */
+/** Checks the sweep under Vitest. */
 export async function checkSweep(): Promise<void> {
   await runTests(['sweep-in-vitest'])
 }

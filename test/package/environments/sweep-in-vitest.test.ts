@@ -1,18 +1,13 @@
 /**
- * Vitest sweeps a CommonJS worker on the oldest Node.js that the simulator supports, and so does the command.
+ * Vitest sweeps a CommonJS worker, and so does the command.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { DEV_PACKAGE, install } from './environment.ts'
-import { VERSIONS } from './versions.ts'
 
-const project = await install(
-  [`node@${VERSIONS.oldestSimulatorNode}`, 'vitest@3', DEV_PACKAGE],
-  'sweep',
-)
+const project = await install(['vitest@3', DEV_PACKAGE], 'sweep')
 
 test('a test in Vitest gets the finding', async () => {
-  assert.equal(await project.run('node --version'), `v${VERSIONS.oldestSimulatorNode}`)
   await assert.rejects(
     project.run('vitest run mail.spec.mjs'),
     /the effects at mail.example differ/,

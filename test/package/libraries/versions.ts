@@ -10,9 +10,9 @@ type Versions = Readonly<Record<string, readonly [string, string, string]>>
 
 /** The packages that the page lists. */
 export const LIBRARIES = {
-  zod: ['3.24.0', '3.25.76', '4.6.7'],
+  zod: ['3.24.0', '3.25.76', '4.7.4'],
   valibot: ['1.0.0', '1.1.0', '1.6.0'],
-  arktype: ['2.0.4', '2.2.10', '3.0.7'],
+  arktype: ['2.0.4', '2.2.10', '3.0.11'],
   pg: ['8.11.3', '8.16.3', '8.23.1'],
   postgres: ['3.4.0', '3.4.12', '4.4.0'],
   kysely: ['0.27.0', '0.28.21', '0.29.10'],
@@ -26,22 +26,22 @@ export const LIBRARIES = {
   '@electric-sql/pglite': ['0.5.17', '0.5.17', '0.6.4'],
   express: ['4.18.0', '4.22.3', '5.3.0'],
   fastify: ['4.28.1', '5.0.0', '5.12.10'],
-  hono: ['4.6.0', '4.13.28', '5.0.6'],
+  hono: ['4.6.0', '4.13.28', '5.0.9'],
   '@hono/node-server': ['1.13.0', '1.19.20', '2.2.0'],
-  '@nestjs/core': ['10.0.0', '11.2.16', '12.7.0'],
-  typescript: ['5.9.3', '7.0.2', '7.0.2'],
+  '@nestjs/core': ['10.0.0', '11.2.16', '12.9.0'],
+  typescript: ['5.9.3', '7.0.2', '7.1.2'],
 } as const satisfies Versions
 
 /** The packages that those libraries need beside them. */
 export const COMPANIONS = {
   '@nestjs-cls/transactional-adapter-prisma': ['1.4.1', '1.4.1', '1.4.1'],
-  '@nestjs/common': ['10.0.0', '11.2.16', '12.7.2'],
-  '@nestjs/platform-express': ['10.0.0', '11.2.16', '12.6.3'],
-  '@nestjs/platform-fastify': ['10.0.0', '11.2.8', '12.6.3'],
+  '@nestjs/common': ['10.0.0', '11.2.16', '12.9.0'],
+  '@nestjs/platform-express': ['10.0.0', '11.2.16', '12.9.0'],
+  '@nestjs/platform-fastify': ['10.0.0', '11.2.8', '12.7.3'],
   '@prisma/adapter-pg': LIBRARIES.prisma,
   '@prisma/client': LIBRARIES.prisma,
   '@types/express': ['4.17.25', '4.17.25', '5.0.6'],
-  '@types/node': ['24.19.2', '24.19.2', '24.19.2'],
+  '@types/node': ['26.6.13', '26.6.13', '26.6.13'],
   '@types/pg': ['8.11.10', '8.23.1', '8.23.1'],
   'nestjs-cls': ['6.3.1', '6.3.1', '6.3.1'],
   'reflect-metadata': ['0.1.14', '0.2.2', '0.2.2'],

@@ -7,7 +7,7 @@ import { type GeneratedFiles, headerFor } from './generated-files.ts'
 import { planInstallation, type ReadFile } from './installation.ts'
 import { PORTS, USER_ID } from './workloads.ts'
 
-const BASE_IMAGE = 'node:24-slim'
+const BASE_IMAGE = 'node:26-slim'
 
 const RUN_WITH_NPMRC = 'RUN --mount=type=secret,id=npmrc'
 

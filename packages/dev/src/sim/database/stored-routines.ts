@@ -120,11 +120,10 @@ export class StoredRoutines {
   #loadPattern(text: string, suffix: string): RegExp {
     const [{ names } = {}] = this.#run({ text, params: [] }).rows
     return Array.isArray(names) && names.length > 0
-      ? new RegExp(`\\b(?:${names.map(escapeRegExp).join('|')})${suffix}`, 'i')
+      ? new RegExp(
+          `\\b(?:${names.map((name) => RegExp.escape(String(name))).join('|')})${suffix}`,
+          'i',
+        )
       : NO_NAME
   }
-}
-
-function escapeRegExp(name: unknown): string {
-  return String(name).replaceAll(/\W/g, String.raw`\$&`)
 }

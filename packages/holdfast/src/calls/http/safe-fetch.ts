@@ -82,8 +82,14 @@ async function createFetch(limits: PublicCalls, env: Environment): Promise<Fetch
       else if (options.all === true) callback(null, found)
       else callback(null, first.address, first.family)
     })
-  const connect = undici.buildConnector({ lookup: checkedLookup, timeout: limits.timeoutMs })
+  const connect = undici.buildConnector({
+    lookup: checkedLookup,
+    timeout: limits.timeoutMs,
+    allowH2: false,
+  })
   const dispatcher = new undici.Agent({
+    // On HTTP/2, one broken connection would fail the requests of many callers.
+    allowH2: false,
     // An address in the URL is not looked up.
     connect: (target, callback) =>
       isIP(target.hostname) === 0 || isAllowed(target.hostname)

@@ -12,21 +12,11 @@ import { paint, print, printJson } from '../output.ts'
 import { projectConfig } from '../project/load-system.ts'
 import { loadOrReadSystem } from '../project/read-system.ts'
 import { checkAddresses } from './addresses.ts'
-import {
-  type CheckResult,
-  fail,
-  fromError,
-  pass,
-  runCheck,
-  unknown,
-  type Verdict,
-} from './check.ts'
+import { type CheckResult, fromError, pass, runCheck, unknown, type Verdict } from './check.ts'
 import { checkDatabases, type Deployment } from './databases.ts'
 import { checkEtcd } from '../../extensions/leaders/commands/doctor.ts'
 import { checkKafka } from '../../extensions/kafka/commands/doctor.ts'
 import { checkSharding } from '../../extensions/sharding/commands/doctor.ts'
-
-const NODE_VERSION_MIN = 22
 
 /** The age at which a running service also reports a transaction. */
 const TRANSACTION_AGE_MS_MAX = 60_000
@@ -96,10 +86,9 @@ export async function diagnose(
   const { services: names, etcd, kafka } = config
   const services = system.services.filter(({ name }) => names.includes(name))
   const databases = checkDatabases(services, deployment)
-  const others = [
-    runCheck('node-version', 'process', checkNode),
-    ...names.map((name) => runCheck('certificate', name, () => checkCertificate(name, deployment))),
-  ]
+  const others = names.map((name) =>
+    runCheck('certificate', name, () => checkCertificate(name, deployment)),
+  )
   for (const service of services.filter((each) => listDirectTargets(system, each).length > 0))
     others.push(runCheck('addresses', service.name, () => checkAddresses(service, system, config)))
   if (etcd !== undefined) others.push(runCheck('etcd-quorum', 'etcd', () => checkEtcd(etcd)))
@@ -110,12 +99,6 @@ export async function diagnose(
   const positionOf = ({ subject }: CheckResult): number =>
     names.indexOf(subject.split('/')[0] ?? '')
   return results.toSorted((a, b) => positionOf(a) - positionOf(b))
-}
-
-function checkNode(): Verdict {
-  const name = `Node.js ${process.versions.node}`
-  if (Number.parseInt(process.versions.node, 10) >= NODE_VERSION_MIN) return pass(name)
-  return fail(`${name} is too old`, `Upgrade to ${NODE_VERSION_MIN} or later.`)
 }
 
 async function checkCertificate(name: string, { config, nodeEnv }: Deployment): Promise<Verdict> {

@@ -1,7 +1,7 @@
 /**
  * Loads a module of the user's project, such as `jobs.ts`, in whichever format it is written.
  *
- * Node.js only strips types, and before 22.18 not even that. Most TypeScript applications need more, such as imports
+ * Node.js only strips types. Most TypeScript applications need more, such as imports
  * without an extension or decorators. If the project depends on ts-node or tsx, that compiler therefore loads the file.
  */
 import { existsSync, readFileSync } from 'node:fs'

@@ -35,18 +35,7 @@ function timestampPrefix(wallMs: number): string {
 /** The first digit of the fourth group has two fixed bits and two random bits. */
 const VARIANTS = ['8', '9', 'a', 'b'] as const
 
-const PAIRS: readonly string[] = Array.from({ length: 256 }, (_, byte) =>
-  byte.toString(16).padStart(2, '0'),
-)
-
 /** Returns `length` random bytes as lowercase hexadecimal. */
 export function randomHex(random: Random, length: number): string {
-  return random.hex?.(length) ?? hex(random.bytes(length))
-}
-
-/** Encodes bytes as lowercase hexadecimal. */
-export function hex(bytes: Uint8Array): string {
-  let text = ''
-  for (const byte of bytes) text += PAIRS[byte] ?? ''
-  return text
+  return random.hex?.(length) ?? random.bytes(length).toHex()
 }

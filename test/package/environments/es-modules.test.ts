@@ -1,16 +1,16 @@
 /**
- * The oldest supported Node.js runs an application of ES modules, the operator's commands and the test kit.
+ * An application of ES modules runs, with the operator's commands and the test kit. An older Node.js is refused.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import dev from '../../../packages/dev/package.json' with { type: 'json' }
+import runtime from '../../../packages/holdfast/package.json' with { type: 'json' }
 import { checkConsole } from '../../support/console-check.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { checkProgram, DEV_PACKAGE, install, startDatabase } from './environment.ts'
-import { VERSIONS } from './versions.ts'
 
-const project = await install([`node@${VERSIONS.oldestNode}`, 'tsx@4', DEV_PACKAGE])
+const project = await install(['tsx@4', DEV_PACKAGE])
 await project.run('npm pkg set type=module')
-assert.equal(await project.run('node --version'), `v${VERSIONS.oldestNode}`)
 
 test("the program, its console and the operator's commands run", async () => {
   await using database = await startDatabase()
@@ -20,7 +20,7 @@ test("the program, its console and the operator's commands run", async () => {
   await checkProgram(project, 'node --import tsx server.ts', database.url)
 
   assert.match(await holdfast('workflows show booking flaky'), /compensated/)
-  assert.match(await holdfast('doctor || true'), /pass.*Node\.js 22/i)
+  assert.match(await holdfast('doctor || true'), /pass.*PostgreSQL/i)
 
   await using command = project.start('holdfast console --port 0', { DATABASE_URL: database.url })
   await command.waitFor(/#token=/)
@@ -46,20 +46,17 @@ test('`import` and `require` reach the same Holdfast, also where `require` canno
   await project.run(`node --no-experimental-require-module both-formats.mjs ${names}`)
 })
 
-for (const [command, version] of Object.entries({ dev: '24', sim: '22.18' }))
-  test(`\`holdfast ${command}\` says that it needs Node.js ${version}`, async () => {
-    await assert.rejects(
-      project.run(`holdfast ${command}`),
-      new RegExp(`needs Node.js ${version} or later, but this is 22`),
-    )
-  })
+test('each entry point and the command name an older Node.js as the problem', async () => {
+  const pretend = `data:text/javascript,Object.defineProperty(process.versions,'node',{value:'25.9.0'})`
+  // `holdfast/clocks` also runs in browsers.
+  const entryPoints = [runtime, dev]
+    .flatMap(({ name, exports }) => Object.keys(exports).map((path) => name + path.slice(1)))
+    .filter((name) => !/\/(clocks|package\.json)$/.test(name))
+  const programs = entryPoints.map((name) => `-e "require('${name}')"`)
 
-test('an older Node.js is named as the problem', async () => {
-  const pretend = `data:text/javascript,Object.defineProperty(process.versions,'node',{value:'20.1.0'})`
-
-  for (const program of [`-e "require('holdfast')"`, 'node_modules/.bin/holdfast'])
+  for (const program of [...programs, `-e "import('holdfast')"`, 'node_modules/.bin/holdfast'])
     await assert.rejects(
       project.run(`node --import "${pretend}" ${program}`),
-      /Holdfast needs Node\.js 22 or later, but this is 20\.1\.0/,
+      /Holdfast needs Node\.js 26 or later, but this is 25\.9\.0/,
     )
 })
