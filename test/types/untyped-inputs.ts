@@ -11,6 +11,7 @@ type ReadonlyJson = string | readonly ReadonlyJson[] | { readonly [key: string]:
 interface User {
   id: bigint
   seen: [Date, URL]
+  due: [Temporal.PlainDate, Temporal.Duration, Temporal.ZonedDateTime[]]
   balance: { plus(other: number): unknown; toJSON(): string }
   settings: Json
   defaults: ReadonlyJson
@@ -21,6 +22,7 @@ interface User {
 interface StoredUser {
   id: bigint
   seen: [Date, string]
+  due: [Temporal.PlainDate, Temporal.Duration, Temporal.ZonedDateTime[]]
   balance: string
   settings: Json
   defaults: ReadonlyJson

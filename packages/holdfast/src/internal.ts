@@ -11,7 +11,14 @@ export { escapeLines, escapeText } from './core/base/errors/escape.ts'
 export { HoldfastError, isHoldfastError } from './core/base/errors/error.ts'
 export { isError } from './core/base/errors/is-error.ts'
 export { CronSlots } from './core/base/time/cron.ts'
-export { type Duration, durationMs } from './core/base/time/duration.ts'
+export { isPointInTime } from './core/base/time/delay.ts'
+export {
+  type Duration,
+  durationMs,
+  isTemporalDuration,
+  toDurationText,
+} from './core/base/time/duration.ts'
+export { isTemporal, type PointInTime, toEpochMs } from './core/base/time/temporal.ts'
 export type {
   Abort,
   AbortListener,
@@ -102,7 +109,7 @@ export { WORKER } from './core/model/worker-name.ts'
 export type { WorkerDeclarations } from './core/runtime/work.ts'
 export { type ForeignService, isForeign, isThirdParty } from './services/model/foreign-service.ts'
 export {
-  type Freshness,
+  type ResolvedFreshness,
   freshnessesOf,
   levelOf,
   stalenessBoundMs,
@@ -138,6 +145,7 @@ export type { WebhookScheme } from './calls/model/http-route.ts'
 export { withBasePath } from './services/model/http-api.ts'
 export { schemeName } from './services/model/authenticator.ts'
 export { isPlainObject } from './core/model/serialization/shape.ts'
+export { shapeOf } from './core/model/serialization/shape-of-schema.ts'
 export { isSecretName } from './core/model/serialization/secrets.ts'
 export { serialize } from './core/model/serialization/serialize.ts'
 export { toSchemaInput, validate } from './core/model/serialization/validate.ts'
@@ -178,6 +186,7 @@ export {
   STORES_WORK,
 } from './core/db/statement-tags.ts'
 export { copyParams } from './core/db/deferred-statement.ts'
+export { convertTemporal } from './core/db/temporal-parameters.ts'
 export { migrate } from './core/db/migrations/migrate.ts'
 export type { Migration } from './core/db/migrations/migration.ts'
 export { openDatabase } from './core/db/create-database.ts'

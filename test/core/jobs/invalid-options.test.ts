@@ -17,6 +17,8 @@ for (const [options, message] of [
   [{ name: 'workflow:a' }, /reserved/],
   [{ input: { safeParse() {} } }, /Zod older than 3.24/],
   [{ retry: 3 }, /retry must/],
+  [{ retry: Temporal.Duration.from('PT5S') }, /expected an object with options/],
+  [{ retention: Temporal.Duration.from('P1M') }, /retention: .*months or years/],
   [{ retry: ['1s', 'soon'] }, /retry\[1\]/],
   [{ retry: { maxAttempts: 0 } }, /maxAttempts/],
   [{ retry: { maxDelay: 5 } }, /maxDelay/],

@@ -47,6 +47,8 @@ test('pages of several names and statuses are newest first, by cursor and by off
   assert.equal((await jobs.count(names, { status: [] })).count, 0)
   const createdAfter = numbered.items[0]?.createdAt
   assert.equal((await jobs.count(names, { createdAfter })).count, 4)
+  const instant = createdAfter?.toTemporalInstant()
+  assert.equal((await jobs.count(names, { createdAfter: instant })).count, 4)
   assert.equal((await jobs.count(names, { endedAfter: createdAfter })).count, 1)
   assert.equal((await jobs.count(names, { endedBefore: createdAfter })).count, 0)
 })
@@ -63,7 +65,19 @@ test('merged pages end where the first shard has stopped', () => {
 
 test('a filter on the input tells odd values apart, and no other row fails it', async () => {
   const odd = idle('odd')
-  const values = ['a\0', 'a\\u0000', 'a\u00010000', '\ud800', '\udc00', '\\', 12n, new Date(5), 12]
+  const values = [
+    'a\0',
+    'a\\u0000',
+    'a\u00010000',
+    '\ud800',
+    '\udc00',
+    '\\',
+    12n,
+    new Date(5),
+    12,
+    Temporal.PlainDate.from('2027-03-01'),
+    Temporal.PlainDate.from('2027-03-02'),
+  ]
   await jobs.enqueueMany(
     odd,
     values.map((value) => ({ input: { value, more: [1, 2] } })),

@@ -1,5 +1,5 @@
 /**
- * Tests when a run continues without a delay.
+ * Tests when a run continues after a sleep or a cycle.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -41,4 +41,31 @@ test('a sleep with a negative duration ends at once', async () => {
   await app.advance('1s')
 
   assert.equal((await app.workflows.get(late, 'a'))?.status, 'completed')
+})
+
+const hours = (count: number): Temporal.Duration => Temporal.Duration.from({ hours: count })
+
+test('a delay, a sleep, a timeout and the test clock take Temporal durations and times', async () => {
+  const noon = Temporal.ZonedDateTime.from('2026-01-05T13:00[Europe/Paris]')
+  const reached: number[] = []
+  const note = (): void => void reached.push(new Date().getUTCHours())
+  const patient = workflow({
+    name: 'patient',
+    id: (id: string) => id,
+    deadline: hours(48),
+    events: { never: z.object({}) },
+    async run(w) {
+      await w.step('started', note, { timeout: hours(1), retry: [hours(0)] })
+      await w.sleep('duration', hours(2))
+      await w.step('slept', note)
+      await w.wait('event', 'never', { timeout: noon })
+      await w.step('timed out', note)
+    },
+  })
+  await using app = await startTestSystem({ workflows: [patient] })
+  await app.workflows.start(patient, 'a', { delay: hours(1) })
+  await app.advance(hours(4))
+  await app.advance(noon.add(hours(1)).toInstant())
+
+  assert.deepEqual(reached, [1, 3, 12])
 })

@@ -13,6 +13,12 @@ import { command, contract } from '../../../packages/holdfast/src/calls/model/co
 import { edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
 import { job } from '../../../packages/holdfast/src/core/model/jobs/job.ts'
 import { unchecked } from '../../../packages/holdfast/src/core/model/unchecked.ts'
+import {
+  decodeResult,
+  encodeResult,
+  formatResult,
+} from '../../../packages/holdfast/src/core/workflows/values.ts'
+import { showTemporal, TEMPORAL_VALUES } from '../../support/temporal.ts'
 import { declare, HOUR_MS, PlannedRun } from './planner-rig.ts'
 import { database, type Steps, trips } from './rig.ts'
 
@@ -148,4 +154,27 @@ test('a record restores any plain value, whatever data was stored', async () => 
     assert.deepEqual((await receive(returning(undefined), record)).value, first)
   })
   await fc.assert(property, { numRuns: 200, seed: 1 })
+})
+
+test('a Temporal value that a transform has returned never changes in a replay', async () => {
+  const receiver = new Receiver('input')
+  const schema = z.object({
+    id: z.string().transform(() => Temporal.Duration.from({ days: next() })),
+  })
+  const first = await receiver.deploy(schema)
+
+  assert.deepEqual(showTemporal(await receiver.deploy(schema)), showTemporal(first))
+})
+
+test('a result keeps its Temporal values and their texts, also as an operator reads and writes it', () => {
+  const texts = TEMPORAL_VALUES.map(String)
+  const value = [TEMPORAL_VALUES, texts, { '~PlainDate': '2027-03-01' }]
+  const stored = encodeResult(value, 'it')
+
+  assert.deepEqual(showTemporal(decodeResult(stored)), showTemporal(value))
+  assert.deepEqual(showTemporal(decodeResult(formatResult(stored))), showTemporal(value))
+  assert.match(formatResult(stored), /\{"~PlainDate":"2027-03-01"\}/)
+  assert.throws(() => decodeResult('{"~PlainDate":"tomorrow"}'), /cannot read 'tomorrow'/)
+  // This is what version 0.4 reads.
+  assert.deepEqual(JSON.parse(stored)[0], texts)
 })

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { toJsonSchema } from '../../../packages/dev/src/map/json-schema.ts'
 import { z } from 'zod'
 import { generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import type { JsonObject } from '../../../packages/dev/src/map/index.ts'
@@ -272,6 +273,18 @@ test('a response is described as parsed on a public route, and a date as a times
   assert.deepEqual(at(schemaAt('/outside'), 'properties', 'at'), {
     type: 'string',
     format: 'date-time',
+  })
+})
+
+test('a Temporal value in a Zod schema is described as the string that is sent', () => {
+  const schema = z.object({
+    on: z.instanceof(Temporal.PlainDate),
+    at: z.instanceof(Temporal.ZonedDateTime),
+  })
+
+  assert.deepEqual(toJsonSchema(schema, 'input')?.['properties'], {
+    on: { type: 'string', format: 'date' },
+    at: { type: 'string' },
   })
 })
 

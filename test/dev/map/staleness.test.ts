@@ -5,13 +5,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { withPrepare } from 'holdfast'
 import { contract, edge, query, service, sql, system } from 'holdfast/services'
-import type { Freshness } from 'holdfast/internal'
+import type { ResolvedFreshness } from 'holdfast/internal'
 import { z } from 'zod'
 import { buildMap, renderText } from '../../../packages/dev/src/map/index.ts'
 import { buildTicketShop } from '../../failures/support/ticket-shop.ts'
 
 /** Maps a page that declares 10 seconds and reads `tickets.sold` through a cache. */
-function mapPage(sold: Freshness) {
+function mapPage(sold: ResolvedFreshness) {
   const { tickets, ticketsService } = buildTicketShop({ sold })
   const cache = { maxAge: '10s', staleWhileRevalidate: '4s', staleIfError: '30s' } as const
   const toTickets = edge(tickets, { deadline: '1s', only: ['sold'], ops: { sold: { cache } } })

@@ -12,14 +12,15 @@ import {
   sql,
   system,
 } from 'holdfast/services'
-import type { Freshness } from 'holdfast/internal'
+import type { ResolvedFreshness } from 'holdfast/internal'
 import { z } from 'zod'
 
-const count = (freshness: Freshness) => query({ input: z.object({}), output: z.int(), freshness })
+const count = (freshness: ResolvedFreshness) =>
+  query({ input: z.object({}), output: z.int(), freshness })
 
 /** Builds a shop in which `sold` and `poster` both count the tickets, at the given levels. */
 export function buildTicketShop(
-  levels: { readonly sold: Freshness; readonly poster?: Freshness },
+  levels: { readonly sold: ResolvedFreshness; readonly poster?: ResolvedFreshness },
   options: Pick<DatabaseOptions, 'isolation' | 'durability'> = {},
 ) {
   const tickets = contract('tickets', {

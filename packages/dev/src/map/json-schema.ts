@@ -7,7 +7,7 @@
  *
  * @see https://standardschema.dev/json-schema
  */
-import type { Schema } from 'holdfast/internal'
+import { type Schema, shapeOf } from 'holdfast/internal'
 
 /** A JSON object. */
 export type JsonObject = Readonly<Record<string, unknown>>
@@ -24,17 +24,28 @@ export const DIALECT = 'https://json-schema.org/draft/2020-12/schema'
 /** The JSON Schema drafts that can be requested from a library. */
 export type Draft = 'draft-2020-12' | 'draft-07'
 
+/** The `Temporal` classes for whose text JSON Schema has a format. */
+const TEMPORAL_FORMATS: Readonly<Record<string, string>> = {
+  Instant: 'date-time',
+  PlainDate: 'date',
+}
+
 /**
- * Makes Zod convert a `Date` to a `date-time` string, which is how it is sent. By default, Zod
+ * Makes Zod convert a `Date` or a `Temporal` value to a string, which is how it is sent. By default, Zod
  * throws.
  */
 const ZOD_OPTIONS = {
   unrepresentable: ({
     zodSchema,
   }: {
-    readonly zodSchema: { readonly _zod: { readonly def: JsonObject } }
-  }) =>
-    zodSchema['_zod'].def['type'] === 'date' ? { type: 'string', format: 'date-time' } : 'throw',
+    readonly zodSchema: Schema & { readonly _zod: { readonly def: JsonObject } }
+  }) => {
+    if (zodSchema['_zod'].def['type'] === 'date') return { type: 'string', format: 'date-time' }
+    const shape = shapeOf(zodSchema)
+    if (shape?.kind !== 'any' || shape.temporalType === undefined) return 'throw'
+    const format = TEMPORAL_FORMATS[shape.temporalType]
+    return format === undefined ? { type: 'string' } : { type: 'string', format }
+  },
 }
 
 /**

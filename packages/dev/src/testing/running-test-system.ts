@@ -15,7 +15,10 @@ import {
   type ResponseStream,
   serviceOfSubject,
   type System,
+  isPointInTime,
+  type PointInTime,
   toDate,
+  toEpochMs,
   toFetchResponse,
   validate,
   watchPgPools,
@@ -104,7 +107,7 @@ export async function openTestSystem(
     settle: async (settleOptions) => runs.current.settle(readTimeoutMs('settle', settleOptions)),
     advance: async (by) => {
       const { wallMs } = runs.current
-      const ms = typeof by === 'object' ? by.getTime() - Math.floor(wallMs) : durationMs(by)
+      const ms = toAdvanceMs(by, wallMs)
       if (ms >= 0) return runs.current.advance(ms)
       throw new RangeError(
         `time can only advance, and it is already ${toDate(wallMs).toISOString()}`,
@@ -115,6 +118,11 @@ export async function openTestSystem(
     stop: async () => runs.stop(),
     [Symbol.asyncDispose]: async () => runs.stop(),
   }
+}
+
+function toAdvanceMs(by: Duration | PointInTime, wallMs: number): number {
+  if (!isPointInTime(by)) return durationMs(by)
+  return toEpochMs(by, (detail) => new RangeError(detail), 'ceil') - Math.floor(wallMs)
 }
 
 async function startRuns(system: System, options: TestSystemOptions): Promise<Runs> {

@@ -6,6 +6,7 @@ import type {
   AnyPrincipal,
   Contract,
   Duration,
+  PointInTime,
   Environment,
   Event,
   InputOf,
@@ -135,13 +136,13 @@ export interface TestSystem extends AsyncDisposable, Holdfast {
    */
   settle(options?: SettleOptions): Promise<SettleResult>
   /**
-   * Moves every clock forward by a duration or to a date, including `Date` in handlers and `now()` in
+   * Moves every clock forward by a duration or to a point in time, including `Date` in handlers and `now()` in
    * SQL. Delayed events, jobs, workflow timers and up to 100 runs of each schedule run in order, each at
    * its time. Work that is running at the end gets up to 12 more seconds.
    *
-   * @throws if the date is in the past.
+   * @throws if the time is in the past.
    */
-  advance(by: Duration | Date): Promise<void>
+  advance(by: Duration | PointInTime): Promise<void>
   /** Returns the virtual time. It starts on Monday, January 5, 2026, at 00:00 UTC. */
   now(): Date
   /** Restores the migrated databases, the clock and the stubs, and restarts the services. */

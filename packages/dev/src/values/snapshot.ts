@@ -5,7 +5,7 @@
  * of the application is called, so a stream is never consumed.
  */
 import { types } from 'node:util'
-import { isSecretName, redactText, SECRET_NAME } from 'holdfast/internal'
+import { isSecretName, isTemporal, redactText, SECRET_NAME } from 'holdfast/internal'
 
 /** Takes the place of a secret. */
 export const REDACTED = '[redacted]'
@@ -92,7 +92,7 @@ function describeLeaf(value: unknown): string | number | boolean | null | undefi
   if (typeof value === 'bigint') return String(value)
   if (typeof value === 'boolean' || value === null || value === undefined) return value
   if (typeof value !== 'object' || types.isProxy(value)) return `[${typeof value}]`
-  if (types.isDate(value)) return value.toJSON()
+  if (types.isDate(value) || isTemporal(value)) return value.toJSON()
   if (ArrayBuffer.isView(value)) return `[${value.byteLength} bytes]`
   if (Symbol.asyncIterator in value) return '[stream]'
   return `[${Object.getPrototypeOf(value)?.constructor?.name ?? 'object'}]`

@@ -2,7 +2,7 @@
  * Converts parameters and rows as `pg` does.
  */
 import pg from 'pg'
-import { getArrayRowParser, type RowMode, type Rows } from 'holdfast/internal'
+import { convertTemporal, getArrayRowParser, type RowMode, type Rows } from 'holdfast/internal'
 import type { BackendResponse, Field, Parameter } from './protocol.ts'
 
 /** A column of a result, with the parser of its values. */
@@ -15,7 +15,7 @@ export interface Column {
 /** Encodes parameters with the function of `pg`, which its types omit. */
 export function encodeParameters(params: readonly unknown[]): Parameter[] {
   const utils: { prepareValue(value: unknown): Parameter } = Reflect.get(pg, 'utils')
-  return params.map((value) => utils.prepareValue(value))
+  return params.map((value) => utils.prepareValue(convertTemporal(value)))
 }
 
 /** Finds the parser of a column. */

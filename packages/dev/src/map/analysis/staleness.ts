@@ -5,7 +5,7 @@
  * chain counts. The time that requests take is not included.
  */
 import {
-  type Freshness,
+  type ResolvedFreshness,
   formatDuration,
   isHistoryQuery,
   stalenessBoundMs,
@@ -32,7 +32,7 @@ export interface Staleness extends Age {
   /** For example, `profiles.get`. */
   readonly name: string
   readonly service: string
-  readonly freshness: Freshness
+  readonly freshness: ResolvedFreshness
   /** Those of `projections` whose name is a string in the handler's own source text. */
   readonly namedProjections: readonly string[]
 }

@@ -12,6 +12,7 @@ import {
   type System,
   type Duration,
   durationMs,
+  toDurationText,
   createClient,
   isHoldfastError,
   type CallerOutput,
@@ -361,19 +362,18 @@ function createOperationCache(): (contract: Contract, deadline: Duration) => Ope
   return (contract, deadline) => {
     const byDeadline = cache.get(contract) ?? new Map<Duration, Operations>()
     cache.set(contract, byDeadline)
-    const operations = byDeadline.get(deadline) ?? declareOperations(contract, deadline)
-    byDeadline.set(deadline, operations)
+    const key = toDurationText(deadline)
+    const operations = byDeadline.get(key) ?? declareOperations(contract, deadline)
+    byDeadline.set(key, operations)
     return operations
   }
 }
 
 function declareOperations(contract: Contract, deadline: Duration): Operations {
-  return (
-    Object.entries<unknown>(edge(contract, { deadline, only: 'all' }))
-      .filter(([name]) => name !== '~edge')
-      // Apart from `~edge`, every property of an edge is a reference to a callable operation.
-      .map(([name, reference]) => [name, reference as EdgeOperation])
-  )
+  return Object.entries<unknown>(edge(contract, { deadline, only: 'all' }))
+    .filter(([name]) => name !== '~edge')
+    // Apart from `~edge`, every property of an edge is a reference to a callable operation.
+    .map(([name, reference]) => [name, reference as EdgeOperation])
 }
 
 function createTypedClient<C extends Contract>(call: Call, operations: Operations): Client<C> {

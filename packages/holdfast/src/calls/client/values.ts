@@ -2,7 +2,7 @@
  * Validates and serializes the values that a caller supplies: the input of a call, and the fallback
  * value of an edge.
  */
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../../core/model/serialization/same-data.ts'
 import {
   jsonOf,
   parsedAsData,
@@ -67,7 +67,7 @@ function requireStableKey(
   text: string | undefined,
 ): PreparedInput | Promise<PreparedInput> {
   const rule = operation.kind === 'command' ? operation.idempotencyKey : undefined
-  if (typeof rule !== 'function' || isDeepStrictEqual(input.sent, input.parsed)) return input
+  if (typeof rule !== 'function' || isSameData(input.sent, input.parsed)) return input
   return andThen(validate(operation.input, jsonOf({ text })), (reparsed) => {
     if (reparsed.issues !== undefined) return reparsed
     // The key function takes this schema's output, and both values were parsed by that schema.

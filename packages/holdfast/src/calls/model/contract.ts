@@ -24,7 +24,7 @@ import {
 } from './external-route.ts'
 import { deepFreeze } from '../../core/model/freeze.ts'
 import { type FieldName, ROUTE_OPTIONS, type RouteOptions } from './http-route.ts'
-import { type Freshness, parseFreshness } from './freshness.ts'
+import { type Freshness, type ResolvedFreshness, parseFreshness } from './freshness.ts'
 import { assertKnownOptions } from '../../core/model/options.ts'
 import {
   checkIdempotencyScope,
@@ -133,7 +133,7 @@ export interface Query<
   readonly input: I
   readonly output: O
   readonly refuses: R
-  readonly freshness: Freshness
+  readonly freshness: ResolvedFreshness
   /** Present if the output is a download, or the schema of server-sent events. */
   readonly streaming?: Streaming
   readonly http: HttpRoute | undefined

@@ -2,7 +2,13 @@
  * The consistency levels that a query can declare (`docs/services/consistency.md`).
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import { type Duration, durationMs } from '../../core/base/time/duration.ts'
+import {
+  type Duration,
+  durationMs,
+  type DurationText,
+  isTemporalDuration,
+  toDurationText,
+} from '../../core/base/time/duration.ts'
 import type { ConsistencyLevel } from '../../core/telemetry/events.ts'
 
 /**
@@ -19,13 +25,21 @@ import type { ConsistencyLevel } from '../../core/telemetry/events.ts'
  *
  * If no replica qualifies, the primary serves the query.
  */
-export type Freshness = 'linearizable' | 'primary' | 'read-your-writes' | Duration | 'eventual'
+export type Freshness = ResolvedFreshness | Duration
+
+/** A `Freshness` as a query keeps it, with a duration as text. */
+export type ResolvedFreshness =
+  | 'linearizable'
+  | 'primary'
+  | 'read-your-writes'
+  | DurationText
+  | 'eventual'
 
 /** The part of a contract that declares levels. */
 interface Declarations {
   readonly '~contract': {
     readonly operations: Readonly<
-      Record<string, { readonly kind: string; readonly freshness?: Freshness }>
+      Record<string, { readonly kind: string; readonly freshness?: ResolvedFreshness }>
     >
   }
 }
@@ -33,18 +47,18 @@ interface Declarations {
 const NAMED_LEVELS = ['linearizable', 'primary', 'read-your-writes', 'eventual'] as const
 
 /** Returns the kind of a declaration. */
-export function levelOf(freshness: Freshness): ConsistencyLevel {
+export function levelOf(freshness: ResolvedFreshness): ConsistencyLevel {
   return NAMED_LEVELS.find((level) => level === freshness) ?? 'bounded-staleness'
 }
 
 /** Returns the bound in milliseconds, or `undefined` if the declaration is not a duration. */
-export function stalenessBoundMs(freshness: Freshness): number | undefined {
+export function stalenessBoundMs(freshness: ResolvedFreshness): number | undefined {
   // Every other value is a named level.
   return levelOf(freshness) === 'bounded-staleness' ? durationMs(freshness as Duration) : undefined
 }
 
 /** Returns the declarations of all queries of a contract. */
-export function freshnessesOf(contract: Declarations): readonly Freshness[] {
+export function freshnessesOf(contract: Declarations): readonly ResolvedFreshness[] {
   return Object.values(contract['~contract'].operations).flatMap(({ freshness }) => freshness ?? [])
 }
 
@@ -54,7 +68,8 @@ export function hasReadYourWrites(contract: Declarations): boolean {
 }
 
 /** @throws HF_DECLARATION_INVALID if the value is neither a level nor a positive duration. */
-export function parseFreshness(freshness: Freshness = 'primary'): Freshness {
+export function parseFreshness(declared: Freshness = 'primary'): ResolvedFreshness {
+  const freshness = isTemporalDuration(declared) ? toDurationText(declared) : declared
   let cause: unknown
   try {
     if ((stalenessBoundMs(freshness) ?? 1) > 0) return freshness

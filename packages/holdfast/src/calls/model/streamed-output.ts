@@ -2,6 +2,7 @@
  * The outputs that are not one JSON document: downloads (docs/services/files.md) and
  * server-sent events (docs/services/live-updates.md).
  */
+import type { PointInTime } from '../../core/base/time/temporal.ts'
 import { type Duration, durationMs } from '../../core/base/time/duration.ts'
 import type { JobReference, JobSnapshot } from '../../core/model/jobs/job-client.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../core/model/options.ts'
@@ -82,7 +83,7 @@ export interface Download<Context> {
   /** Identifies the content for conditional requests, with or without quotes. @defaultValue a hash, and none for a function */
   readonly etag?: string
   /** Answers `If-Modified-Since`, to the second. @defaultValue none */
-  readonly lastModified?: Date
+  readonly lastModified?: PointInTime
 }
 
 /**

@@ -117,6 +117,6 @@ function addRepair(command: Command): Command {
     .option('--correct <step>', "replace this step's saved result with --result; needs --reason")
     .option(
       '--result <json>',
-      'with --assume succeeded or --correct, what the step returns; write a Date as {"~date":"…"}',
+      'with --assume succeeded or --correct, what the step returns; write a Date as {"~date":"…"}, and a Temporal value as in {"~PlainDate":"…"}',
     )
 }

@@ -6,7 +6,7 @@
  *
  * Invariants for every adapter (test/conformance/database):
  *   values-convert-as-in-pg: Values are converted as in `pg`: bigint and numeric to strings, timestamps to `Date`, json
- *     to parsed values, and bytea to bytes.
+ *     to parsed values, and bytea to bytes. A `Temporal` parameter is sent as its text.
  *   errors-carry-their-sqlstate: A failed statement's error has the SQLSTATE in `code`, if there is one.
  *   broken-connections-are-never-reused: After `release({ broken: true })`, the connection is never reused and the
  *     server rolls back its open transaction.

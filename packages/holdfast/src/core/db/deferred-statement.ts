@@ -3,6 +3,7 @@
  * line that deferred it.
  */
 import { types } from 'node:util'
+import { isTemporal } from '../base/time/temporal.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { isProduction } from '../base/world/node.ts'
 import { toDate } from '../base/world/timestamp.ts'
@@ -59,7 +60,7 @@ export function copyParams(params: readonly unknown[]): readonly unknown[] {
 
 /** It follows the conversions of `pg`. */
 function copyParam(param: unknown): unknown {
-  if (typeof param !== 'object' || param === null) return param
+  if (typeof param !== 'object' || param === null || isTemporal(param)) return param
   if (Array.isArray(param)) return param.map(copyParam)
   if (ArrayBuffer.isView(param))
     return Buffer.from(new Uint8Array(param.buffer, param.byteOffset, param.byteLength))

@@ -8,6 +8,7 @@
  *     or an empty filter.
  */
 import { types } from 'node:util'
+import { isTemporal, toEpochMs } from '../base/time/temporal.ts'
 import { IN_CURRENT_BUCKET } from '../db/bucket-fence.ts'
 import type { StoredValues } from '../runtime/background/stored-values.ts'
 import { breakerThresholds } from '../queue/measure.ts'
@@ -107,9 +108,9 @@ export function toSelection(call: Call, filter: Filter): Selection {
   if (uniqueKey !== undefined && store.declared.some(({ shardBy }) => shardBy !== undefined))
     throw invalidValue('a sharded service cannot select jobs by `uniqueKey`')
   const time = (field: `${'created' | 'ended'}${'After' | 'Before'}`): number | undefined => {
-    const value = filter[field]
-    if (value === undefined || (types.isDate(value) && value.getTime() >= 0))
-      return value?.getTime()
+    if (filter[field] === undefined) return undefined
+    const ms = toEpochMs(filter[field], (detail) => invalidValue(`\`${field}\`: ${detail}`))
+    if (ms >= 0) return ms
     throw invalidValue(`\`${field}\` must be a valid Date from 1970 on`)
   }
   const text = (field: 'error' | 'errorCode'): string | undefined =>
@@ -169,7 +170,7 @@ export function toChangeSelection(
 /** Rejects the parts of an input that would match more than they seem to (mistakes-never-widen-a-change). */
 function assertSearchable(values: StoredValues, value: unknown, depth: number): void {
   if (value === null || ['string', 'number', 'boolean', 'bigint'].includes(typeof value)) return
-  if (types.isDate(value)) return
+  if (types.isDate(value) || isTemporal(value)) return
   const parts = typeof value === 'object' ? Object.values(value) : []
   if (parts.length === 0 || depth >= INPUT_DEPTH_MAX)
     throw values.invalidValue(

@@ -1,6 +1,7 @@
 /**
  * Creates and removes the schedules of a job or a workflow, in a transaction that the caller has opened.
  */
+import { isTemporalDuration } from '../base/time/duration.ts'
 import { assert } from '../base/errors/assert.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
 import { atMs, epochMs } from '../db/sql-times.ts'
@@ -141,7 +142,8 @@ export async function toTemplate(
 
 function checkTiming(where: string, options: TimingOptions, values: StoredValues): Timing {
   for (const name of ['cron', 'every', 'timeZone'] as const)
-    if (options[name] !== undefined) values.checkIdentifier(options[name], name)
+    if (options[name] !== undefined && !(name === 'every' && isTemporalDuration(options[name])))
+      values.checkIdentifier(options[name], name)
   try {
     return resolveTiming(where, options)
   } catch (error) {

@@ -160,7 +160,7 @@ function toInputPattern(value: string): string {
     .replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`)
   // These characters can be the marks of `stored-json.ts`.
   const marked = escaped.replaceAll(
-    /(?<=\d)T(?=\d)|[\dZ]$/g,
+    /(?<=\d)T(?=\d)|[\dZ]$|[-:P]/g,
     (character) => `(?:${character}|\\\\u00${character.charCodeAt(0).toString(16)})`,
   )
   const start = /^[a-z\d]/i.test(value) ? String.raw`(?:^|[^a-z0-9]|\\[nrt])` : ''

@@ -32,7 +32,7 @@ export type Emit<C extends EventGroup> = {
  * are emitted in the meantime.
  */
 export interface EmitOptions {
-  /** A delay from the commit, or a `Date`, by the database's clock. A time in the past means immediately. */
+  /** A delay from the commit, or a point in time by the database's clock. A time in the past means immediately. */
   readonly delay: Delay
 }
 

@@ -65,5 +65,5 @@ export function resolveWindow(
 ): number {
   const windowMs = durationMs(window)
   if (windowMs >= WINDOW_MS.min && windowMs <= WINDOW_MS.max) return windowMs
-  throw invalidDeclaration(where, `window is ${window}, but must be from 7d to 90d`)
+  throw invalidDeclaration(where, `window is ${String(window)}, but must be from 7d to 90d`)
 }

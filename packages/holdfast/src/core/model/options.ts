@@ -2,7 +2,8 @@
  * Run-time checks of option objects. Node runs TypeScript without type-checking it, so a misspelled
  * option would otherwise be ignored.
  */
-import { type Duration, durationMs } from '../base/time/duration.ts'
+import { isTemporal, temporalTypeOf } from '../base/time/temporal.ts'
+import { type Duration, durationMs, isTemporalDuration } from '../base/time/duration.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 
 /**
@@ -14,6 +15,9 @@ export function describeUnknownOption(
   valid: readonly string[],
   unlisted: readonly string[] = [],
 ): string | undefined {
+  // Such a value has no keys, so it would pass for empty options.
+  if (isTemporal(options))
+    return `expected an object with options, but got a Temporal.${temporalTypeOf(options)}. Valid options: ${valid.join(', ') || 'none'}`
   const unknown = Object.keys(options).find(
     (name) => !valid.includes(name) && !unlisted.includes(name),
   )
@@ -81,5 +85,8 @@ export function optionMs(where: string, option: string, duration: Duration): num
 
 /** Like `optionMs`, for a wait that can also be zero. */
 export function waitOptionMs(where: string, option: string, duration: Duration): number {
-  return /^0(?:ms|s|m|h|d)$/.test(duration) ? 0 : optionMs(where, option, duration)
+  const isZero = isTemporalDuration(duration)
+    ? duration.toJSON() === 'PT0S'
+    : /^0(?:ms|s|m|h|d)$/.test(duration)
+  return isZero ? 0 : optionMs(where, option, duration)
 }

@@ -1,6 +1,7 @@
 /**
  * Types that reject, at compile time, values that JSON cannot represent (docs/reference/serialization.md).
  */
+import type { TemporalValue } from '../base/time/temporal.ts'
 
 /**
  * The named field is a Set, a Map, a bigint or bytes. Declare an array, a record or a string
@@ -35,7 +36,7 @@ type NonJsonPaths<
     ? never
     : T extends NonJson
       ? Path
-      : T extends string | number | boolean | Date
+      : T extends string | number | boolean | Date | TemporalValue
         ? never
         : T extends readonly (infer Item)[]
           ? NonJsonPaths<Item, `${Path}[]`, [...Levels, 0]>

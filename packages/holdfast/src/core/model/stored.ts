@@ -1,6 +1,7 @@
 /**
  * The types of the values that jobs and workflows store (`serialization/plain-data.ts`).
  */
+import type { TemporalValue } from '../base/time/temporal.ts'
 import type { OutputOf, Schema } from './schema.ts'
 import type { Unchecked } from './unchecked.ts'
 
@@ -11,8 +12,9 @@ export interface NotStorable<Fix> {
 }
 
 /**
- * A value without a schema as it arrives in a job or a workflow. Dates and bigints survive. An instance becomes its
- * `toJSON` result, or its fields without its methods. The compiler takes a getter of a class for a field, but it is not stored.
+ * A value without a schema as it arrives in a job or a workflow. Dates, `Temporal` values and bigints survive.
+ * Another instance becomes its `toJSON` result, or its fields without its methods. The compiler
+ * takes a getter of a class for a field, but it is not stored.
  */
 export type Stored<T> = unknown extends T
   ? T
@@ -20,7 +22,7 @@ export type Stored<T> = unknown extends T
     ? T
     : StoredContent<T extends { toJSON(...args: never): infer Json } ? Json : T>
 
-type Scalar = string | number | boolean | bigint | Date | null | void
+type Scalar = string | number | boolean | bigint | Date | TemporalValue | null | void
 
 type Method = (...args: never) => unknown
 

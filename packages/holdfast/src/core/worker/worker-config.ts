@@ -91,7 +91,7 @@ export function readWorkerSettings(
   const leaseMs = lease === undefined ? undefined : optionMs('options', 'lease', lease)
   if (leaseMs !== undefined && (leaseMs < LEASE_MS.min || leaseMs > LEASE_MS.max))
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `\`lease\` is '${lease}'`,
+      detail: `\`lease\` is '${String(lease)}'`,
       fix: "Choose a duration from '5s' to '1h'.",
     })
   if (jobConcurrency !== undefined)

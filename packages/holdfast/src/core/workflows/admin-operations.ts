@@ -249,8 +249,9 @@ function readAssumption(call: OperationCall, { filter }: RunTarget): Assumption 
       step,
       result: json === undefined ? undefined : encodeResult(decodeResult(json), '--result'),
     }
-  } catch {
-    throw usageError('--result must be JSON of at most 1 MiB')
+  } catch (error) {
+    const reason = error instanceof RangeError ? `, but ${error.message}` : ''
+    throw usageError(`--result must be JSON of at most 1 MiB${reason}`)
   }
 }
 

@@ -4,6 +4,7 @@
  * It depends only on the journal and not on the declared function, so it also works when the deployed function
  * cannot continue a run.
  */
+import { formatResult } from './values.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { auditStatement, type Operator } from '../db/audit.ts'
 import type { Database } from '../db/database.ts'
@@ -216,6 +217,7 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
   return {
     ...details,
     input: details.input && withoutMarks(details.input),
+    result: details.result && formatResult(details.result),
     pendingEvents: details.pendingEvents.map((each) =>
       Object.assign(each, { payload: withoutMarks(each.payload) }),
     ),

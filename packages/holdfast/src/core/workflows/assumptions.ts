@@ -35,7 +35,8 @@ export function assumeOutcome(
       throw new RepairRefused(
         `needs the result of step '${name}'`,
         'Pass it as JSON with `--result`, or `--result null` if the function does not use it. ' +
-          'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}.',
+          'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}. ' +
+          'The tag of a Temporal value is its class, as in {"~PlainDate":"2030-01-31"}.',
       )
     journal.move(entry, { ...ended, state: 'succeeded', output: result ?? '', effect: 'possible' })
     return

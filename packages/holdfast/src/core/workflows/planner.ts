@@ -29,7 +29,7 @@
  *   unknown-outcome-holds-compensation: Nothing is compensated while an operator has to find out whether a step has
  *     taken effect.
  */
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../model/serialization/same-data.ts'
 import { assert } from '../base/errors/assert.ts'
 import { toDueTime } from '../base/time/delay.ts'
 import { devHooks } from '../base/world/dev-hooks.ts'
@@ -545,7 +545,7 @@ class Planner {
     const replay = await Replay.of(this.#circumstances.source, this.#journal)
     const [work, again] = [workOf(live, name), workOf(replay, name)]
     const variable = work && again && devHooks.findChangedVariable?.(work, again)
-    const isSame = replay.misfit === undefined && isDeepStrictEqual(outline(live), outline(replay))
+    const isSame = replay.misfit === undefined && isSameData(outline(live), outline(replay))
     if (isSame && variable === undefined) {
       this.replay = replay
       return

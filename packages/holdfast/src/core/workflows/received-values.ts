@@ -17,6 +17,7 @@
  */
 import { hash } from 'node:crypto'
 import { types } from 'node:util'
+import { isSameTemporal, isTemporal, temporalTypeOf } from '../base/time/temporal.ts'
 import type { Schema } from '../model/schema.ts'
 import { canonicalJson } from '../model/serialization/json.ts'
 import { isPlainObject } from '../model/serialization/shape.ts'
@@ -105,6 +106,7 @@ function kindOf(value: unknown): string {
   if (Array.isArray(value)) return 'array'
   if (isPlainObject(value)) return 'object'
   if (types.isDate(value)) return 'date'
+  if (isTemporal(value)) return temporalTypeOf(value)
   return ['object', 'function', 'symbol'].includes(typeof value) ? 'instance' : typeof value
 }
 
@@ -119,7 +121,7 @@ function keysOf(...values: readonly unknown[]): readonly string[] {
 
 /** Returns `undefined` if the value equals the data. */
 function diff(data: unknown, value: unknown): Patch | undefined {
-  if (Object.is(data, value)) return undefined
+  if (Object.is(data, value) || isSameTemporal(data, value)) return undefined
   if (types.isDate(data) && types.isDate(value) && Object.is(+data, +value)) return undefined
   const kind = kindOf(value)
   if (kind === 'instance') return [kind]
@@ -155,6 +157,8 @@ function merge(first: unknown, current: unknown, what: string): unknown {
     Array.isArray(first) && Array.isArray(current) && first.length !== current.length
   if (first !== undefined && (isFiltered || current === null)) return checkComplete(first, what)
   if (first === undefined || first === INSTANCE) return current
+  // The schema may return the class of a polyfill, which is not stored.
+  if (isSameTemporal(first, current)) return current
   const hasBoth = first !== null && current !== undefined
   if (hasBoth && kindOf(first) !== kindOf(current)) return current
   if (Array.isArray(first)) return mergeItems(first, current, what)

@@ -6,7 +6,7 @@
  *     process.
  *   step-keys-survive-a-restore: A key depends on no position and on no ID that a restore can change.
  */
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../model/serialization/same-data.ts'
 import { classifyError, unwrapError } from '../queue/classify-error.ts'
 import { Endings } from '../queue/endings.ts'
 import { FunctionRunner } from '../queue/function-runner.ts'
@@ -182,6 +182,6 @@ async function toCallSuccess(schema: Schema, value: unknown): Promise<StepOutcom
   const outcome = toSuccess(value)
   if (outcome.kind !== 'ok') return outcome
   const again = await validate(schema, decodeResult(outcome.output))
-  const isSame = !again.issues && isDeepStrictEqual(again.value, decodeResult(outcome.output))
+  const isSame = !again.issues && isSameData(again.value, decodeResult(outcome.output))
   return isSame ? outcome : { ...outcome, isTransformed: true }
 }

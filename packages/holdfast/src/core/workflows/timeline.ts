@@ -1,6 +1,7 @@
 /**
  * Turns a journal into the timeline that the command line and the console show.
  */
+import { formatResult } from './values.ts'
 import type { AttemptRecord } from '../queue/history.ts'
 import { withoutMarks } from '../model/serialization/stored-json.ts'
 import type { WaitReason } from '../jobs/wait-reasons.ts'
@@ -129,7 +130,7 @@ function setbackStatusOf(setback: Setback | undefined): TimelineStep['status'] |
 function resultOf(entry: Entry): Pick<TimelineStep, 'result' | 'event'> {
   const output = savedOutputOf(entry)
   if (!output) return {}
-  if (entry.kind !== 'wait') return { result: withoutMarks(output) }
+  if (entry.kind !== 'wait') return { result: formatResult(output) }
   const { type, payload }: StoredEvent = JSON.parse(output)
   return { event: type, result: withoutMarks(payload) }
 }

@@ -3,8 +3,11 @@
  *
  * A result is plain data, like any value without a schema. Its text is JSON in which a tag such as `{"~date": …}`
  * stands for what JSON would change. That differs from `stored-json.ts`, because stored journals already use the tags.
+ * A `Temporal` value has the mark of `stored-json.ts` instead, because version 0.4 would not know its tag. Only
+ * operators read and write it as a tag, such as `{"~PlainDate": …}`.
  */
 import { types } from 'node:util'
+import { isTemporal, TEMPORAL_TYPES, temporalTypeOf } from '../base/time/temporal.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
 import { parseDateMs, toDate } from '../base/world/timestamp.ts'
 import { describeError, StoredValues } from '../runtime/background/stored-values.ts'
@@ -13,9 +16,20 @@ import type { Job } from '../model/jobs/job.ts'
 import { unchecked } from '../model/unchecked.ts'
 import { capture, type SerializedWork } from '../model/serialization/serialize.ts'
 import { isPlainObject } from '../model/serialization/shape.ts'
+import {
+  markedTemporalType,
+  markTemporal,
+  mayHaveMarks,
+  readTemporal,
+} from '../model/serialization/stored-json.ts'
 
 const BYTES_MAX = 1024 * 1024
 const UNTYPED = unchecked()
+const TEMPORAL_TAGS = TEMPORAL_TYPES.map((type) => [`~${type}`, type] as const)
+
+interface ParseContext {
+  readonly source?: string
+}
 
 /** The checks for the values of workflows, which throw HF_WORKFLOW_INVALID. */
 export const workflowValues: StoredValues = new StoredValues('HF_WORKFLOW_INVALID', BYTES_MAX)
@@ -38,13 +52,24 @@ export function encodeResult(value: unknown, what: string): string {
 /** Reverses `encodeResult`. Each call returns a new copy. */
 export function decodeResult(text: string | null | undefined): unknown {
   if (!text) return undefined
-  return text.includes('"~') ? JSON.parse(text, revive) : JSON.parse(text)
+  return text.includes('"~') || mayHaveMarks(text) ? JSON.parse(text, revive) : JSON.parse(text)
+}
+
+/** Returns a result's text for an operator: without marks, and with a tag for each `Temporal` value. */
+export function formatResult(text: string): string {
+  if (!mayHaveMarks(text)) return text
+  const tagged: unknown = JSON.parse(text, (_key, json: unknown, context?: ParseContext) => {
+    const type = typeof json === 'string' ? markedTemporalType(json, context?.source) : undefined
+    return type === undefined ? json : { [`~${type}`]: json }
+  })
+  return JSON.stringify(tagged)
 }
 
 function replace(this: unknown, key: string, json: unknown): unknown {
   const value: unknown = Reflect.get(Object(this), key)
   if (types.isDate(value))
     return { '~date': Number.isNaN(value.getTime()) ? null : value.toISOString() }
+  if (isTemporal(value)) return JSON.rawJSON(markTemporal(temporalTypeOf(value), value.toJSON()))
   if (typeof value === 'bigint') return { '~bigint': String(value) }
   if (typeof json === 'number' && !Number.isFinite(json)) return { '~number': String(json) }
   if (json === undefined && Array.isArray(this)) return { '~undefined': true }
@@ -55,7 +80,11 @@ function replace(this: unknown, key: string, json: unknown): unknown {
   )
 }
 
-function revive(_key: string, json: unknown): unknown {
+function revive(_key: string, json: unknown, context?: ParseContext): unknown {
+  if (typeof json === 'string') {
+    const type = markedTemporalType(json, context?.source)
+    return type === undefined ? json : readTemporal(type, json)
+  }
   // Fill the holes that `JSON.parse` leaves for `undefined` items, because `map` would skip them.
   if (Array.isArray(json)) return Array.from(json)
   if (!isPlainObject(json)) return json
@@ -63,6 +92,8 @@ function revive(_key: string, json: unknown): unknown {
   if ('~bigint' in json) return BigInt(String(json['~bigint']))
   if ('~number' in json) return Number(json['~number'])
   if ('~undefined' in json) return undefined
+  const tagged = TEMPORAL_TAGS.find(([tag]) => tag in json)
+  if (tagged !== undefined) return readTemporal(tagged[1], String(json[tagged[0]]))
   return Object.fromEntries(
     Object.entries(json).map(([name, each]) => [name.replace(/^~~/, '~'), each]),
   )

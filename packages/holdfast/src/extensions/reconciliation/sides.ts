@@ -1,7 +1,7 @@
 /**
  * Reads one side of a comparison, from a records query or from a listing.
  */
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../../core/model/serialization/same-data.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import {
   type ComparedRecord,
@@ -102,7 +102,7 @@ async function* readListing(
     yield page
     const following = next(output, input)
     if (following === undefined) return
-    if (isDeepStrictEqual(following, input))
+    if (isSameData(following, input))
       throw fail('`next` returned the same input again. It must return undefined on the last page')
     input = following as never
   }

@@ -19,7 +19,7 @@ import type { ConnectionPool } from '../../core/db/connection.ts'
 import type { WalState } from '../../core/db/wal-state.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import {
-  type Freshness,
+  type ResolvedFreshness,
   freshnessesOf,
   levelOf,
   stalenessBoundMs,
@@ -185,7 +185,7 @@ export class ReplicaSet implements ReplicaRouter {
     throw rejection.error
   }
 
-  #requirementOf(freshness: Freshness, required: WalPosition | undefined): Requirement {
+  #requirementOf(freshness: ResolvedFreshness, required: WalPosition | undefined): Requirement {
     const boundMs = stalenessBoundMs(freshness)
     const { clock } = this.#options.world
     return (replica, state) => {

@@ -58,13 +58,22 @@ export function channelId(
 
 /** Returns an event as one line of JSON. @throws HF_HANDLER_FAILED (effect none) if it is invalid. */
 export async function encodeEvent(route: EventRoute, event: unknown): Promise<string> {
-  const serialized = await serialize(route.output, structuredClone(event), 'output')
+  const serialized = await serialize(route.output, copyEvent(event), 'output')
   const data = serialized.issues === undefined ? parsedAsData(serialized) : serialized
   if (data.issues !== undefined)
     throw invalidUse(route, `the event violates the contract: ${describeIssues(data.issues)}`)
   const text = JSON.stringify(data.json ?? null)
   if (Buffer.byteLength(text) <= EVENT_BYTES_MAX) return text
   throw invalidUse(route, `the event has more than ${EVENT_BYTES_MAX} bytes. Send an ID instead`)
+}
+
+/** `structuredClone` rejects a `Temporal` value, which `serialize` accepts where the schema declares it. */
+function copyEvent(event: unknown): unknown {
+  try {
+    return structuredClone(event)
+  } catch {
+    return event
+  }
 }
 
 /** Creates the error for a bug in a handler. */

@@ -4,14 +4,14 @@
 import type { Deadline } from '../../core/base/time/deadline.ts'
 import type { Transaction } from '../../core/db/database.ts'
 import type { PositionSession } from '../../calls/positions/session.ts'
-import type { Freshness } from '../../calls/model/freshness.ts'
+import type { ResolvedFreshness } from '../../calls/model/freshness.ts'
 import type { ReplicaSnapshot } from '../../extensions/replicas/declarations/replica-snapshot.ts'
 
 /** One execution of a query. */
 export interface ReadRequest<T> {
   /** Such as `orders.get`. */
   readonly operation: string
-  readonly freshness: Freshness
+  readonly freshness: ResolvedFreshness
   readonly session: PositionSession
   readonly deadline: Deadline
   readonly traceId: string

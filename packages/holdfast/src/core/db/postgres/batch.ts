@@ -6,6 +6,7 @@
  *
  * Source: PostgreSQL 18, section 54.2.4 (pipelining).
  */
+import { convertTemporal } from '../temporal-parameters.ts'
 import pg, { type Connection, type FieldDef, type Submittable } from 'pg'
 import { afterIo } from '../../base/world/node.ts'
 import type { Rows } from '../../model/executor.ts'
@@ -27,7 +28,7 @@ const { prepareValue } = Reflect.get(pg, 'utils') as { prepareValue: (value: unk
 
 /** Converts parameters as `pg` does. @throws if one cannot be converted, such as a circular object */
 export function toWireValues(params: readonly unknown[]): WireValue[] {
-  return params.map((param) => prepareValue(param))
+  return params.map((param) => prepareValue(convertTemporal(param)))
 }
 
 /** The statements of one round trip. `pg` calls its methods for the messages of the response. */

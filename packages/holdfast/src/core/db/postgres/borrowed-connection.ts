@@ -2,6 +2,7 @@
  * Keeps one connection of an application's `pg.Pool` checked out, so that its user never waits
  * behind the application's queries.
  */
+import { convertTemporal } from '../temporal-parameters.ts'
 import type { ConnectionPool } from '../connection.ts'
 import { SERVICE_SCHEMA_SQL } from '../framework-schema.ts'
 import { withTimeout } from '../../base/async/with-timeout.ts'
@@ -61,7 +62,7 @@ export function borrowConnection(pool: PgPoolLike): ConnectionPool {
         async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
           const { rows, rowCount } = await client.query({
             text,
-            values: [...params],
+            values: params.map(convertTemporal),
             types: DEFAULT_TYPES,
           })
           // `Row` is the type that the author of the statement declared.

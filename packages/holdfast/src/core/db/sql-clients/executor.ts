@@ -12,6 +12,7 @@
  *   library-parsers-change-no-result: The library's type parsers and name mapping do not change a result
  *     (`json-rows.ts`).
  */
+import { convertTemporal } from '../temporal-parameters.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import { devHooks } from '../../base/world/dev-hooks.ts'
 import type { Rows, SqlExecutor } from '../../model/executor.ts'
@@ -66,7 +67,7 @@ export async function runStatement<Row>(
 ): Promise<Rows<Row>> {
   const statement = toJsonStatement(text)
   devHooks.onClientStatement?.(statement.text)
-  const { rows, count } = await send(statement, params)
+  const { rows, count } = await send(statement, params.map(convertTemporal))
   if (!Array.isArray(rows)) throw unknownTransactionError()
   if (statement.returns === 'nothing') return { rows: [], rowCount: Number(count ?? 0) }
   // `Array.from` drops the class of a driver's result. The driver may have renamed the only column.

@@ -1,10 +1,11 @@
 /**
  * How `jobs` and `workflows` select what they read or change, and what they return (ADR 0122).
  */
+import type { PointInTime, TemporalValue } from '../../base/time/temporal.ts'
 import type { Duration } from '../../base/time/duration.ts'
 
 /** A value in which any object may lack fields, and any array may lack items. */
-export type PartOf<Value> = Value extends Date
+export type PartOf<Value> = Value extends Date | TemporalValue
   ? Value
   : Value extends readonly (infer Item)[]
     ? readonly PartOf<Item>[]
@@ -54,11 +55,11 @@ export interface WorkFilter<Status, Input = unknown> extends TenantOption {
   /** Only for jobs, and not in a sharded service. The unique key of a run is its `id`. */
   readonly uniqueKey?: string | undefined
   /** At or after this time, by the database's clock. */
-  readonly createdAfter?: Date | undefined
-  readonly createdBefore?: Date | undefined
+  readonly createdAfter?: PointInTime | undefined
+  readonly createdBefore?: PointInTime | undefined
   /** At or after this time. */
-  readonly endedAfter?: Date | undefined
-  readonly endedBefore?: Date | undefined
+  readonly endedAfter?: PointInTime | undefined
+  readonly endedBefore?: PointInTime | undefined
   /** A part of the text of the last error. */
   readonly error?: string | undefined
   /** The `errorCode` of a job, or the `failure.code` of a run. */

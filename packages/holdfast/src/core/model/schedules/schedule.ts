@@ -123,7 +123,7 @@ export function schedule<
   const { timeout = '30s' } = own
   const timeoutMs = durationMs(timeout)
   if (timeoutMs > TIMEOUT_MS_MAX)
-    throw invalidDeclaration(where, `timeout is '${timeout}', but the limit is '1h'`)
+    throw invalidDeclaration(where, `timeout is '${String(timeout)}', but the limit is '1h'`)
   return {
     name,
     ...resolveTiming(where, options),

@@ -23,3 +23,9 @@ test('the slots of an interval do not depend on where the search starts', () => 
     [90, 90, 90, 180, 1_080],
   )
 })
+
+test('an interval that is a Temporal.Duration is stored as text', () => {
+  const every = Temporal.Duration.from({ hours: 1, minutes: 30 })
+
+  assert.deepEqual(resolveTiming('test', { every }), resolveTiming('test', { every: '90m' }))
+})

@@ -4,7 +4,7 @@
  * The text is a cron expression or `every: 90m`, which `; missed: all; maxCatchUp: 100` can follow.
  */
 import { CronSlots } from '../../base/time/cron.ts'
-import type { Duration } from '../../base/time/duration.ts'
+import { type Duration, toDurationText } from '../../base/time/duration.ts'
 import { IntervalSlots, type Slots } from '../../base/time/slots.ts'
 import { assertOneOf, invalidDeclaration, optionMs } from '../options.ts'
 
@@ -81,7 +81,7 @@ export function resolveTiming(where: string, options: TimingOptions): Timing {
   if (every === undefined) void new CronSlots(where, cron ?? '', timeZone)
   else parseInterval(where, every)
   return {
-    cron: cron ?? EVERY + every,
+    cron: every === undefined ? (cron ?? '') : EVERY + toDurationText(every),
     timeZone,
     missed,
     maxCatchUp: resolveCatchUp(where, options),
@@ -117,7 +117,10 @@ function parseInterval(where: string, every: Duration): Slots {
   // Rounding undoes the error of a product such as 1.1 * 3,600,000.
   const everyMs = Math.round(optionMs(where, 'every', every))
   if (everyMs > 0 && everyMs % 1_000 === 0) return new IntervalSlots(everyMs)
-  throw invalidDeclaration(where, `every is '${every}', but it must be a whole number of seconds`)
+  throw invalidDeclaration(
+    where,
+    `every is '${String(every)}', but it must be a whole number of seconds`,
+  )
 }
 
 function resolveCatchUp(where: string, { missed, maxCatchUp }: TimingOptions): number {

@@ -8,6 +8,7 @@ import type { Schema } from '../schema.ts'
 import {
   ANY,
   DATE,
+  isOpaque,
   type LazyShape,
   memoized,
   type Parse,
@@ -16,6 +17,7 @@ import {
   type Shape,
   toDefault,
 } from './shape.ts'
+import { customShape, instanceShape } from './temporal-shapes.ts'
 
 /** Each property exists only for the kinds that use it. */
 interface ArkNode extends Schema {
@@ -80,14 +82,21 @@ function read(node: ArkNode): Shape {
       return readMorph(node)
     case 'intersection':
       if (node.structure !== undefined) return withArrays(node, readStructure(node.structure))
-      return node.basis ? shapeOf(node.basis)() : ANY
+      return readConstrained(node)
     case 'unit':
       return { kind: 'scalar', values: [node.inner.unit] }
     case 'proto':
-      return Reflect.get(Object(node.inner.proto), 'name') === 'Date' ? DATE : ANY
+      return Reflect.get(Object(node.inner.proto), 'name') === 'Date'
+        ? DATE
+        : instanceShape(node.inner.proto)
     default:
       return node.inner.domain === 'object' ? ANY : scalarOf(node.inner.domain)
   }
+}
+
+function readConstrained(node: ArkNode): Shape {
+  const basis = node.basis ? shapeOf(node.basis)() : ANY
+  return isOpaque(basis) ? customShape(checkerOf(node)) : basis
 }
 
 function readMorph(node: ArkNode): Shape {
@@ -95,8 +104,9 @@ function readMorph(node: ArkNode): Shape {
   const { in: input, morphs = [] } = node.inner
   const [head, ...tail] = input === undefined ? morphs : [input, ...morphs]
   const first = isNode(head) ? shapeOf(head)() : ANY
-  const next =
-    first === ANY ? tail.filter(isNode).find((each) => shapeOf(each)() !== ANY) : undefined
+  const next = isOpaque(first)
+    ? tail.filter(isNode).find((each) => !isOpaque(shapeOf(each)()))
+    : undefined
   if (next === undefined) return first
   // A morph may read any field, so no field can safely be removed. `parse` returns its input
   // unchanged, which makes the encoder reject any value that has undeclared fields.

@@ -1,9 +1,14 @@
 /**
- * Turns timestamps in received JSON back into `Date` objects, where the schema expects a `Date`.
+ * Turns timestamps in received JSON back into `Date` objects and `Temporal` values, where the schema expects one.
+ *
+ * Invariants:
+ *   accepted-text-stays-text: If a union accepts a value without `Temporal` values, none of its texts becomes one.
  */
+import { temporalTypesOfText } from '../../base/time/temporal.ts'
 import { parseTimestamp } from '../../base/world/timestamp.ts'
 import { ShapeCache } from './shape-cache.ts'
 import {
+  type AnyShape,
   type ArrayShape,
   candidates,
   fieldShape,
@@ -23,7 +28,12 @@ import {
  * @throws TooComplexError, or whatever a function of the schema throws.
  */
 export function restoreDates(shape: Shape, value: unknown): unknown {
-  return mayHoldDate(shape) ? new DateRestorer().restore(shape, value) : value
+  return mayHoldDate(shape) ? new DateRestorer(true).restore(shape, value) : value
+}
+
+/** Like `restoreDates`, but without `Temporal` values, which is how a union tries a value first. */
+export function restoreOnlyDates(shape: Shape, value: unknown): unknown {
+  return mayHoldDate(shape) ? new DateRestorer(false).restore(shape, value) : value
 }
 
 /**
@@ -32,12 +42,20 @@ export function restoreDates(shape: Shape, value: unknown): unknown {
  */
 class DateRestorer {
   readonly #caches = new Map<object, ShapeCache<unknown>>()
+  readonly #restoresTemporal: boolean
+  /** Exists once a text has become a `Temporal` value. */
+  #withoutTemporal: DateRestorer | undefined
+
+  constructor(restoresTemporal: boolean) {
+    this.#restoresTemporal = restoresTemporal
+  }
 
   restore(shape: Shape, value: unknown): unknown {
+    if (shape.kind === 'any') return this.#temporal(shape, value)
     if (typeof value === 'string') {
-      const date = mayHoldDate(shape) ? parseTimestamp(value) : undefined
-      if (date === undefined) return value
-      return shape.kind === 'date' ? date : this.#composite(shape, value)
+      if (shape.kind === 'date') return parseTimestamp(value) ?? value
+      const isTime = mayHoldDate(shape) && temporalTypesOfText(value).length > 0
+      return isTime ? this.#composite(shape, value) : value
     }
     if (typeof value !== 'object' || value === null || !mayHoldDate(shape)) return value
     if (shape.kind === 'object') return isPlainObject(value) ? this.#object(shape, value) : value
@@ -45,6 +63,14 @@ class DateRestorer {
     const cache = this.#caches.get(value) ?? new ShapeCache()
     this.#caches.set(value, cache)
     return cache.get(shape, () => this.#composite(shape, value))
+  }
+
+  #temporal({ toTemporal }: AnyShape, value: unknown): unknown {
+    if (toTemporal === undefined) return value
+    if (typeof value !== 'string') return toTemporal(value)
+    const restored = this.#restoresTemporal ? toTemporal(value) : value
+    if (restored !== value) this.#withoutTemporal ??= new DateRestorer(false)
+    return restored
   }
 
   #object(shape: ObjectShape, value: Readonly<Record<string, unknown>>): unknown {
@@ -79,13 +105,18 @@ class DateRestorer {
     // The preprocessing function may convert timestamps itself, so it receives dates only if it
     // rejects the plain JSON.
     const restored = this.restore(shape.inner(), value)
-    return restored === value || acceptsAsJson(shape.parse, value) ? value : restored
+    return restored === value || acceptsWithoutThrowing(shape.parse, value) ? value : restored
   }
 
   #union(shape: UnionShape, value: unknown): unknown {
     const options = candidates(shape, value)
     const results = options.map((option) => this.restore(option.shape(), value))
     if (options.length === 1) return results[0]
+    if (this.#withoutTemporal !== undefined) {
+      // See accepted-text-stays-text.
+      const plain = this.#withoutTemporal.restore(shape, value)
+      if (options.some(({ parse }) => acceptsWithoutThrowing(parse, plain))) return plain
+    }
     // The options after the last one that finds a date all give the unchanged value.
     const relevant = options.slice(0, results.findLastIndex((each) => each !== value) + 1)
     const chosen = relevant.findIndex(({ parse }, index) => accepts(parse, results[index]))
@@ -102,8 +133,8 @@ function accepts(parse: Parse, value: unknown): boolean {
   return verdict instanceof Promise || verdict.issues === undefined
 }
 
-/** A function that expects a `Date` may throw on a string. */
-function acceptsAsJson(parse: Parse, value: unknown): boolean {
+/** Like `accepts`, for a function that may throw on a value of another type, as on a string in place of a `Date`. */
+export function acceptsWithoutThrowing(parse: Parse, value: unknown): boolean {
   try {
     return accepts(parse, value)
   } catch {
@@ -148,7 +179,8 @@ function mayHoldDate(root: Shape): boolean {
   const seen = new Set([root])
   let isFound = false
   for (const shape of seen) {
-    isFound = shape.kind === 'date' || shape.kind === 'dynamic' || seen.size > SHAPES_MAX
+    const isTime = shape.kind === 'date' || (shape.kind === 'any' && shape.toTemporal !== undefined)
+    isFound = isTime || shape.kind === 'dynamic' || seen.size > SHAPES_MAX
     if (isFound) break
     for (const child of childrenOf(shape)) seen.add(child())
   }

@@ -4,7 +4,7 @@
  * Stored work is parsed again for each attempt, so a default such as a random ID would otherwise differ each time.
  * Defaults are read from the schema's definition, because a transform can hide them in the parsed result.
  */
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from './same-data.ts'
 import type { Schema } from '../schema.ts'
 import { clone, restoreDates } from './dates.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
@@ -84,13 +84,13 @@ class DefaultFiller {
       if (skipped === undefined) return data
       const verdict = skipped(restoreDates(shape, clone(data)))
       if (verdict instanceof Promise) return undefined
-      if (verdict.issues === undefined && isDeepStrictEqual(verdict.value, value)) return data
+      if (verdict.issues === undefined && isSameData(verdict.value, value)) return data
     } catch (error) {
       if (!(error instanceof Unserializable)) throw error
     }
     // Three values are compared, so that a clock that ticks between two of them does not reject an occasional value.
     const second = create()
-    if (isDeepStrictEqual(value, second) || isDeepStrictEqual(second, create())) return undefined
+    if (isSameData(value, second) || isSameData(second, create())) return undefined
     const message =
       'the default differs each time, but cannot be stored because the schema would change or reject it. ' +
       'Declare the default before the transform, or pass a value'

@@ -5,12 +5,19 @@
  * It runs synchronously, so the copy is a snapshot. It never reads an undeclared field, which may
  * therefore hold anything.
  */
-import { isDeepStrictEqual, types } from 'node:util'
+import { types } from 'node:util'
+import {
+  isSameTemporal,
+  isTemporal,
+  type TemporalValue,
+  temporalTypeOf,
+} from '../../base/time/temporal.ts'
 import type { Issue } from '../schema.ts'
 import { parseTimestamp } from '../../base/world/timestamp.ts'
 import { DEPTH_MAX } from './json.ts'
-import { clone, restoreDates } from './dates.ts'
+import { clone, restoreDates, restoreOnlyDates } from './dates.ts'
 import { toPlainData } from './plain-data.ts'
+import { isSameData } from './same-data.ts'
 import { ShapeCache } from './shape-cache.ts'
 import {
   ANY,
@@ -33,6 +40,8 @@ export interface EncoderOptions {
    * result for a receiver without the schema, so dates stay in place and `toJSON` methods are used.
    */
   readonly untypedDates: 'reject' | 'stringify' | 'keep'
+  /** True if a `Temporal` value becomes its text even where the schema does not declare its class. */
+  readonly stringifiesTemporal?: boolean | undefined
   /** True if a bigint stays in place, because the caller can write it in a URL. */
   readonly keepsBigints?: boolean | undefined
   /** True if the JSON goes into a `jsonb` column, which cannot hold NUL or a lone surrogate. */
@@ -105,6 +114,7 @@ class Encoder {
   #root: Position | undefined
   /** Increases whenever an undeclared field or item is removed. */
   #removed = 0
+  #hasWrittenTemporal = false
 
   constructor(options: EncoderOptions) {
     this.#options = options
@@ -114,10 +124,12 @@ class Encoder {
     if (value === null || value === undefined) return value
     if (this.#options.isPlainData === true) {
       const isNumeric = typeof value === 'bigint' || typeof value === 'number'
-      if (shape.kind === 'any' || isNumeric) return this.#plainData(value)
+      if ((shape.kind === 'any' && typeof value !== 'string') || isNumeric)
+        return this.#plainData(value)
     }
     if (typeof value !== 'object' && typeof value !== 'string') return this.#primitive(value)
-    if (shape.kind === 'union') return this.#union(shape, value)
+    if (shape.kind === 'union')
+      return this.#keepingTemporal(shape, value, this.#union(shape, value))
     if (shape.kind === 'intersection')
       return this.#cached(shape, value, () =>
         shape.parts.map((part) => this.encode(relaxed(part()), value)).reduce(merge),
@@ -126,6 +138,9 @@ class Encoder {
     if (shape.kind === 'dynamic')
       return this.#cached(shape, value, () => this.encode(shape.resolve(value), value))
     if (typeof value === 'string') return this.#string(shape, value)
+    // An object schema can declare the fields of a `Temporal` value, as it can those of any instance.
+    if (isTemporal(value) && !(shape.kind === 'object' && shape.rest.length === 0))
+      return this.#temporal(shape, value)
     return types.isDate(value) ? this.#date(shape, value) : this.#container(shape, value)
   }
 
@@ -173,6 +188,11 @@ class Encoder {
   #string(shape: Shape, text: string): string {
     if (shape.kind === 'date' && parseTimestamp(text) !== undefined)
       throw this.#error('the schema declares a Date, but this is a string. Send a Date')
+    const declared = shape.kind === 'any' ? temporalTypeOf(shape.toTemporal?.(text)) : undefined
+    if (declared !== undefined)
+      throw this.#error(
+        `the schema declares a Temporal.${declared}, but this is a string. Send a Temporal.${declared}`,
+      )
     const problem = this.#options.isJsonb === true ? unstorable(text) : undefined
     if (problem !== undefined) throw this.#error(`the text ${problem}`, 'text')
     return text
@@ -185,6 +205,37 @@ class Encoder {
     if (shape.kind !== 'any' || untypedDates === 'stringify') return date.toISOString()
     throw this.#error(
       'this Date would arrive as a string. Declare the field as a date, such as z.date(), or send value.toISOString()',
+    )
+  }
+
+  #temporal(shape: Shape, value: TemporalValue): string {
+    const { untypedDates, stringifiesTemporal } = this.#options
+    const [type, text] = [temporalTypeOf(value), value.toJSON()]
+    if (untypedDates === 'keep' || stringifiesTemporal === true) return text
+    this.#hasWrittenTemporal = true
+    if (shape.kind === 'any' && temporalTypeOf(shape.toTemporal?.(text)) === type) return text
+    if (shape.kind === 'date' || (shape.kind === 'any' && shape.temporalType !== undefined)) {
+      const declared = shape.kind === 'date' ? 'Date' : `Temporal.${shape.temporalType}`
+      throw this.#error(
+        `the schema declares a ${declared}, but this is a Temporal.${type}. Send a ${declared}`,
+      )
+    }
+    throw this.#error(
+      `this Temporal.${type} would arrive as a string. Declare its class, as in z.instanceof(Temporal.${type}), or send value.toString()`,
+    )
+  }
+
+  /** Returns a union's JSON, unless the receiver would take the text of a `Temporal` value for something else. */
+  #keepingTemporal(shape: UnionShape, value: unknown, json: unknown): unknown {
+    if (!this.#hasWrittenTemporal) return json
+    const received = restoreDates(shape, json)
+    const sent = withTemporalsOf(value, received)
+    if (isSameData(sent, received)) return json
+    // An option for text may convert it to the same value.
+    const [one, other] = [sent, received].map((each) => parseUnion(shape, each))
+    if (one !== undefined && isSameData(one, other)) return json
+    throw this.#error(
+      'in JSON, a Temporal value looks the same as another option of the union. Declare only one of them',
     )
   }
 
@@ -290,12 +341,13 @@ class Encoder {
   #preprocessed(shape: Extract<Shape, { kind: 'preprocessed' }>, value: unknown): unknown {
     const removedBefore = this.#removed
     const inner = shape.inner()
-    const json = this.encode(inner.kind === 'date' ? { kind: 'scalar' } : inner, value)
+    const takesText = inner.kind === 'date' || (inner.kind === 'any' && typeof value === 'string')
+    const json = this.encode(takesText ? { kind: 'scalar' } : inner, value)
     if (this.#removed === removedBefore) return json
     const whole = shape.parse(value)
     if (!(whole instanceof Promise)) {
       if (whole.issues !== undefined) throw this.#errorFrom(whole.issues)
-      if (isDeepStrictEqual(whole, shape.parse(restoreDates(shape, clone(json))))) return json
+      if (isSameData(whole, shape.parse(restoreDates(shape, clone(json))))) return json
     }
     throw this.#error(
       'the preprocessing step may read undeclared fields. Declare its input, as in z.object({ ... }).transform(fn)',
@@ -358,14 +410,14 @@ class Encoder {
    * match another option and get a different result.
    */
   #unambiguous(options: readonly UnionOption[], [chosen, ...others]: readonly Match[]): unknown {
-    if (others.some(({ json }) => !isDeepStrictEqual(json, chosen?.json)))
+    if (others.some(({ json }) => !isSameData(json, chosen?.json)))
       throw this.#error(`the matching option of an asynchronous union is unknown. ${DISCRIMINATE}`)
     if (chosen?.verdict === undefined) return chosen?.json
     for (const option of options) {
       if (option === chosen.option) break
-      const verdict = option.parse(restoreDates(option.shape(), clone(chosen.json)))
+      const verdict = option.parse(restoreOnlyDates(option.shape(), clone(chosen.json)))
       if (verdict instanceof Promise || verdict.issues !== undefined) continue
-      if (isDeepStrictEqual(verdict.value, chosen.verdict.value)) break
+      if (isSameData(verdict.value, chosen.verdict.value)) break
       throw this.#error(`as JSON, the value matches another option of the union. ${DISCRIMINATE}`)
     }
     return chosen.json
@@ -415,6 +467,26 @@ function preferDateOptions(
 
 function hasDateOption(options: readonly UnionOption[]): boolean {
   return options.some(({ shape }) => shape().kind === 'date')
+}
+
+/** Returns the result of the first option that accepts a value without waiting. */
+function parseUnion({ options }: UnionShape, value: unknown): object | undefined {
+  return options
+    .values()
+    .map(({ parse }) => parse(clone(value)))
+    .find((verdict) => !(verdict instanceof Promise) && verdict.issues === undefined)
+}
+
+/** Copies `received`, with the `Temporal` values of `original` wherever they have arrived as another type. */
+function withTemporalsOf(original: unknown, received: unknown): unknown {
+  const copyAt = (key: string | number, part: unknown): unknown =>
+    withTemporalsOf(Reflect.get(Object(original), key), part)
+  if (Array.isArray(received)) return received.map((item, index) => copyAt(index, item))
+  if (isPlainObject(received))
+    return Object.fromEntries(
+      Object.entries(received).map(([key, part]) => [key, copyAt(key, part)]),
+    )
+  return isTemporal(original) && !isSameTemporal(original, received) ? original : received
 }
 
 /** Another part of an intersection may declare the keys that a strict part does not. */

@@ -1,10 +1,16 @@
 /**
  * The rule for a value that a job or a workflow stores, and that no schema describes (ADR 0110).
  *
- * Plain data is JSON, plus dates, bigints, non-finite numbers and `undefined` in an array. The type
- * `Stored` states the same rule for the compiler.
+ * Plain data is JSON, plus dates, `Temporal` values, bigints, non-finite numbers and `undefined` in an array.
+ * The type `Stored` states the same rule for the compiler.
  */
 import { types } from 'node:util'
+import {
+  isTemporal,
+  parseTemporal,
+  type TemporalValue,
+  temporalTypeOf,
+} from '../../base/time/temporal.ts'
 import { isError } from '../../base/errors/is-error.ts'
 import { toDate } from '../../base/world/timestamp.ts'
 import { isPlainObject } from './shape.ts'
@@ -50,6 +56,7 @@ export function toPlainData(
     if (typeof value === 'number') return value + 0
     if (typeof value !== 'object' || value === null) return value
     if (types.isDate(value)) return toDate(value.getTime())
+    if (isTemporal(value)) return copyTemporal(value)
     if (ancestors.has(given))
       throw toError('the value is circular. Pass an ID instead of the nested object', path)
     ancestors.add(given)
@@ -58,6 +65,14 @@ export function toPlainData(
       : copyFields(value)
     ancestors.delete(given)
     return result
+  }
+
+  /** The value can be that of a polyfill, and the copy is what a reader gets. */
+  function copyTemporal(value: TemporalValue): TemporalValue {
+    const type = temporalTypeOf(value)
+    const result = parseTemporal(type, value.toJSON())
+    if (result !== undefined) return result
+    throw toError(`the global Temporal.${type} cannot read this value. Pass value.toString()`, path)
   }
 
   function copyFields(value: object): object {
@@ -79,6 +94,7 @@ export function toPlainData(
 /** Applies `toJSON` once, and unboxes a primitive, as `JSON.stringify` does. */
 function unwrap(value: unknown, key: string): unknown {
   if (typeof value !== 'object' || value === null || types.isDate(value)) return value
+  if (isTemporal(value)) return value
   if (types.isBoxedPrimitive(value)) return value.valueOf()
   const toJSON: unknown = Reflect.get(value, 'toJSON')
   return typeof toJSON === 'function' ? toJSON.call(value, key) : value

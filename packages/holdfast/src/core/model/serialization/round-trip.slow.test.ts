@@ -7,12 +7,13 @@
 // oxlint-disable no-restricted-globals -- dates are test data here, and no clock is read.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { showTemporal, TEMPORAL_VALUES } from '../../../../../../test/support/temporal.ts'
 import { type Type, type } from 'arktype'
 import * as fc from 'fast-check'
 import * as v from 'valibot'
 import { z } from 'zod'
 import { validate } from './validate.ts'
-import { jsonOf, serialize } from './serialize.ts'
+import { jsonOf, readStored, serialize } from './serialize.ts'
 
 /** One schema in three libraries, with values for it. */
 interface Model {
@@ -32,6 +33,30 @@ function samples<T>(
 ): Model['samples'] {
   return sent.map((value) => ({ sent: value, expected: expect(value) }))
 }
+
+/** A `Temporal` value whose schema names its class, and one whose schema is a check. */
+function temporalModels(value: object): readonly Model[] {
+  // The constructor of each `Temporal` value is its class.
+  const declared = value.constructor as new () => object
+  const check = (given: unknown): boolean => given instanceof declared
+  const values = samples(fc.constant(value))
+  return [
+    {
+      zod: z.instanceof(declared).refine(check),
+      valibot: v.instance(declared),
+      arktype: type.instanceOf(declared),
+      samples: values,
+    },
+    {
+      zod: z.custom(check),
+      valibot: v.custom(check),
+      arktype: type('unknown').narrow(check),
+      samples: values,
+    },
+  ]
+}
+
+const temporalLeaves = TEMPORAL_VALUES.flatMap(temporalModels)
 
 const leaves: readonly Model[] = [
   {
@@ -140,7 +165,7 @@ function transformed(inner: Model): Model {
 }
 
 function models(depth: number): fc.Arbitrary<Model> {
-  const leaf = fc.constantFrom(...leaves)
+  const leaf = fc.oneof(fc.constantFrom(...leaves), fc.constantFrom(...temporalLeaves))
   if (depth === 0) return leaf
   const inner = models(depth - 1)
   const pair = fc.tuple(inner, inner)
@@ -166,8 +191,13 @@ for (const library of ['zod', 'valibot', 'arktype'] as const) {
       const arrived = await validate(model[library], jsonOf(result))
 
       assert.ok(!result.text?.includes(SECRET))
-      assert.deepEqual(result.parsed, expected)
-      assert.deepEqual(Reflect.get(arrived, 'value'), expected)
+      assert.deepEqual(showTemporal(result.parsed), showTemporal(expected))
+      assert.deepEqual(showTemporal(Reflect.get(arrived, 'value')), showTemporal(expected))
+
+      const stored = await serialize(model[library], sent, 'stored')
+      if (stored.issues !== undefined) assert.fail(JSON.stringify(stored.issues))
+      const read = await validate(model[library], readStored(model[library], stored.text ?? ''))
+      assert.deepEqual(showTemporal(Reflect.get(read, 'value')), showTemporal(expected))
     })
 
     await fc.assert(property, {

@@ -11,7 +11,7 @@
 import type { Schema } from '../schema.ts'
 import { childrenOf } from './dates.ts'
 import { shapeOf } from './shape-of-schema.ts'
-import { ANY, isPlainObject } from './shape.ts'
+import { ANY, isPlainObject, type Shape } from './shape.ts'
 import { isZod3 } from './zod3.ts'
 
 /** Matches a name in snake case. */
@@ -38,9 +38,9 @@ export function holdsSecret(schema: Schema, json: unknown, parsed: unknown = jso
 function findSecretNames(schema: Schema): ReadonlySet<string> | 'unknown' {
   const root = shapeOf(schema) ?? ANY
   // Stored hashes were made without knowing the fields of a Zod 3 schema, and must still match.
-  if (root === ANY || isZod3(schema)) return 'unknown'
+  if (root.kind === 'any' || isZod3(schema)) return 'unknown'
   const names = new Set<string>()
-  const seen = new Set([root])
+  const seen = new Set<Shape>([root])
   for (const shape of seen) {
     if (shape.kind === 'dynamic' || seen.size > SHAPES_MAX) return 'unknown'
     if (shape.kind === 'object')

@@ -4,10 +4,12 @@
 // oxlint-disable no-restricted-globals -- dates are test data here, and no clock is read.
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { showTemporal } from '../../../../../../test/support/temporal.ts'
 import { scope, type } from 'arktype'
 import * as v from 'valibot'
 import { z } from 'zod'
 import * as mini from 'zod/mini'
+import { z as z3 } from 'zod/v3'
 import { command, contract } from '../../../calls/model/contract.ts'
 import { describeIssues, type Schema } from '../schema.ts'
 import { edge } from '../../../calls/model/edge.ts'
@@ -282,4 +284,55 @@ test('an undeclared field does not change the idempotency key of a repeated call
 
   assert.equal(keyOf(row), keyOf(id))
   assert.notEqual(keyOf(id), keyOf({ id: 'b' }))
+})
+
+const day = Temporal.PlainDate.from('2027-03-01')
+const Day = z.instanceof(Temporal.PlainDate)
+const toDay = (value: unknown): Temporal.PlainDate => Temporal.PlainDate.from(String(value))
+
+for (const [name, schema] of Object.entries<Schema>({
+  'Zod 3': z3.instanceof(Temporal.PlainDate),
+  'Zod Mini': mini.instanceof(Temporal.PlainDate),
+  'a preprocessing step': z.preprocess(toDay, Day),
+  'a union whose other option converts text': z.union([Day, z.string().transform(toDay)]),
+  'a union with null': type.instanceOf(Temporal.PlainDate).or('null'),
+}))
+  test(`a Temporal value is sent as its text, and arrives as itself with ${name}`, async () => {
+    const result = await serialize(schema, day, 'event')
+    if (result.issues !== undefined) assert.fail(describeIssues(result.issues))
+
+    assert.equal(result.text, '"2027-03-01"')
+    assert.equal(showTemporal(result.parsed), showTemporal(day))
+  })
+
+test('a Temporal value that would arrive as another type is rejected with the fix', async () => {
+  const rows = [
+    [z.string(), day, 'stored', /would arrive as a string. Declare its class/],
+    [z.any(), day, 'event', /would arrive as a string. Declare its class/],
+    [z.custom(), day, 'input', /would arrive as a string/],
+    [z.date(), day, 'stored', /declares a Date, but this is a Temporal.PlainDate/],
+    [z.instanceof(Temporal.Instant), day, 'event', /declares a Temporal.Instant/],
+    [Day, '2027-03-01', 'stored', /but this is a string. Send a Temporal.PlainDate/],
+    [z.union([Day, z.string()]), day, 'event', /looks the same as another option/],
+  ] as const
+  for (const [schema, value, destination, message] of rows)
+    assert.match(
+      describeIssues((await serialize(schema, value, destination)).issues ?? []),
+      message,
+    )
+})
+
+test('received text does not become a Temporal value that would drop a part of it, or that no check asks for', async () => {
+  const AnyObject = z.custom((value) => typeof value === 'object')
+
+  assert.ok((await validate(Day, '2027-03-01T10:00')).issues)
+  assert.ok((await validate(Day, '2027-02-30')).issues)
+  assert.ok((await validate(AnyObject, '2027-03-01')).issues)
+})
+
+test('an external service gets a Temporal value as its text', async () => {
+  const result = await serialize(z.tuple([Day, z.any()]), [day, day], 'external input')
+  if (result.issues !== undefined) assert.fail(describeIssues(result.issues))
+
+  assert.deepEqual(parsedAsData(result), { json: ['2027-03-01', '2027-03-01'] })
 })

@@ -16,7 +16,8 @@
  *
  * Rejected alternatives: ADR 0030.
  */
-import { isDeepStrictEqual, types } from 'node:util'
+import { types } from 'node:util'
+import { isSameData } from './same-data.ts'
 import { isError } from '../../base/errors/is-error.ts'
 import type { Issue, Schema } from '../schema.ts'
 import { fillDefaults } from './defaults.ts'
@@ -67,7 +68,7 @@ export type Destination =
 
 const OPTIONS: Readonly<Record<Destination, EncoderOptions>> = {
   input: { untypedDates: 'reject' },
-  'external input': { untypedDates: 'stringify' },
+  'external input': { untypedDates: 'stringify', stringifiesTemporal: true },
   output: { untypedDates: 'reject' },
   'business error': { untypedDates: 'reject', depth: 1 },
   event: { untypedDates: 'reject', isJsonb: true },
@@ -143,9 +144,9 @@ function withDefaults(
  * shows, such as a fallback, a field that a transform adds, or a default of an unknown library.
  */
 function preferParsed(schema: Schema, given: Serialized): Serialization | Promise<Serialization> {
-  if (isDeepStrictEqual(dataOf(schema, given), given.parsed)) return given
+  if (isSameData(dataOf(schema, given), given.parsed)) return given
   return andThen(serialize(schema, given.parsed, 'stored'), (again) =>
-    again.issues === undefined && isDeepStrictEqual(again.parsed, given.parsed) ? again : given,
+    again.issues === undefined && isSameData(again.parsed, given.parsed) ? again : given,
   )
 }
 
@@ -177,12 +178,12 @@ function serializeAs(
 
 /** Returns the text of the `data` that was captured from `original` as `stored`. */
 export function writeStored(schema: Schema, data: unknown, original: unknown): string | undefined {
-  return writeStoredJson(data, shapeOf(schema) === ANY ? data : original)
+  return writeStoredJson(data, shapeOf(schema)?.kind === 'any' ? data : original)
 }
 
 /** Returns a new copy of the data in stored text, for `validate`. An earlier schema may have written it. */
 export function readStored(schema: Schema, text: string): unknown {
-  return readStoredJson(text, { hasSchema: shapeOf(schema) !== ANY })
+  return readStoredJson(text, { hasSchema: shapeOf(schema)?.kind !== 'any' })
 }
 
 /** JSON data, or the reason why there is none. */
@@ -301,7 +302,7 @@ function pruneByResult(
 
 function isSame(verdict: ValidationResult<unknown>, expected: unknown, absentAs?: null): boolean {
   if (verdict.issues !== undefined) return false
-  return isDeepStrictEqual(verdict.value === undefined ? absentAs : verdict.value, expected)
+  return isSameData(verdict.value === undefined ? absentAs : verdict.value, expected)
 }
 
 function restrict(json: unknown, parsed: unknown): unknown {

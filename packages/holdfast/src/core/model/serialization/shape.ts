@@ -1,11 +1,12 @@
 /**
- * The structure of a schema's input: which fields it declares, and where it expects a `Date`.
+ * The structure of a schema's input: which fields it declares, and where it expects a `Date` or a `Temporal` value.
  *
  * Standard Schema can validate a value but cannot describe one, and JSON Schema does not say which
  * option of a union a value takes. `zod.ts`, `valibot.ts` and `arktype.ts` therefore read each
  * library's own definitions. A shape never decides whether a value is valid: the schema does.
  */
 import { types } from 'node:util'
+import type { TemporalType } from '../../base/time/temporal.ts'
 import type { Schema, SchemaResult } from '../schema.ts'
 
 /** A shape that is read on first use, so that schemas can be recursive. */
@@ -20,7 +21,7 @@ export type Parse = (value: unknown) => SchemaResult<unknown> | Promise<unknown>
 
 /** What a schema accepts at one position. Any position may also hold `null` or be absent. */
 export type Shape =
-  | { readonly kind: 'any' }
+  | AnyShape
   /** `values` lists the accepted values of a literal or an enum. `type` is used to decode text. */
   | {
       readonly kind: 'scalar'
@@ -36,6 +37,15 @@ export type Shape =
   | { readonly kind: 'preprocessed'; readonly inner: LazyShape; readonly parse: Parse }
   /** The schema is chosen by the value. */
   | { readonly kind: 'dynamic'; readonly resolve: (value: unknown) => Shape }
+
+/** A position whose value the schema does not describe, unless it is a `Temporal` value (`temporal-shapes.ts`). */
+export interface AnyShape {
+  readonly kind: 'any'
+  /** The class that the schema names. */
+  readonly temporalType?: TemporalType
+  /** Returns the `Temporal` value that the schema expects in place of the argument, or else the argument. */
+  readonly toTemporal?: (value: unknown) => unknown
+}
 
 /** The value that a schema uses in place of an absent one. */
 export interface Default {
@@ -103,6 +113,11 @@ export interface UnionOption {
 
 /** Accepts any JSON value. */
 export const ANY: Shape = { kind: 'any' }
+
+/** True if nothing is known about the values that a shape accepts. */
+export function isOpaque(shape: Shape): boolean {
+  return shape.kind === 'any' && shape.temporalType === undefined
+}
 
 /** Accepts no object or array. */
 export const SCALAR: Shape = { kind: 'scalar' }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { runInNewContext } from 'node:vm'
+import { showTemporal, TEMPORAL_VALUES } from '../../../../../../test/support/temporal.ts'
 import { type } from 'arktype'
 import * as fc from 'fast-check'
 import * as v from 'valibot'
@@ -75,6 +76,8 @@ for (const [library, schema] of Object.entries({
       [runInNewContext('({ list: [new Date(5)], absent: undefined })'), { list: [at] }],
     ])
       assert.deepEqual(await store({ data }, schema), { data: expected })
+    const data = TEMPORAL_VALUES
+    assert.deepEqual(showTemporal(await store({ data }, schema)), showTemporal({ data }))
   })
 
 test('an invalid date, an absent input, a declared bigint and an instance as a record are stored', async () => {
@@ -115,6 +118,9 @@ test('payloads-cannot-imitate-marks: JSON is stored as it is, and is read unchan
     '1\\u0032',
     '"1\\u0032"',
     '~date',
+    ...TEMPORAL_VALUES.map(String),
+    '2027\\u002d03-01',
+    '"2027\\u002d03-01"',
   )
   const json = fc.array(fc.oneof(fc.jsonValue(), imitation, fc.dictionary(imitation, imitation)))
   await fc.assert(
@@ -163,4 +169,76 @@ test('another library gets a date in the form that it expects, without undeclare
   assert.deepEqual(await store(value, opaque(z.object({ at: z.string() }))), {
     at: at.toISOString(),
   })
+})
+
+const day = Temporal.PlainDate.from('2027-03-01')
+
+test('a Temporal value keeps the JSON that keys were derived from, and its mark never changes', async () => {
+  const hebrew = day.withCalendar('hebrew')
+  const text = (await write(UNTYPED, TEMPORAL_VALUES)) ?? ''
+
+  assert.deepEqual(JSON.parse(text), TEMPORAL_VALUES.map(String))
+  assert.equal(await write(UNTYPED, hebrew), String.raw`"2027\u002d03-01[u-ca=hebrew]"`)
+  assert.equal(
+    await write(UNTYPED, hebrew.toPlainYearMonth()),
+    String.raw`"2027-02\u002d08[u-ca=hebrew]"`,
+  )
+  // Version 0.4 would turn a timestamp with one of its own marks into a Date.
+  assert.doesNotMatch((await write(UNTYPED, TEMPORAL_VALUES[0])) ?? '', /\\u00[3-7]/)
+})
+
+test('accepted-text-stays-text: a union stores a Temporal value, a Date and their texts each as itself', async () => {
+  const instant = Temporal.Instant.from('2027-03-01T10:00:00Z')
+  const [Day, Instant] = [z.instanceof(Temporal.PlainDate), z.instanceof(Temporal.Instant)]
+  const nested = z.union([z.object({ on: Day }), z.object({ on: z.string(), n: z.number() })])
+  for (const [schema, values] of [
+    [z.union([Day, Instant, z.string()]), [day, instant, String(day), String(instant)]],
+    [z.union([Instant, z.date()]), [instant, at]],
+    [nested, [{ on: day }, { on: String(day), n: 1 }]],
+  ] as const)
+    for (const value of values)
+      assert.deepEqual(showTemporal(await store(value, schema)), showTemporal(value))
+})
+
+test('a default that reads the clock as a Temporal value is stored', async () => {
+  let days = 0
+  const schema = z.object({
+    on: z.instanceof(Temporal.PlainDate).default(() => day.add({ days: days++ })),
+  })
+  const text = await write(schema, {})
+
+  assert.deepEqual(showTemporal(await read(schema, text)), showTemporal(await read(schema, text)))
+})
+
+test('a transform of a Temporal value applies once', async () => {
+  const schema = z.instanceof(Temporal.PlainDate).transform((each) => each.add({ days: 1 }))
+
+  assert.equal(String(await store(day, schema)), '2027-03-02')
+})
+
+test('a Temporal value of another realm or of a polyfill arrives as the class that the schema names', async () => {
+  class Polyfill {
+    readonly #text: string
+    constructor(text: string) {
+      this.#text = text
+    }
+    static from = (text: string): Polyfill => new Polyfill(text)
+    get [Symbol.toStringTag](): string {
+      return 'Temporal.PlainDate'
+    }
+    toJSON(): string {
+      return this.#text
+    }
+  }
+  const polyfilled = new Polyfill('2027-03-01')
+
+  for (const value of [polyfilled, runInNewContext('Temporal.PlainDate.from("2027-03-01")')])
+    assert.ok((await store(value)) instanceof Temporal.PlainDate)
+  assert.ok((await store(polyfilled, z.instanceof(Polyfill))) instanceof Polyfill)
+})
+
+test('a ZonedDateTime keeps its exact time if the rules of its zone change', async () => {
+  const text = String.raw`"2027\u002d03-01T10:00:00+05:00[Europe/Paris]"`
+
+  assert.equal(String(await read(UNTYPED, text)), '2027-03-01T06:00:00+01:00[Europe/Paris]')
 })

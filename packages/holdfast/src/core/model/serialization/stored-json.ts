@@ -6,8 +6,8 @@
  * '12' is `"12"`.
  *
  * Invariants:
- *   payloads-cannot-imitate-marks: `JSON.stringify` never escapes a letter or a digit. No payload can therefore imitate
- *     a mark.
+ *   payloads-cannot-imitate-marks: `JSON.stringify` never escapes a letter, a digit, a hyphen or a colon. No payload
+ *     can therefore imitate a mark.
  *   marks-preserve-the-structure: A reader that ignores marks, such as the console, sees the same structure, with a
  *     string in place of each marked value.
  *   stored-json-is-never-jsonb: The text is stored as `json` or `text`, and read as text. `jsonb` would remove the
@@ -18,10 +18,21 @@
  * ASP.NET AJAX marked its dates with a redundant escape too. Rejected alternatives: ADR 0110.
  */
 import { types } from 'node:util'
+import {
+  isTemporal,
+  parseTemporal,
+  type TemporalType,
+  temporalTypeOf,
+  temporalTypesOfText,
+  type TemporalValue,
+} from '../../base/time/temporal.ts'
 import { assert } from '../../base/errors/assert.ts'
 import { parseTimestamp, toDate } from '../../base/world/timestamp.ts'
 
-/** The mark of a timestamp that a schema declares as a date is its `T`. Any other is the last character. */
+/**
+ * The mark of a timestamp that a schema declares as a date is its `T`. `markTemporal` describes that of a
+ * `Temporal` value. Any other is the last character.
+ */
 const DECLARED_DATE = escapeCharacter('T')
 
 /** The text of `undefined`, for a column that cannot be null. */
@@ -46,6 +57,7 @@ function write(data: unknown, original: unknown): string {
   if (typeof data !== 'object' || data === null) return JSON.stringify(data)
   if (types.isDate(data))
     return mark(Number.isNaN(data.getTime()) ? INVALID_DATE : data.toISOString())
+  if (isTemporal(data)) return markTemporal(temporalTypeOf(data), data.toJSON())
   const writeAt = (key: string | number): string =>
     write(Reflect.get(data, key), Reflect.get(Object(original), key))
   if (Array.isArray(data)) return `[${data.map((_, index) => writeAt(index)).join()}]`
@@ -57,13 +69,39 @@ function mark(text: string): string {
   return `"${text.slice(0, -1)}${escapeCharacter(text.slice(-1))}"`
 }
 
+/**
+ * Returns the text of a `Temporal` value as a JSON string in which the first `-`, `:` or `P` is the mark. If several
+ * types are written alike, the second of them has the second such character as its mark, and so on. Version 0.4 reads
+ * each as the string that it would have stored itself.
+ */
+export function markTemporal(type: TemporalType, text: string): string {
+  const position = temporalTypesOfText(text).indexOf(type)
+  let count = 0
+  return JSON.stringify(text).replaceAll(/[-:P]/g, (character) =>
+    count++ === position ? escapeCharacter(character) : character,
+  )
+}
+
+/** Returns the type with which `markTemporal` has written a string as `source`, if it has. */
+export function markedTemporalType(text: string, source = ''): TemporalType | undefined {
+  if (!mayHaveMarks(source)) return undefined
+  return temporalTypesOfText(text).find((each) => markTemporal(each, text) === source)
+}
+
+/** Reads a text that is known to stand for a `Temporal` value. @throws RangeError, as for an unknown time zone */
+export function readTemporal(type: TemporalType, text: string): TemporalValue {
+  const value = parseTemporal(type, text)
+  if (value !== undefined) return value
+  throw new RangeError(`the global Temporal.${type} cannot read '${text}'`)
+}
+
 function escapeCharacter(character: string): string {
   return `\\u00${character.charCodeAt(0).toString(16)}`
 }
 
 /** False if the text certainly has no mark. */
 export function mayHaveMarks(text: string): boolean {
-  return /\\u00[3-7]/.test(text)
+  return /\\u00(?:[3-7]|2d)/.test(text)
 }
 
 /**
@@ -78,7 +116,9 @@ export function readStoredJson(text: string, { hasSchema }: { hasSchema: boolean
     if (typeof value !== 'string') return value
     assert(context?.source !== undefined, 'JSON.parse passes the source text, as in Node.js 22')
     if (!mayHaveMarks(context.source)) return value
-    return hasSchema && context.source.includes(DECLARED_DATE) ? value : revive(value)
+    if (hasSchema && context.source.includes(DECLARED_DATE)) return value
+    const type = markedTemporalType(value, context.source)
+    return type === undefined ? revive(value) : readTemporal(type, value)
   })
 }
 

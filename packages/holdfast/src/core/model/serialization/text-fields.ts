@@ -14,7 +14,15 @@ import { parseTimestamp } from '../../base/world/timestamp.ts'
 import { restoreDates } from './dates.ts'
 import { parseJson } from './json.ts'
 import { shapeOf } from './shape-of-schema.ts'
-import { ANY, fieldShape, isPlainObject, itemShape, type Shape, type UnionShape } from './shape.ts'
+import {
+  ANY,
+  fieldShape,
+  isOpaque,
+  isPlainObject,
+  itemShape,
+  type Shape,
+  type UnionShape,
+} from './shape.ts'
 import { assertAffordable } from './validation-cost.ts'
 
 /** The values that were sent for one field, in order. */
@@ -71,7 +79,7 @@ function findField(shape: Shape, name: string, depth: number): Shape | undefined
   const parts = shape.kind === 'union' ? shape.options.map((option) => option.shape) : []
   return (shape.kind === 'intersection' ? shape.parts : parts)
     .map((part) => findField(part(), name, depth + 1))
-    .find((found) => found !== undefined && found !== ANY)
+    .find((found) => found !== undefined && !isOpaque(found))
 }
 
 function decodeField(shape: Shape, field: TextField, depth: number): unknown {

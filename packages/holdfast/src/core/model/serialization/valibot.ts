@@ -7,6 +7,7 @@ import {
   anyShape,
   DATE,
   type Default,
+  isOpaque,
   type LazyShape,
   memoized,
   parserOf,
@@ -16,6 +17,7 @@ import {
   toDefault,
   withFallback,
 } from './shape.ts'
+import { customShape, instanceShape } from './temporal-shapes.ts'
 
 /** Each property exists only for the types that use it. */
 interface ValibotNode extends Schema {
@@ -31,6 +33,7 @@ interface ValibotNode extends Schema {
   readonly items: readonly ValibotNode[]
   readonly options: readonly ValibotNode[]
   readonly literal: unknown
+  readonly class: unknown
   readonly wrapped?: ValibotNode
   readonly default?: unknown
   readonly getter: (value: unknown) => ValibotNode | Promise<ValibotNode>
@@ -59,7 +62,7 @@ const shapeOf: (node: ValibotNode) => LazyShape = memoized((node) => {
 })
 
 /** Types whose values the schema does not describe. JSON cannot hold a map or a set in any case. */
-const OPAQUE = new Set(['any', 'unknown', 'custom', 'instance', 'map', 'set', 'blob', 'file'])
+const OPAQUE = new Set(['any', 'unknown', 'map', 'set', 'blob', 'file'])
 
 const OBJECTS = new Set(['object', 'loose_object', 'strict_object', 'object_with_rest'])
 const TUPLES = new Set(['tuple', 'loose_tuple', 'strict_tuple', 'tuple_with_rest'])
@@ -86,6 +89,10 @@ function read(node: ValibotNode): Shape {
       return { kind: 'dynamic', resolve: (value) => resolveLazy(node, value) }
     case 'date':
       return DATE
+    case 'instance':
+      return instanceShape(node.class)
+    case 'custom':
+      return customShape(parserOf(node))
     case 'literal':
       return { kind: 'scalar', values: [node.literal] }
     case 'picklist':
@@ -132,9 +139,9 @@ function hasTransform({ kind, pipe }: ValibotNode): boolean {
 
 function readPipe(node: ValibotNode, [head, ...tail]: NonNullable<ValibotNode['pipe']>): Shape {
   const first = shapeOf(head)()
-  if (first !== ANY) return first
-  const next = tail.find((each) => each.kind === 'schema' && shapeOf(each)() !== ANY)
-  if (next === undefined) return ANY
+  if (!isOpaque(first)) return first
+  const next = tail.find((each) => each.kind === 'schema' && !isOpaque(shapeOf(each)()))
+  if (next === undefined) return first
   return { kind: 'preprocessed', inner: shapeOf(next), parse: parserOf(node) }
 }
 

@@ -8,6 +8,7 @@ import {
   anyShape,
   DATE,
   type Default,
+  isOpaque,
   type LazyShape,
   memoized,
   parserOf,
@@ -16,9 +17,16 @@ import {
   type Shape,
   withFallback,
 } from './shape.ts'
+import { customShape, instanceShape } from './temporal-shapes.ts'
 
 interface ZodNode extends Schema {
-  readonly _zod: { readonly def: Definition; readonly values?: ReadonlySet<unknown> }
+  readonly _zod: {
+    readonly def: Definition
+    readonly values?: ReadonlySet<unknown>
+    readonly bag: { readonly Class?: unknown }
+    /** The schema to which this one adds a check or metadata. */
+    readonly parent?: ZodNode
+  }
 }
 
 /** Each property exists only for the types that use it. */
@@ -74,7 +82,7 @@ function findDefault(node: ZodNode | undefined): Default | undefined {
 const shapeOf: (node: ZodNode) => LazyShape = memoized(read)
 
 /** Types whose values the schema does not describe. JSON cannot hold a map or a set in any case. */
-const OPAQUE = new Set(['any', 'unknown', 'custom', 'transform', 'map', 'set', 'file'])
+const OPAQUE = new Set(['any', 'unknown', 'transform', 'map', 'set', 'file'])
 
 function read(node: ZodNode): Shape {
   const { def, values } = node['_zod']
@@ -101,11 +109,21 @@ function read(node: ZodNode): Shape {
       return shapeOf(def.getter())()
     case 'date':
       return def.coerce === true ? SCALAR : DATE
+    case 'custom': {
+      const declared = findClass(node)
+      return declared === undefined ? customShape(parserOf(node)) : instanceShape(declared)
+    }
     default:
       if (def.innerType !== undefined) return readWrapper(def.type, def.innerType)
       if (OPAQUE.has(def.type)) return ANY
       return values === undefined ? scalarOf(def.type) : { kind: 'scalar', values: [...values] }
   }
+}
+
+/** Returns the argument of `z.instanceof`. */
+function findClass(node: ZodNode): unknown {
+  const { bag, parent } = node['_zod']
+  return bag.Class ?? (parent && findClass(parent))
 }
 
 function readObject({ shape, catchall }: Definition): Shape {
@@ -132,7 +150,7 @@ function readRecord({ keyType, valueType, mode }: Definition): Shape {
 function readPipe(node: ZodNode): Shape {
   const { def } = node['_zod']
   const first = shapeOf(def.in)()
-  if (first !== ANY || shapeOf(def.out)() === ANY) return first
+  if (!isOpaque(first) || isOpaque(shapeOf(def.out)())) return first
   return { kind: 'preprocessed', inner: shapeOf(def.out), parse: parserOf(node) }
 }
 

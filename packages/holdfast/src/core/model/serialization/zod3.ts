@@ -6,6 +6,7 @@ import {
   ANY,
   DATE,
   type Default,
+  isOpaque,
   type LazyShape,
   memoized,
   parserOf,
@@ -15,6 +16,7 @@ import {
   type UnionOption,
   withFallback,
 } from './shape.ts'
+import { customShape } from './temporal-shapes.ts'
 
 interface ZodNode extends Schema {
   readonly _def: Definition
@@ -112,11 +114,12 @@ function read(node: ZodNode): Shape {
     case 'ZodIntersection':
       return { kind: 'intersection', parts: [shapeOf(def.left), shapeOf(def.right)] }
     case 'ZodEffects':
-      return def.effect.type === 'preprocess'
-        ? preprocessed(node, def.schema)
+      if (def.effect.type === 'preprocess') return preprocessed(node, def.schema)
+      return def.effect.type === 'refinement' && def.schema['_def'].typeName === 'ZodAny'
+        ? customShape(parserOf(node))
         : shapeOf(def.schema)()
     case 'ZodPipeline':
-      return shapeOf(def.in)() === ANY ? preprocessed(node, def.out) : shapeOf(def.in)()
+      return isOpaque(shapeOf(def.in)()) ? preprocessed(node, def.out) : shapeOf(def.in)()
     case 'ZodLazy':
       return shapeOf(def.getter())()
     case 'ZodBranded':
@@ -169,5 +172,5 @@ function readObject({ shape, catchall, unknownKeys }: Definition): Shape {
 
 function preprocessed(node: ZodNode, next: ZodNode): Shape {
   const inner = shapeOf(next)
-  return inner() === ANY ? ANY : { kind: 'preprocessed', inner, parse: parserOf(node) }
+  return isOpaque(inner()) ? ANY : { kind: 'preprocessed', inner, parse: parserOf(node) }
 }

@@ -1,7 +1,8 @@
 /**
  * Lets an operator look at streams, through the admin API. An operator can reach every tenant.
  */
-import { inspect, isDeepStrictEqual } from 'node:util'
+import { inspect } from 'node:util'
+import { isSameData } from '../../../core/model/serialization/same-data.ts'
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import type { Transaction } from '../../../core/db/database.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
@@ -99,7 +100,7 @@ export async function showState(
     const { state, version } = await fold(tx, key, { upTo, shouldIgnoreSnapshot: true })
     const cached =
       key.stream.snapshot === undefined ? { state } : await fold(tx, key, { upTo: version })
-    const matchesSnapshot = isDeepStrictEqual(cached.state, state)
+    const matchesSnapshot = isSameData(cached.state, state)
     return { version, state: inspect(state, { depth: 8 }), matchesSnapshot }
   })
 }

@@ -4,7 +4,7 @@
  * After a difference, the process neither reads nor writes snapshots of that stream type. If it replaced them,
  * the sample of the next process could consist of correct ones, while others are still stale.
  */
-import { isDeepStrictEqual } from 'node:util'
+import { isSameData } from '../../../core/model/serialization/same-data.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import { findDatabaseError } from '../../../core/db/sqlstate.ts'
 import type { Stream } from '../declarations/stream.ts'
@@ -50,7 +50,7 @@ export async function foldAndCheck(
     reportError(scope, `snapshot ${stream.name}`, error)
     return cached
   }
-  if (isDeepStrictEqual(whole.state, cached.state)) return cached
+  if (isSameData(whole.state, cached.state)) return cached
   // An erasure between the two reads also explains a difference, and it appends an event.
   if ((await readPage(tx, key, { upTo: 0 })).currentVersion !== cached.version) checked.delete(name)
   else if (!hasStaleSnapshots(scope, stream)) {

@@ -9,7 +9,8 @@
  *   snapshot-failure-only-costs-time: A snapshot that cannot be written or read costs time, but fails nothing.
  */
 import { createHash } from 'node:crypto'
-import { inspect, isDeepStrictEqual } from 'node:util'
+import { inspect } from 'node:util'
+import { isSameData } from '../../../core/model/serialization/same-data.ts'
 import type { Statement } from '../../../core/db/connection.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import { describeIssues } from '../../../core/model/schema.ts'
@@ -69,7 +70,7 @@ export async function snapshotStatement(
   if (result.issues !== undefined)
     return reject(`does not match its schema: ${describeIssues(result.issues)}`)
   const { text = 'null', parsed } = result
-  if (!isDeepStrictEqual(parsed, state)) return reject('is changed by its schema or by JSON')
+  if (!isSameData(parsed, state)) return reject('is changed by its schema or by JSON')
   if (text.length > STATE_LENGTH_MAX)
     return reject(`has ${text.length} characters as JSON, and the limit is ${STATE_LENGTH_MAX}`)
   return { text: UPSERT, params: [...keyParams(key), version, fingerprintOf(key.stream), text] }

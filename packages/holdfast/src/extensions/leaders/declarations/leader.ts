@@ -157,7 +157,7 @@ export function leader<C extends Contract, Tx, Options extends LeaderOptions>(
   const { every, ttl, timeout = '60s', cursor, uses = [] } = options
   if (every === undefined) throw invalidDeclaration(where, "`every` is required, such as '1s'")
   if (durationMs(timeout) > TIMEOUT_MS_MAX)
-    throw invalidDeclaration(where, `timeout is ${timeout}, but must be at most 24h`)
+    throw invalidDeclaration(where, `timeout is ${String(timeout)}, but must be at most 24h`)
   const calls = uses.map((each) => resolveCall(where, each))
   if (new Set(calls.map(({ operation }) => operation)).size < calls.length)
     throw invalidDeclaration(where, '`uses` lists an operation twice')
@@ -185,7 +185,7 @@ export function resolveLeaderTtlMs(name: string, ttl: Duration = '10s'): number 
     throw invalidDeclaration(where, "a name has 1 to 100 letters, digits, '_', '.' or '-'")
   const ttlMs = durationMs(ttl)
   if (ttlMs >= TTL_MS.min && ttlMs <= TTL_MS.max) return ttlMs
-  throw invalidDeclaration(where, `ttl is ${ttl}, but must be from 1s to 10m`)
+  throw invalidDeclaration(where, `ttl is ${String(ttl)}, but must be from 1s to 10m`)
 }
 
 /** Returns the name under which a leader's rounds appear in telemetry. */

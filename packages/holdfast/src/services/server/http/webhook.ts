@@ -93,7 +93,7 @@ export async function verifyWebhook(
   const skewMs = timestampMs === undefined ? 0 : Math.abs(world.clock.wallMs() - timestampMs)
   if (skewMs <= durationMs(tolerance)) return { eventId }
   throw unverifiedError(
-    `the signed timestamp differs from the current time by more than ${tolerance}`,
+    `the signed timestamp differs from the current time by more than ${String(tolerance)}`,
   )
 }
 

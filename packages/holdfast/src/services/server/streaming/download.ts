@@ -2,6 +2,8 @@
  * Builds the response of a download, after its handler's transaction has ended.
  */
 import { hash } from 'node:crypto'
+import { type PointInTime, toEpochMs } from '../../../core/base/time/temporal.ts'
+import { toDate } from '../../../core/base/world/timestamp.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import { Deadline } from '../../../core/base/time/deadline.ts'
 import type { TimedSignal } from '../../../core/base/world/wait.ts'
@@ -46,7 +48,7 @@ export async function sendDownload(
     headers['etag'] = given.etag.endsWith('"') ? given.etag : `"${given.etag}"`
   if (typeof body !== 'function') headers['etag'] ??= `"${hash('sha256', body, 'base64url')}"`
   if (lastModified !== undefined) {
-    headers['last-modified'] = lastModified.toUTCString()
+    headers['last-modified'] = formatLastModified(lastModified)
     // A cache would otherwise guess a lifetime from that date, and serve an old file without asking.
     headers['cache-control'] ??= 'private, no-cache'
   }
@@ -151,17 +153,23 @@ async function* toBytes(chunks: Chunks, size: number | undefined): AsyncGenerato
   if (last !== undefined) yield last
 }
 
+function formatLastModified(time: PointInTime): string {
+  const ms = toEpochMs(time, (detail) =>
+    invalidDownload(`has an invalid \`lastModified\`: ${detail}`),
+  )
+  if (Number.isNaN(ms)) throw invalidDownload('needs a `lastModified` that is a valid Date')
+  return toDate(ms).toUTCString()
+}
+
 function checkDownload(result: unknown): Download<never> {
   const download: Download<never> = Object(result)
-  const { body, size = 0, etag = '', lastModified } = download
+  const { body, size = 0, etag = '' } = download
   if (typeof body !== 'function' && typeof body !== 'string' && !ArrayBuffer.isView(body))
     throw invalidDownload('needs a `body` that is text, bytes, or a function that returns a stream')
   if (!Number.isSafeInteger(size) || size < 0)
     throw invalidDownload('needs a `size` that is a number of bytes')
   if (!/^(?:[!#-~]{0,255}|(?:W\/)?"[!#-~]{0,255}")$/.test(etag))
     throw invalidDownload('needs an `etag` of at most 255 ASCII characters, without spaces')
-  if (lastModified !== undefined && Number.isNaN(lastModified.getTime?.() ?? Number.NaN))
-    throw invalidDownload('needs a `lastModified` that is a valid Date')
   const known = ['body', 'contentType', 'fileName', 'size', 'etag', 'lastModified']
   const unknown = describeUnknownOption(download, known)
   if (unknown !== undefined) throw invalidDownload(`is invalid: ${unknown}`)
