@@ -83,8 +83,8 @@ func send(ctx context.Context, transport *http.Transport, url string, body []byt
 	request.Header.Set("traceparent", traceparent)
 	response, err := transport.RoundTrip(request)
 	if err != nil {
-		var cause *net.OpError
-		if errors.Is(err, errWrongServer) || errors.As(err, &cause) && cause.Op == "dial" {
+		cause, isNetworkError := errors.AsType[*net.OpError](err)
+		if errors.Is(err, errWrongServer) || isNetworkError && cause.Op == "dial" {
 			return result{outcome: failed, body: err.Error(), retryable: true}
 		}
 		return result{outcome: unknown, body: err.Error(), retryable: true}

@@ -1,3 +1,6 @@
+# /// script
+# requires-python = ">=3.15"
+# ///
 """The loyalty service: docs/services/reference/wire-protocol.md with only Python's standard library.
 
 Each request runs in one transaction, which commits its effect together with its idempotency key or
@@ -199,7 +202,7 @@ class Handler(BaseHTTPRequestHandler):
         try:
             run_in_transaction(lambda db, request: None, None, time.monotonic() + 1)
             self.respond(200 if self.path == "/holdfast/events" else 404, None, {})
-        except (Failure, sqlite3.Error):
+        except Failure, sqlite3.Error:
             self.respond(503, None, {})
 
     def execute(self):
@@ -227,7 +230,7 @@ class Handler(BaseHTTPRequestHandler):
         self.send_response(status)
         media_type = "application/json" if status < 400 else "application/problem+json"
         fixed = {"content-type": media_type, "content-length": len(body), "connection": "close"}
-        for name, text in {**fixed, **headers}.items():
+        for name, text in (fixed | headers).items():
             self.send_header(name, text)
         self.end_headers()
         self.wfile.write(body)
@@ -259,7 +262,7 @@ class Server(ThreadingHTTPServer):
     request_queue_size = 128
 
     def handle_error(self, request, client_address):
-        print(f"{client_address[0]}: {sys.exc_info()[1]}", file=sys.stderr)
+        print(f"{client_address[0]}: {sys.exception()}", file=sys.stderr)
 
 
 def main():
