@@ -3,7 +3,10 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>holdfast</groupId>
   <artifactId>test-kafka</artifactId>
-  <version>4.1.1</version>
+  <version>4.4.0</version>
+  <properties>
+    <slf4j.version>2.0.20</slf4j.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
@@ -15,10 +18,16 @@
       <artifactId>kafka-tools</artifactId>
       <version>${project.version}</version>
     </dependency>
+    <!-- Kafka brings version 1 of the API, which would not find a logger of version 2. -->
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>${slf4j.version}</version>
+    </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>${slf4j.version}</version>
     </dependency>
   </dependencies>
 </project>
