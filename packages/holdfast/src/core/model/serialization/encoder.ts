@@ -138,9 +138,6 @@ class Encoder {
     if (shape.kind === 'dynamic')
       return this.#cached(shape, value, () => this.encode(shape.resolve(value), value))
     if (typeof value === 'string') return this.#string(shape, value)
-    // An object schema can declare the fields of a `Temporal` value, as it can those of any instance.
-    if (isTemporal(value) && !(shape.kind === 'object' && shape.rest.length === 0))
-      return this.#temporal(shape, value)
     return types.isDate(value) ? this.#date(shape, value) : this.#container(shape, value)
   }
 
@@ -265,6 +262,7 @@ class Encoder {
       this.#removed += 1
       return this.#object(shape, value, new Set([...Object.keys(value), ...shape.fields.keys()]))
     }
+    if (isTemporal(value)) return this.#temporal(shape, value)
     if (shape.kind === 'object' && this.#options.isPlainData === true)
       return this.encode(shape, this.#withDeclaredFields(shape, value))
     const toJSON: unknown = Reflect.get(value, 'toJSON')

@@ -94,10 +94,9 @@ export function toPlainData(
 /** Applies `toJSON` once, and unboxes a primitive, as `JSON.stringify` does. */
 function unwrap(value: unknown, key: string): unknown {
   if (typeof value !== 'object' || value === null || types.isDate(value)) return value
-  if (isTemporal(value)) return value
   if (types.isBoxedPrimitive(value)) return value.valueOf()
   const toJSON: unknown = Reflect.get(value, 'toJSON')
-  return typeof toJSON === 'function' ? toJSON.call(value, key) : value
+  return typeof toJSON === 'function' && !isTemporal(value) ? toJSON.call(value, key) : value
 }
 
 /** True for a container, a stream or a promise, and for an instance that has only private state. */

@@ -16,21 +16,24 @@ function hasSameTemporals(one: unknown, other: unknown, ancestors: unknown[]): b
   if (isTemporal(one)) return isSameTemporal(one, other)
   if (ancestors.includes(one) || ArrayBuffer.isView(one)) return true
   ancestors.push(one)
-  const isSame = pairsOf(one, other).every(([left, right]) =>
-    hasSameTemporals(left, right, ancestors),
-  )
+  const isSame =
+    types.isMap(one) || types.isSet(one)
+      ? hasSameTemporals(...alignItems(one, other), ancestors)
+      : Object.keys(one).every((key) =>
+          hasSameTemporals(Reflect.get(one, key), Reflect.get(Object(other), key), ancestors),
+        )
   ancestors.pop()
   return isSame
 }
 
-function pairsOf(one: object, other: unknown): readonly (readonly [unknown, unknown])[] {
-  if (types.isMap(one) && types.isMap(other)) {
-    const entries = [...other]
-    return Array.from(one, ([key, item], index) =>
-      other.has(key) ? [item, other.get(key)] : [[key, item], entries[index]],
-    )
-  }
+/** Lists the items of two maps or sets that correspond. Those without an identical key are paired in their order. */
+function alignItems(one: object, other: unknown): readonly [unknown[], unknown[]] {
   if (types.isSet(one) && types.isSet(other))
-    return [[[...one].filter(isTemporal), [...other].filter(isTemporal)]]
-  return Object.keys(one).map((key) => [Reflect.get(one, key), Reflect.get(Object(other), key)])
+    return [[...one].filter(isTemporal), [...other].filter(isTemporal)]
+  if (!types.isMap(one) || !types.isMap(other)) return [[], []]
+  const entries = [...other]
+  const aligned = Array.from(one.keys(), (key, index) =>
+    other.has(key) ? [key, other.get(key)] : entries[index],
+  )
+  return [[...one], aligned]
 }

@@ -16,7 +16,7 @@
  *
  * Rejected alternatives: ADR 0030.
  */
-import { types } from 'node:util'
+import { isDeepStrictEqual, types } from 'node:util'
 import { isSameData } from './same-data.ts'
 import { isError } from '../../base/errors/is-error.ts'
 import type { Issue, Schema } from '../schema.ts'
@@ -26,7 +26,7 @@ import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { TooComplexError } from './shape-cache.ts'
 import { ANY, isPlainObject } from './shape.ts'
-import { readStoredJson, writeStoredJson } from './stored-json.ts'
+import { mayHaveMarks, readStoredJson, writeStoredJson } from './stored-json.ts'
 import { isZod3 } from './zod3.ts'
 
 /** Why a value cannot be sent. `cause` is what the schema or a getter threw. */
@@ -144,7 +144,9 @@ function withDefaults(
  * shows, such as a fallback, a field that a transform adds, or a default of an unknown library.
  */
 function preferParsed(schema: Schema, given: Serialized): Serialization | Promise<Serialization> {
-  if (isSameData(dataOf(schema, given), given.parsed)) return given
+  // This runs for every job. A text without marks has no `Temporal` value to search for.
+  const isEqual = mayHaveMarks(given.text ?? '') ? isSameData : isDeepStrictEqual
+  if (isEqual(dataOf(schema, given), given.parsed)) return given
   return andThen(serialize(schema, given.parsed, 'stored'), (again) =>
     again.issues === undefined && isSameData(again.parsed, given.parsed) ? again : given,
   )
