@@ -87,6 +87,8 @@ const app = system('app', {
         ),
         file({ input: { how } }) {
           if (how === 'text') return { body: TEXT }
+          if (how === 'instant')
+            return { body: TEXT, lastModified: new Date(MODIFIED).toTemporalInstant() }
           const known = { size: 10, etag: 'v1', lastModified: new Date(MODIFIED) }
           if (how === 'whole') return { ...known, body: () => inParts(TEXT) }
           if (how === 'late')
@@ -219,6 +221,7 @@ test('a download evaluates preconditions', async () => {
   const earlier = MODIFIED.replace('2026', '2025')
   const etag = (await send('/file/text')).headers.get('etag') ?? ''
   assert.equal(await get('text', { 'if-none-match': etag }), '304')
+  assert.equal(await get('instant', { 'if-modified-since': MODIFIED }), '304')
   for (const [headers, status] of [
     [{ 'if-none-match': '"v0", W/"v1"' }, 304],
     [{ 'if-none-match': '"v0"', 'if-modified-since': MODIFIED }, 200],
