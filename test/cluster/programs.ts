@@ -4,7 +4,7 @@ import { globSync } from 'node:fs'
 import { installServers, installTool, installWithApt } from '../../tools/test/install-servers.ts'
 
 export const POSTGRES = 'postgresql-18'
-export const PATRONI = 'patroni-4.1.5'
+export const PATRONI = 'patroni-4.1.6'
 
 /** Debian installs `nft` in a directory that is only on root's PATH. */
 export const PATH = `${process.env['PATH']}:/usr/sbin:/sbin`

@@ -63,15 +63,15 @@ const TOOLS = {
       run(['cargo', 'install', 'hurl@8.0.1', '--locked', '--debug', '--root', directory]),
   },
   schemathesis: {
-    needs: 'Python 3 with venv',
+    needs: 'Python 3.15 with venv',
     install: (directory: string) => installFromPyPi(directory, 'schemathesis==4.32.5'),
   },
   // The version is part of the name, so that an older Patroni on PATH is never used.
-  'patroni-4.1.5': {
-    needs: 'Python 3 with venv',
+  'patroni-4.1.6': {
+    needs: 'Python 3.15 with venv',
     install: (directory: string) =>
-      installFromPyPi(directory, 'patroni[etcd3]==4.1.5', 'psycopg2-binary==2.9.13') &&
-      run(['ln', '-s', 'patroni', join(directory, 'bin/patroni-4.1.5')]),
+      installFromPyPi(directory, 'patroni[etcd3]==4.1.6', 'psycopg2-binary==2.9.13') &&
+      run(['ln', '-s', 'patroni', join(directory, 'bin/patroni-4.1.6')]),
   },
 }
 
@@ -106,7 +106,7 @@ function installKafka(): void {
   const hasMaven = spawnSync('mvn', ['--version']).status === 0 || installWithApt('maven')
   if (!hasMaven || !installInto('kafka', downloadKafka))
     throw new Error(
-      'Could not install Kafka. That takes Java 17 or later, Maven, and access to Maven Central.',
+      'Could not install Kafka. That takes Java 25 or later, Maven, and access to Maven Central.',
     )
 }
 

@@ -30,7 +30,7 @@ export type Server =
   | 'pgbouncer-trixie'
   | 'hurl'
   | 'schemathesis'
-  | 'patroni-4.1.5'
+  | 'patroni-4.1.6'
 
 /** What the integration suite needs. */
 export const INTEGRATION_SERVERS: readonly Server[] = [
