@@ -86,12 +86,12 @@ export const servers = {
   },
 
   async 'fastify + undici, telemetry'(_port, collector) {
-    const { fastify } = instrument(collector)('fastify')
+    const { fastify, LogController } = instrument(collector)('fastify')
     // Both subjects write one line per request, from the handler.
     const app = fastify({
       keepAliveTimeout: KEEP_ALIVE_MS,
       logger: true,
-      disableRequestLogging: true,
+      logController: new LogController({ disableRequestLogging: true }),
     })
     const schema = { body: requestSchema, response: { 200: responseSchema } }
     app.post('/call', { schema }, async (request) => {

@@ -14,8 +14,9 @@ export const rpcServers = (respond) => ({
     const { os } = await import('@orpc/server')
     const { RPCHandler } = await import('@orpc/server/node')
     const input = await requestSchema()
-    const call = os.input(input).handler(({ input: payload }) => respond(payload))
-    const handler = new RPCHandler({ call })
+    // oRPC's client reserves the procedure name `call`.
+    const echo = os.input(input).handler(({ input: payload }) => respond(payload))
+    const handler = new RPCHandler({ echo })
     return listen(async (request, response) => {
       const { matched } = await handler.handle(request, response, { prefix: '/rpc', context: {} })
       if (!matched) response.writeHead(404).end()
@@ -87,8 +88,9 @@ export const rpcClients = {
   async orpc(port, payload) {
     const { createORPCClient } = await import('@orpc/client')
     const { RPCLink } = await import('@orpc/client/fetch')
-    const client = createORPCClient(new RPCLink({ url: `http://127.0.0.1:${port}/rpc` }))
-    return () => client.call(payload)
+    const link = new RPCLink({ origin: `http://127.0.0.1:${port}`, url: '/rpc' })
+    const client = createORPCClient(link)
+    return () => client.echo(payload)
   },
 
   async trpc(port, payload) {

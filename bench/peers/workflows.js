@@ -5,7 +5,7 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http2'
 import { fileURLToPath } from 'node:url'
-import postgres from 'postgres'
+import postgres from 'postgres-4'
 import { Pool } from 'undici'
 
 const STEPS = ['a', 'b', 'c']
@@ -47,9 +47,11 @@ export const engines = {
   async openworkflow({ databaseUrl, endpointOrigin, poolSize }) {
     const { OpenWorkflow } = await import('openworkflow')
     const { BackendPostgres } = await import('openworkflow/postgres')
+    // OpenWorkflow supports only version 3 of Postgres.js.
+    const { default: postgres3 } = await import('postgres')
     await (await BackendPostgres.connect(databaseUrl)).stop()
-    const transform = { column: { from: postgres.toCamel } }
-    const sql = postgres(databaseUrl, { max: poolSize, transform })
+    const transform = { column: { from: postgres3.toCamel } }
+    const sql = postgres3(databaseUrl, { max: poolSize, transform })
     const backend = BackendPostgres.fromPool(sql)
     const client = new OpenWorkflow({ backend })
     // `result()` polls once a second, so completions are observed at the backend.
