@@ -1,7 +1,6 @@
 /**
  * Command-line arguments and options that several commands share.
  */
-import { InvalidArgumentError } from 'commander'
 
 /** The `--json` option. */
 export const JSON_OPTION = ['--json', 'print JSON'] as const
@@ -21,15 +20,6 @@ export const BY_OPTION = [
 
 /** The reason for a change that is recorded. */
 export const REASON_OPTION = ['--reason <text>', 'why; recorded in the audit log'] as const
-
-/** The highest value that `parseCount` accepts. */
-export const COUNT_MAX = 100_000
-
-/** Parses the value of an option such as `--limit`. */
-export function parseCount(text: string): number {
-  if (/^[1-9]\d*$/.test(text) && Number(text) <= COUNT_MAX) return Number(text)
-  throw new InvalidArgumentError(`Pass an integer from 1 to ${COUNT_MAX}.`)
-}
 
 /** Collects the values of an option that can be given several times. */
 export function collect(value: string, earlier: readonly string[] | undefined): string[] {

@@ -7,9 +7,9 @@ import {
   BY_OPTION,
   FOLDER_ARGUMENT,
   JSON_OPTION,
-  parseCount,
   REASON_OPTION,
 } from '../arguments.ts'
+import { parseCount } from '../parse-count.ts'
 import { addFilters, addSelection } from '../operations/selection.ts'
 
 const NAME_ARGUMENT = ['<name>', "the job, such as 'export' or 'orders#export'"] as const

@@ -9,9 +9,9 @@ import {
   collect,
   FOLDER_ARGUMENT,
   JSON_OPTION,
-  parseCount,
   REASON_OPTION,
 } from '../arguments.ts'
+import { parseCount } from '../parse-count.ts'
 import { addFilters, addSelection } from '../operations/selection.ts'
 import type { RunAction } from './change-runs.ts'
 
