@@ -63,7 +63,7 @@ function readBundles(olderPackage?: string): ReadonlyMap<string, Buffer> {
 
 function listExtensionFolders(pgliteFolder: string): readonly string[] {
   // With pnpm, the application's packages are not beside PGlite.
-  const scopes = [join(pgliteFolder, '../../..'), resolve('node_modules/@electric-sql')]
+  const scopes = [join(pgliteFolder, '../..'), resolve('node_modules/@electric-sql')]
   return scopes.flatMap((scope) => list(scope, /^pglite-/)).map((each) => join(each, 'dist'))
 }
 
