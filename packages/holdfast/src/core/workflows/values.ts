@@ -58,8 +58,8 @@ export function decodeResult(text: string | null | undefined): unknown {
 /** Returns a result's text for an operator: without marks, and with a tag for each `Temporal` value. */
 export function formatResult(text: string): string {
   if (!mayHaveMarks(text)) return text
-  const tagged: unknown = JSON.parse(text, (_key, json: unknown, context?: ParseContext) => {
-    const type = typeof json === 'string' ? markedTemporalType(json, context?.source) : undefined
+  const tagged: unknown = JSON.parse(text, (_key, json: unknown, { source }) => {
+    const type = typeof json === 'string' ? markedTemporalType(json, source) : undefined
     return type === undefined ? json : { [`~${type}`]: json }
   })
   return JSON.stringify(tagged)

@@ -110,11 +110,11 @@ export function mayHaveMarks(text: string): boolean {
  */
 export function readStoredJson(text: string, { hasSchema }: { hasSchema: boolean }): unknown {
   if (!mayHaveMarks(text)) return JSON.parse(text)
-  return JSON.parse(text, (_key, value: unknown, context?: { readonly source?: string }) => {
+  return JSON.parse(text, (_key, value: unknown, context) => {
     // `JSON.parse` leaves a hole for `undefined`, which `map` would skip.
     if (Array.isArray(value)) return Array.from(value)
     if (typeof value !== 'string') return value
-    assert(context?.source !== undefined, 'JSON.parse passes the source text, as in Node.js 22')
+    assert(context.source !== undefined, 'JSON.parse passes the source text')
     if (!mayHaveMarks(context.source)) return value
     if (hasSchema && context.source.includes(DECLARED_DATE)) return value
     const type = markedTemporalType(value, context.source)
