@@ -35,7 +35,7 @@ async function capture(
   const stream = new PassThrough()
   logWith({ logger: create(stream) })
   await setImmediate()
-  const text = String(stream.read())
+  const text = String(stream.read(stream.readableLength))
   assert.doesNotMatch(text, /hunter2/)
   return text
 }

@@ -198,8 +198,8 @@ function readBufferedBody(
   request: IncomingMessage,
   bytesMax: number,
 ): Uint8Array | Promise<Uint8Array> {
-  // No encoding was set, so `read` returns a Buffer.
-  const body = (request.read() ?? EMPTY) as Buffer
+  // Without a size, `read` returns only the first chunk. No encoding was set, so it returns a Buffer.
+  const body = (request.read(request.readableLength) ?? EMPTY) as Buffer
   if (body.length <= bytesMax) return body
   return Promise.reject(tooLargeError(`received ${body.length} bytes`, bytesMax))
 }
@@ -245,7 +245,7 @@ function write(
   if (!request.complete) response.shouldKeepAlive = false
   // If the body was read before Node.js marked the request as complete, the stream needs one more
   // `read` to emit 'end'.
-  else if (!request.readableEnded) request.read()
+  else if (!request.readableEnded) request.read(request.readableLength)
   // Append, so that the cookies and `Vary` of earlier middleware are kept.
   for (const cookie of result.cookies ?? []) response.appendHeader('set-cookie', cookie)
   const headers = withEarlierVary(response, result.headers)
