@@ -27,10 +27,6 @@ const BYTES_MAX = 1024 * 1024
 const UNTYPED = unchecked()
 const TEMPORAL_TAGS = TEMPORAL_TYPES.map((type) => [`~${type}`, type] as const)
 
-interface ParseContext {
-  readonly source?: string
-}
-
 /** The checks for the values of workflows, which throw HF_WORKFLOW_INVALID. */
 export const workflowValues: StoredValues = new StoredValues('HF_WORKFLOW_INVALID', BYTES_MAX)
 
@@ -80,9 +76,9 @@ function replace(this: unknown, key: string, json: unknown): unknown {
   )
 }
 
-function revive(_key: string, json: unknown, context?: ParseContext): unknown {
+function revive(_key: string, json: unknown, { source }: { readonly source?: string }): unknown {
   if (typeof json === 'string') {
-    const type = markedTemporalType(json, context?.source)
+    const type = markedTemporalType(json, source)
     return type === undefined ? json : readTemporal(type, json)
   }
   // Fill the holes that `JSON.parse` leaves for `undefined` items, because `map` would skip them.
