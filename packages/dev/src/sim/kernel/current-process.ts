@@ -56,7 +56,7 @@ export interface ExecutionContext {
   onUnsimulatedIo(what: string, stack: string | undefined): void
 }
 
-const storage = new AsyncLocalStorage<ExecutionContext | undefined>()
+const storage = new AsyncLocalStorage<ExecutionContext>()
 
 /** The context of the `runSyncAs` call in progress, if any. */
 let syncContext: ExecutionContext | undefined
@@ -105,8 +105,7 @@ export function bindTimers(timers: Timers): Timers {
 
 /** Runs `work` and everything that it starts outside the simulation. */
 export function runOutsideSimulation<T>(work: () => T): T {
-  // On Node.js 22, `storage.exit` loses its effect when `work` enters a context.
-  return storage.run(undefined, work)
+  return storage.exit(work)
 }
 
 /**

@@ -34,9 +34,7 @@ let prototypes: readonly Handle[] | undefined
 
 /** Returns the patches for each kind of handle. */
 export function zlibPatches(): readonly Patch[] {
-  // Node.js has Zstandard from 22.15.
-  const factories = FACTORIES.filter((name) => name in nodeZlib)
-  prototypes ??= runOutsideSimulation(() => factories.map(findHandlePrototype))
+  prototypes ??= runOutsideSimulation(() => FACTORIES.map(findHandlePrototype))
   return prototypes.flatMap((target) => {
     const real = { init: target.init, write: target.write }
     function init(this: Handle, ...args: unknown[]): unknown {

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Dispatcher, fetch as undiciFetch } from 'undici'
 import { classifyHttpError } from '../../../../../holdfast/src/calls/client/classify-http-error.ts'
 import { smallWorld } from '../../../../../../test/support/small-world.ts'
 import type { ProcessMain } from '../../kernel/process.ts'
-import { createDispatcher } from './fetch.ts'
 
 /** Returns the error code of a failed `fetch`, and how Holdfast classifies the error. */
 async function fetchFailure(url: string): Promise<unknown> {
@@ -82,20 +80,6 @@ test('redirects are followed as in Node.js', async () => {
     'unexpected redirect',
     'redirect count exceeded',
   ])
-})
-
-test('the dispatcher also works with the `fetch` of undici 8, which later versions of Node.js contain', async () => {
-  let seen: unknown
-  const client: ProcessMain = async (incarnation) => {
-    const dispatcher = createDispatcher(incarnation) as Dispatcher
-    const headers = { 'content-type': 'a/b' }
-    const init = { dispatcher, method: 'POST', headers, body: 'body' }
-    seen = await (await undiciFetch('http://b/307', init)).text()
-  }
-
-  await smallWorld({ a: client, b: redirectServer }).run(1_000)
-
-  assert.equal(seen, 'POST /end body a/b ')
 })
 
 test('hundreds of requests at once start no real timer', async () => {

@@ -26,9 +26,7 @@ const HEADERS_TIMEOUT_MS = 300_000
 const TIMING_ENTRIES_MAX = 1_000_000
 
 /** Where `setGlobalDispatcher` of the `undici` package stores the dispatcher for this `fetch`. */
-const GLOBAL_DISPATCHER = Symbol.for(
-  `undici.globalDispatcher.${Number.parseInt(process.versions['undici'] ?? '') < 8 ? 1 : 2}`,
-)
+const GLOBAL_DISPATCHER = Symbol.for('undici.globalDispatcher.2')
 
 /** What `fetch` passes to a dispatcher. */
 interface DispatchOptions {
@@ -39,17 +37,8 @@ interface DispatchOptions {
   readonly body: AsyncIterable<Uint8Array> | null
 }
 
-/** The handler of undici 7, which Node.js 24 contains. */
-interface RawHandler {
-  onConnect(abort: (reason: Error) => void): void
-  onHeaders(status: number, headers: Buffer[], resume: () => void, statusText: string): void
-  onData(chunk: Buffer): void
-  onComplete(trailers: []): void
-  onError(error: Error): void
-}
-
-/** The handler of undici 8. */
-interface ControllerHandler {
+/** What receives the response from a dispatcher. */
+interface DispatchHandler {
   onRequestStart(controller: object, context: object): void
   onResponseStart(controller: object, status: number, headers: object, statusText: string): void
   onResponseData(controller: object, chunk: Buffer): void
@@ -82,10 +71,9 @@ export function fetchPatches(): readonly Patch[] {
 }
 
 /** Creates the dispatcher for one call of `fetch`. */
-export function createDispatcher(owner: Incarnation): object {
+function createDispatcher(owner: Incarnation): object {
   const callSite = new Error('fetch')
-  const dispatch = (options: DispatchOptions, given: RawHandler | ControllerHandler): boolean => {
-    const handler = 'onRequestStart' in given ? toRawHandler(given) : given
+  const dispatch = (options: DispatchOptions, handler: DispatchHandler): boolean => {
     const { hostname: host, port, protocol } = new URL(options.origin)
     const isSecure = protocol === 'https:'
     const destination = {
@@ -96,10 +84,15 @@ export function createDispatcher(owner: Incarnation): object {
     const problem = findHostProblem(owner, destination)
     if (problem !== undefined) owner.onUnsimulatedIo(problem, callSite.stack)
     const aborter = new AbortController()
-    handler.onConnect((reason) => aborter.abort(reason))
+    const controller = {
+      abort: (reason: Error) => aborter.abort(reason),
+      pause: () => {},
+      resume: () => {},
+    }
+    handler.onRequestStart(controller, {})
     send(owner, options, aborter.signal).then(
-      (response) => deliver(handler, options.method, response),
-      (error: Error) => handler.onError(error),
+      (response) => deliver(handler, controller, options.method, response),
+      (error: Error) => handler.onResponseError(controller, error),
     )
     return true
   }
@@ -133,23 +126,18 @@ function createTimeoutError(): Error {
   return Object.assign(new Error('Headers Timeout Error'), { code: 'UND_ERR_HEADERS_TIMEOUT' })
 }
 
-function deliver(handler: RawHandler, method: string, response: WireResponse): void {
+function deliver(
+  handler: DispatchHandler,
+  controller: object,
+  method: string,
+  response: WireResponse,
+): void {
   const { status, body } = response
   const headers = listHeaders(method, response).flat()
-  const raw = headers.map((text) => Buffer.from(text, 'latin1'))
-  handler.onHeaders(status, raw, () => {}, STATUS_CODES[status] ?? '')
-  if (hasResponseBody(method, status) && body.length > 0) handler.onData(Buffer.from(body))
-  handler.onComplete([])
-}
-
-function toRawHandler(handler: ControllerHandler): RawHandler {
-  const controller = { pause: () => {}, resume: () => {} }
-  return {
-    onConnect: (abort) => handler.onRequestStart(Object.assign(controller, { abort }), {}),
-    onHeaders: (status, rawHeaders, _, statusText) =>
-      handler.onResponseStart(Object.assign(controller, { rawHeaders }), status, {}, statusText),
-    onData: (chunk) => handler.onResponseData(controller, chunk),
-    onComplete: () => handler.onResponseEnd(controller, {}),
-    onError: (error) => handler.onResponseError(controller, error),
-  }
+  // `fetch` reads the headers from the controller.
+  Object.assign(controller, { rawHeaders: headers.map((text) => Buffer.from(text, 'latin1')) })
+  handler.onResponseStart(controller, status, {}, STATUS_CODES[status] ?? '')
+  if (hasResponseBody(method, status) && body.length > 0)
+    handler.onResponseData(controller, Buffer.from(body))
+  handler.onResponseEnd(controller, {})
 }
