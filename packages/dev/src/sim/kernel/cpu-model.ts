@@ -11,7 +11,13 @@
  *   free-work-takes-no-time: Work with no cost takes no time and does not change a run.
  *   cpu-work-runs-in-order: A process does one piece of work at a time, and queued work runs in order.
  */
-import { durationMs, type Duration, type Handler, type Service } from 'holdfast/internal'
+import {
+  durationMs,
+  isTemporalDuration,
+  type Duration,
+  type Handler,
+  type Service,
+} from 'holdfast/internal'
 
 /** The CPU time that a service's work takes. A single duration is the cost of a handler. */
 export type Cost =
@@ -51,7 +57,8 @@ const REQUEST_COST_RATIO = 0.05
  */
 export function resolveCpuCost(cost: Cost | undefined, kind: 'service' | 'program'): CpuCost {
   if (cost === undefined) return ZERO_CPU_COST
-  const { handler, request } = typeof cost === 'string' ? { handler: cost } : cost
+  const { handler, request } =
+    typeof cost === 'string' || isTemporalDuration(cost) ? { handler: cost } : cost
   const handlerUs = durationMs(handler) * 1_000
   const requestUs =
     request === undefined ? handlerUs * REQUEST_COST_RATIO : durationMs(request) * 1_000
