@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
-import { readFile, rm, symlink } from 'node:fs/promises'
+import { readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { test, type TestContext } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
@@ -357,4 +357,55 @@ test('a missing file and an unknown option are rejected', async () => {
   )
   // @ts-expect-error -- JavaScript scenarios are not type-checked.
   await assert.rejects(runOnce({ entry, envfile: entry }), /unknown option 'envfile'/)
+})
+
+test('the syntax of Node.js 26 loads in ES modules, CommonJS and TypeScript', async (t) => {
+  const body = `const seen = []
+{
+  using resource = { [Symbol.dispose]: () => seen.push('disposed') }
+  seen.push(/(?i:a)[\\p{L}--[b]]/v.test('Ac'), /(?<n>a)|(?<n>b)/.exec('b').groups.n)
+}`
+  const files = await project(t, {
+    'package.json': '{ "type": "module" }',
+    'data.json': '1',
+    'script.cjs': `${body}\nmodule.exports = seen`,
+    'typed.ts': `${body}\nexport { seen as 'the list' }`,
+    'main.js': `import one from './data.json' with { type: 'json' }
+import script from './script.cjs'
+import { 'the list' as typed } from './typed.ts'
+${body}
+{
+  await using resource = { [Symbol.asyncDispose]: async () => seen.push('awaited') }
+}
+await using outer = null
+${respond('[one, script, typed, seen, import.meta.main]')}`,
+  })
+  const seen = [true, 'b', 'disposed']
+
+  assert.deepEqual(await ask({ entry: files.url('main.js') }), [
+    1,
+    seen,
+    seen,
+    [...seen, 'awaited'],
+    true,
+  ])
+})
+
+test('WebAssembly can be imported as an instance, with imports of its own, and as a source', async (t) => {
+  const files = await project(t, {
+    'b.mjs': 'export const f = () => 7',
+    'main.mjs': `import { g } from './a.wasm'
+import source compiled from './a.wasm'
+${respond('[g(), compiled instanceof WebAssembly.Module]')}`,
+  })
+  // (module (import "./b.mjs" "f" (func (result i32))) (export "g" (func 0)))
+  const sections = [
+    '0061736d01000000',
+    '0105016000017f',
+    '020d01072e2f622e6d6a7301660000',
+    '07050101670000',
+  ]
+  await writeFile(files.url('a.wasm'), Buffer.from(sections.join(''), 'hex'))
+
+  assert.deepEqual(await ask({ entry: files.url('main.mjs') }), [7, true])
 })

@@ -9,6 +9,7 @@ import { progress } from '../../kernel/real-timers.ts'
 import { isTypeScript } from './resolve.ts'
 import { addSourceMap } from './source-maps.ts'
 import { IMPORT, renameImportKeyword, transpile } from './transpile.ts'
+import { wrapWasmFile } from './wasm-modules.ts'
 
 /** The variables that differ between processes, in the order in which `bind` takes them. */
 const SCOPE = ['globalThis', 'global', 'process', 'console', IMPORT]
@@ -71,12 +72,15 @@ export interface OwnSource {
 export function readOwnSources(): readonly OwnSource[] {
   return runOutsideSimulation(() =>
     [...files.keys()]
-      .filter((path) => !path.includes('/node_modules/') && existsSync(path))
+      .filter(
+        (path) => !path.includes('/node_modules/') && !path.endsWith('.wasm') && existsSync(path),
+      )
       .map((path) => ({ path, source: readFileSync(path, 'utf8') })),
   )
 }
 
 function readSource(path: string): string {
+  if (path.endsWith('.wasm')) return wrapWasmFile(path)
   return readFileSync(path, 'utf8')
     .replace(/^\uFEFF/, '')
     .replace(/^#!/, '//')
@@ -86,7 +90,7 @@ function compileSource(path: string, source: string): CompiledFile {
   // Compiling a large project takes a while, and is not a stall.
   Atomics.add(progress, 0, 1)
   const isEsm =
-    /\.m[jt]s$/.test(path) ||
+    /\.(?:m[jt]s|wasm)$/.test(path) ||
     (!/\.c[jt]s$/.test(path) && findPackageType(dirname(path)) === 'module')
   if (!isEsm && !isTypeScript(path)) {
     try {

@@ -16,6 +16,7 @@ import { isError } from 'holdfast/internal'
 import { readCached, writeCached } from '../disk-cache.ts'
 import { isTypeScript } from './resolve.ts'
 import { findProjectConfig, type ProjectConfig } from './tsconfig.ts'
+import { replaceSourceImports } from './wasm-modules.ts'
 
 /** Replaces the keyword in `import()` and `import.meta`. It has the same length. */
 export const IMPORT = '$mport'
@@ -44,7 +45,7 @@ export function transpile(path: string, source: string, isEsm: boolean): Transpi
   saved ??= readCached(CACHE_KEY) ?? new Map()
   const known = saved.get(path)
   if (known?.input === input) return known
-  const transpiled = { ...convert(path, source, isEsm), input }
+  const transpiled = { ...convert(path, replaceSourceImports(source), isEsm), input }
   saved.set(path, transpiled)
   hasChanged = true
   return transpiled
