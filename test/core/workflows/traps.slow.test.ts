@@ -3,7 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { getRandomValues, randomBytes, randomFillSync, randomInt, randomUUID } from 'node:crypto'
+import {
+  getRandomValues,
+  randomBytes,
+  randomFillSync,
+  randomInt,
+  randomUUID,
+  randomUUIDv7,
+} from 'node:crypto'
 import { after, test } from 'node:test'
 import { workflow, type WorkflowSnapshot, type WorkflowSteps } from 'holdfast'
 import { command, compensation, contract, edge, service, system } from 'holdfast/services'
@@ -81,6 +88,13 @@ const SOURCES: Readonly<Record<string, () => unknown>> = {
   'Date.now()': () => Date.now(),
   'new Date()': () => new Date(),
   'Date()': () => Date(),
+  'Temporal.Now.instant()': () => Temporal.Now.instant(),
+  'Temporal.Now.plainDateISO()': () => Temporal.Now.plainDateISO(),
+  'Temporal.Now.timeZoneId()': () => Temporal.Now.timeZoneId(),
+  'dateTimeFormat.format()': () => new Intl.DateTimeFormat().format(),
+  'process.hrtime.bigint()': () => process.hrtime.bigint(),
+  'performance.timeOrigin': () => performance.timeOrigin,
+  'randomUUIDv7()': () => randomUUIDv7(),
   'performance.now()': () => performance.now(),
   'Math.random()': () => Math.random(),
   'crypto.randomUUID()': () => crypto.randomUUID(),

@@ -8,22 +8,50 @@
  */
 import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
+import nodeOs from 'node:os'
 import { getCallSites } from 'node:util'
 import { currentContext, devHooks, reportUnreplayable, runInContext } from 'holdfast/internal'
 import { findChangedVariable } from './outer-variables.ts'
 
-type Trap = readonly [owner: object, key: string, handler: ProxyHandler<() => unknown>]
+/** The handler applies to a function, or to the getter of a property. A trap whose subject Node.js lacks is skipped. */
+type Trap = readonly [owner: object, key: string, handler: ProxyHandler<Function>]
 
 const LOG_METHODS = ['log', 'info', 'debug', 'warn', 'error', 'trace', 'dir', 'table']
+const STOPWATCH_METHODS = ['time', 'timeLog', 'timeEnd']
+
+/** The functions of `node:crypto` whose results are random, with their parameters. */
+const CRYPTO_CALLS = [
+  'randomUUID()',
+  'randomUUIDv7()',
+  'randomBytes(size)',
+  'pseudoRandomBytes(size)',
+  'randomInt(max)',
+  'randomFill(buffer, callback)',
+  // Packages such as `uuid` use it.
+  'randomFillSync(buffer)',
+  'generateKey(type, options, callback)',
+  'generateKeySync(type, options)',
+  'generateKeyPair(type, options, callback)',
+  'generateKeyPairSync(type, options)',
+  'generatePrime(size, callback)',
+  'generatePrimeSync(size)',
+  'encapsulate(key)',
+]
+const SUBTLE_CALLS = [
+  'generateKey(algorithm, extractable, usages)',
+  'encapsulateBits(algorithm, key)',
+  'encapsulateKey(algorithm, key, sharedAlgorithm, extractable, usages)',
+]
+
+/** The trapped properties that are getters. Other getters, such as Jest's, only load a function. */
+const GETTERS = new Set(['format', 'timeOrigin'])
 
 const warnedPackages = new Set<string>()
 
 /** Installs the traps on top of any other patches, and returns a function that removes them. */
 export function installWorkflowTraps(): () => void {
   const isDateUnpatched = Date.prototype.constructor === Date
-  const restores = listTraps().map(([owner, key, handler]) =>
-    replace(owner, key, new Proxy(Reflect.get(owner, key), handler)),
-  )
+  const restores = listTraps().flatMap(installTrap)
   // Some libraries recognize a date by `value.constructor === Date`.
   if (isDateUnpatched) restores.push(replace(Date.prototype, 'constructor', Date))
   restores.push(replace(devHooks, 'replaysEachStep', () => true))
@@ -37,20 +65,71 @@ export function installWorkflowTraps(): () => void {
 
 function listTraps(): readonly Trap[] {
   return [
+    ...listClockTraps(),
+    [Math, 'random', unreplayable('Math.random()')],
+    // The `getRandomValues` of `node:crypto` calls this one.
+    ...trapCalls(crypto, 'crypto.', ['randomUUID()', 'getRandomValues(array)']),
+    ...trapCalls(crypto.subtle, 'crypto.subtle.', SUBTLE_CALLS),
+    ...trapCalls(nodeCrypto, '', CRYPTO_CALLS),
+    ...trapCalls(nodeCrypto.ECDH.prototype, 'ecdh.', ['generateKeys()']),
+    ...[...LOG_METHODS, ...STOPWATCH_METHODS].map((key): Trap => [
+      console,
+      key,
+      { apply: callOutsideWorkflow },
+    ]),
+  ]
+}
+
+function listClockTraps(): readonly Trap[] {
+  // Node.js can be built without `Temporal`.
+  const temporalNow: object = globalThis.Temporal?.Now ?? {}
+  const temporalCalls = Object.getOwnPropertyNames(temporalNow).map((key) => `${key}()`)
+  const dateFormat = Intl.DateTimeFormat.prototype
+  return [
     [Date, 'now', unreplayable('Date.now()')],
     [globalThis, 'Date', { ...unreplayable('Date()'), construct: constructDate }],
-    [performance, 'now', unreplayable('performance.now()')],
-    [Math, 'random', unreplayable('Math.random()')],
-    [crypto, 'randomUUID', unreplayable('crypto.randomUUID()')],
-    // The function of this name in `node:crypto` calls this one.
-    [crypto, 'getRandomValues', unreplayable('crypto.getRandomValues(array)')],
-    [nodeCrypto, 'randomUUID', unreplayable('randomUUID()')],
-    [nodeCrypto, 'randomBytes', unreplayable('randomBytes(size)')],
-    [nodeCrypto, 'randomInt', unreplayable('randomInt(max)')],
-    // Packages such as `uuid` use it.
-    [nodeCrypto, 'randomFillSync', unreplayable('randomFillSync(buffer)')],
-    ...LOG_METHODS.map((key): Trap => [console, key, { apply: callOutsideWorkflow }]),
+    ...trapCalls(temporalNow, 'Temporal.Now.', temporalCalls),
+    [dateFormat, 'format', { apply: trapBoundFormat }],
+    [dateFormat, 'formatToParts', unreplayableWithoutDate('dateTimeFormat.formatToParts()')],
+    ...trapCalls(performance, 'performance.', ['now()', 'mark(name)', 'measure(name)']),
+    [Object.getPrototypeOf(performance), 'timeOrigin', unreplayable('performance.timeOrigin')],
+    ...trapCalls(process.hrtime, 'process.hrtime.', ['bigint()']),
+    ...trapCalls(process, 'process.', ['hrtime()', 'uptime()']),
+    ...trapCalls(nodeOs, 'os.', ['uptime()']),
   ]
+}
+
+/** Traps the functions of `owner` that `calls` name, such as `randomInt(max)`. */
+function trapCalls(owner: object, prefix: string, calls: readonly string[]): readonly Trap[] {
+  return calls.map((call) => [owner, call.slice(0, call.indexOf('(')), unreplayable(prefix + call)])
+}
+
+function installTrap([owner, key, handler]: Trap): readonly (() => void)[] {
+  const original = Object.getOwnPropertyDescriptor(owner, key)
+  // A polyfill's module namespace cannot be changed.
+  if (original?.configurable === false) return []
+  const getter: unknown = Reflect.get(original ?? {}, 'get')
+  if (GETTERS.has(key) && typeof getter === 'function') {
+    Object.defineProperty(owner, key, { get: Object(new Proxy(getter, handler)) })
+    return [() => void Object.defineProperty(owner, key, { ...original })]
+  }
+  const real: unknown = Reflect.get(owner, key)
+  return typeof real === 'function' ? [replace(owner, key, new Proxy(real, handler))] : []
+}
+
+/** `format` is a getter that returns a function. */
+function trapBoundFormat(get: Function, self: unknown): unknown {
+  return new Proxy(Reflect.apply(get, self, []), unreplayableWithoutDate('dateTimeFormat.format()'))
+}
+
+/** A format reads the clock only if it is given no date. */
+function unreplayableWithoutDate(source: string): Trap[2] {
+  return {
+    apply(real, self, args): unknown {
+      if (args[0] === undefined) onUse(source)
+      return Reflect.apply(real, self, args)
+    },
+  }
 }
 
 function unreplayable(source: string): Trap[2] {
