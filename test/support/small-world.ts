@@ -1,6 +1,7 @@
 /**
  * A minimal simulation of processes and the network between them, without databases.
  */
+import assert from 'node:assert/strict'
 import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
 import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
@@ -115,4 +116,15 @@ export async function fetchText(
 /** A service that never responds. */
 export const unresponsiveService: ProcessMain = async ({ world, name }) => {
   await world.network.listen({ host: name, port: 80 }, () => new Promise(() => {}))
+}
+
+/** Runs `work` in a simulated process, which must cause no violation, and returns its result. */
+export async function runInProcess<T>(work: () => T, seed = 1): Promise<Awaited<T>> {
+  const results: Awaited<T>[] = []
+  const world = smallWorld({ a: async () => void results.push(await work()) }, { seed })
+  await world.run(60_000)
+  assert.deepEqual(world.violations, [])
+  assert.equal(results.length, 1, 'The work has not finished.')
+  // There is one result.
+  return results[0] as Awaited<T>
 }

@@ -90,6 +90,12 @@ test('file-metadata-is-deterministic: a multipart upload to a temporary file is 
   assert.deepEqual(await ask(hostAccess('upload')), ['a\r\nb', 'a"b.txt', 'text'])
 })
 
+test('temporary files, log streams and blobs are on the private disk, with simulated times', async () => {
+  const today = '2026-01-05'
+
+  assert.deepEqual(await ask(hostAccess('temporary', folder)), ['line', today, today, today])
+})
+
 test('a stream of server-sent events that stays open is reported', async () => {
   assert.match(await describeViolations(hostAccess('events')), /server-sent events/)
 })

@@ -4,6 +4,7 @@
 import { execFile } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { resolve4 } from 'node:dns/promises'
+import { once } from 'node:events'
 import fs from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
@@ -40,6 +41,21 @@ const actions: Record<string, () => Promise<unknown>> = {
     fs.writeFileSync(path, await buffer(file.stream()))
     console.log(echoed.headers.get('content-type'), path, fs.statSync(path).mtime.getTime())
     return [form.get('title'), file.name, fs.readFileSync(path, 'utf8')]
+  },
+  temporary: async () => {
+    await using folder = await fs.promises.mkdtempDisposable(`${TARGET}/a-`)
+    using other = fs.mkdtempDisposableSync(`${TARGET}/b-`)
+    const path = `${folder.path}/log`
+    const log = new fs.Utf8Stream({ dest: path })
+    log.write('line')
+    log.end()
+    await once(log, 'close')
+    const { fd } = Reflect.get(fs, 'mkstempSync')(`${other.path}/file-`)
+    const times = [fs.statSync(path), fs.fstatSync(fd, { bigint: true })].map((stats) =>
+      String(Reflect.get(stats, 'mtimeInstant')).slice(0, 10),
+    )
+    console.log(path)
+    return [await (await fs.openAsBlob(path)).text(), ...times, String(Temporal.Now.plainDateISO())]
   },
   events: async () => fetch('http://app/events'),
 }

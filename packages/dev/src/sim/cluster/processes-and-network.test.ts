@@ -320,10 +320,10 @@ test('an uncaught error crashes its process and is reported with its source line
 })
 
 test('real I/O from simulated code is reported with its source line', async () => {
-  const { open } = await import('node:fs/promises')
+  const { statfs } = await import('node:fs/promises')
   const world = smallWorld({
     a: async () => {
-      await open(import.meta.filename)
+      await statfs(import.meta.filename)
     },
   })
 

@@ -22,7 +22,7 @@ type Functions = Readonly<Record<string, Callable>>
 const PATH_USES: Readonly<Record<string, string>> = Object.fromEntries(
   Object.entries({
     r: 'access exists lstat readFile readdir readlink realpath stat statfs open',
-    w: 'appendFile chmod chown lchown lutimes mkdir mkdtemp rm rmdir truncate unlink utimes writeFile',
+    w: 'appendFile chmod chown lchown lutimes mkdir mkdtemp mkstemp rm rmdir truncate unlink utimes writeFile',
     rw: 'copyFile cp',
     ww: 'rename link',
     '': 'close fchmod fchown fdatasync fstat fsync ftruncate futimes read readv write writev glob',
@@ -51,13 +51,62 @@ export function createFileSystem(actor: Incarnation, cwd: () => string): typeof 
   const streams = createStreams(callbacks)
   const open = async (...args: readonly unknown[]): Promise<object> =>
     createFileHandle(await promised['open']?.(...args), promised, streams)
-  const promises = copyWith(fs.promises, { ...promised, open, glob: fs.promises.glob })
+  const mkstemp = async (...args: readonly unknown[]): Promise<object> => {
+    const { path, fd }: Record<string, unknown> = Object(await promised['mkstemp']?.(...args))
+    return { path, handle: createFileHandle(fd, promised, streams) }
+  }
+  const mkdtempDisposable = async (prefix: unknown): Promise<object> => {
+    const path = await promised['mkdtemp']?.(prefix)
+    const absolute = disk.toAbsolute(path)
+    const remove = async (): Promise<unknown> => promised['rm']?.(absolute, RECURSIVELY)
+    return { path, remove, [Symbol.asyncDispose]: remove }
+  }
+  const mkdtempDisposableSync = (prefix: unknown): object => {
+    const path = call('mkdtemp', [prefix])
+    const absolute = disk.toAbsolute(path)
+    const remove = (): unknown => call('rm', [absolute, RECURSIVELY])
+    return { path, remove, [Symbol.dispose]: remove }
+  }
+  const promises = copyWith(fs.promises, {
+    ...promised,
+    open,
+    mkstemp,
+    mkdtempDisposable,
+    glob: fs.promises.glob,
+  })
   Object.assign(promises, {
     async *glob(...args: readonly unknown[]) {
       yield* (await promised['glob']?.(...args)) as readonly unknown[] // It returns the matches.
     },
   })
-  return copyWith(fs, { ...sync, ...callbacks, ...streams, ...WATCH_FUNCTIONS, promises })
+  return copyWith(fs, {
+    ...sync,
+    ...callbacks,
+    ...streams,
+    ...createBlobFunctions(call),
+    ...WATCH_FUNCTIONS,
+    Utf8Stream: createUtf8Stream({ ...sync, ...callbacks }),
+    mkdtempDisposableSync,
+    promises,
+  })
+}
+
+const RECURSIVELY = { recursive: true, force: true }
+
+/** The blobs of Node.js read the host's file later, on the thread pool. */
+function createBlobFunctions(call: (name: string, args: readonly unknown[]) => unknown): Functions {
+  const openAsBlobSync: Callable = (path, options) =>
+    new Blob([Object(call('readFile', [path]))], Object(options))
+  return { openAsBlobSync, openAsBlob: async (...args) => openAsBlobSync(...args) }
+}
+
+/** This class also accepts the functions to use as an option. */
+function createUtf8Stream(functions: Functions): typeof fs.Utf8Stream {
+  return class Utf8Stream extends fs.Utf8Stream {
+    constructor(options: fs.Utf8StreamOptions = {}) {
+      super({ ...options, fs: { ...functions, ...options.fs } })
+    }
+  }
 }
 
 /** A watcher never reports a change, since the host's files do not change during a run. */
@@ -79,8 +128,9 @@ function callSync(
   if (name === 'readFile' || name === 'open') reportIfPipe(actor, first)
   if (actor.isDead) throw new Error('The process has ended.')
   if (first === 1 || first === 2) return useOutput(name, args)
-  if (name === 'mkdtemp') {
+  if (name === 'mkdtemp' || name === 'mkstemp') {
     const path = `${String(first)}${Buffer.from(actor.world.random.bytes(3)).toString('hex')}`
+    if (name === 'mkstemp') return { path, fd: callSync(actor, disk, 'open', [path, 'wx+', 0o600]) }
     callSync(actor, disk, 'mkdir', [path, 0o700])
     return path
   }
@@ -190,7 +240,14 @@ function createStreams(callbacks: Functions): Functions {
       { prototype: Stream.prototype },
     )
   const [ReadStream, WriteStream] = [wrap(fs.ReadStream), wrap(fs.WriteStream)]
-  return { ReadStream, WriteStream, createReadStream: ReadStream, createWriteStream: WriteStream }
+  return {
+    ReadStream,
+    WriteStream,
+    FileReadStream: ReadStream,
+    FileWriteStream: WriteStream,
+    createReadStream: ReadStream,
+    createWriteStream: WriteStream,
+  }
 }
 
 const HANDLE_METHODS = [

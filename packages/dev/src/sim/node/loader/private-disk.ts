@@ -16,6 +16,11 @@ import { EPOCH_MS } from '../../kernel/process.ts'
 /** These files describe the host process, so they differ between runs. They appear not to exist. */
 const HOST_STATE = /^\/(?:proc|sys)\/|^\/dev\/u?random$/
 
+/** Node.js does not export the class of the statistics that have `bigint` values. */
+function isStats(value: unknown): value is fs.Stats | fs.BigIntStats {
+  return typeof value === 'object' && value !== null && 'birthtimeMs' in value
+}
+
 /** Maps the paths that a program uses to real ones. Call it outside the simulation. */
 export class PrivateDisk {
   /** The descriptors that the program has open, with their real paths. */
@@ -72,11 +77,18 @@ export class PrivateDisk {
    * (file-metadata-is-deterministic).
    */
   hideHostState(realPath: string, stats: unknown): void {
-    if (!(stats instanceof fs.Stats) || this.hideRoot(realPath) === realPath) return
+    if (!isStats(stats) || this.hideRoot(realPath) === realPath) return
     const ms = this.#changedMs.get(realPath) ?? EPOCH_MS
-    Object.assign(stats, { ino: 0 })
-    for (const name of ['atime', 'mtime', 'ctime', 'birthtime'])
-      Object.assign(stats, { [`${name}Ms`]: ms, [name]: new Date(ms) })
+    const isBigInt = typeof stats.ino === 'bigint'
+    Object.assign(stats, { ino: isBigInt ? 0n : 0 })
+    for (const name of ['atime', 'mtime', 'ctime', 'birthtime']) {
+      Object.assign(stats, {
+        [name]: new Date(ms),
+        [`${name}Ms`]: isBigInt ? BigInt(ms) : ms,
+        ...(isBigInt && { [`${name}Ns`]: BigInt(ms) * 1_000_000n }),
+        [`${name}Instant`]: globalThis.Temporal?.Instant.fromEpochMilliseconds(ms),
+      })
+    }
   }
 
   /** Removes the location of the private layer from a path or a message. */

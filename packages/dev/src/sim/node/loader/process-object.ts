@@ -1,22 +1,10 @@
 /**
  * A program's own `process`: its variables, arguments, working directory, listeners and output.
- *
- * Measurements of the host, such as its memory use, are constants. Programs put them in logs and
- * metrics, where real values would make two runs of a seed differ.
  */
 import { EventEmitter } from 'node:events'
 import { resolve } from 'node:path'
 import { Readable, Writable } from 'node:stream'
 import { parseEnv } from 'node:util'
-
-const MEGABYTE = 2 ** 20
-const MEMORY = {
-  rss: 128 * MEGABYTE,
-  heapTotal: 64 * MEGABYTE,
-  heapUsed: 32 * MEGABYTE,
-  external: MEGABYTE,
-  arrayBuffers: MEGABYTE,
-}
 
 /** The parts of a process that come from its scenario and its loader. */
 export interface ProcessSettings {
@@ -69,24 +57,10 @@ export function createProcessObject(settings: ProcessSettings): NodeJS.Process {
     getBuiltinModule: (name: string) => loadBuiltin(name.replace(/^node:/, '')),
     loadEnvFile: (path: string | URL = '.env') =>
       void Object.assign(env, { ...parseEnv(readFile(path)), ...env }),
-    memoryUsage: Object.assign(() => ({ ...MEMORY }), { rss: () => MEMORY.rss }),
-    cpuUsage: () => ({ user: 0, system: 0 }),
-    resourceUsage: () => zeroNumbers(process.resourceUsage()),
-    getActiveResourcesInfo: () => [],
     _getActiveHandles: () => [],
     _getActiveRequests: () => [],
   })
   return own
-}
-
-/** Returns a copy in which every number is 0. */
-export function zeroNumbers(measurements: object): object {
-  return Object.fromEntries(
-    Object.entries(measurements).map(([key, value]) => [
-      key,
-      typeof value === 'number' ? 0 : value,
-    ]),
-  )
 }
 
 /** The host's stream is patched to send what a simulated process writes to the trace. */

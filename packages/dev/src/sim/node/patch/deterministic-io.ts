@@ -30,9 +30,25 @@ import { withKeyCache } from './key-cache.ts'
 export const IO_DURATION_MS = 1
 
 const READ_FUNCTIONS = ['readFile', 'readdir', 'stat', 'lstat', 'access', 'realpath'] as const
-const CRYPTO_FUNCTIONS = ['pbkdf2', 'scrypt', 'hkdf', 'sign', 'verify'] as const
+const CRYPTO_FUNCTIONS = [
+  'pbkdf2',
+  'scrypt',
+  'hkdf',
+  'argon2',
+  'sign',
+  'verify',
+  'checkPrime',
+  'decapsulate',
+  'diffieHellman',
+] as const
 /** These are synchronous, but create a resource that would be reported as real I/O. */
-const SYNC_FUNCTIONS = ['pbkdf2Sync', 'scryptSync', 'hkdfSync'] as const
+const SYNC_FUNCTIONS = [
+  'pbkdf2Sync',
+  'scryptSync',
+  'hkdfSync',
+  'argon2Sync',
+  'checkPrimeSync',
+] as const
 const SUBTLE_FUNCTIONS = [
   'digest',
   'sign',
@@ -45,6 +61,9 @@ const SUBTLE_FUNCTIONS = [
   'deriveKey',
   'wrapKey',
   'unwrapKey',
+  'getPublicKey',
+  'decapsulateBits',
+  'decapsulateKey',
 ] as const
 
 type AnyFunction = (...args: readonly unknown[]) => unknown
@@ -55,11 +74,13 @@ export function deterministicIoPatches(): readonly Patch[] {
   const { subtle } = globalThis.crypto
   return [
     ...READ_FUNCTIONS.map((key) => patchPromiseFunction(nodeFs.promises, key)),
-    ...SUBTLE_FUNCTIONS.map((key) => patchPromiseFunction(subtle, key)),
-    ...READ_FUNCTIONS.map((key) => patchCallbackFunction(nodeFs, key)),
-    ...[...CRYPTO_FUNCTIONS, ...SYNC_FUNCTIONS].map((key) =>
-      patchCallbackFunction(nodeCrypto, key),
+    ...SUBTLE_FUNCTIONS.filter((key) => key in subtle).map((key) =>
+      patchPromiseFunction(subtle, key),
     ),
+    ...READ_FUNCTIONS.map((key) => patchCallbackFunction(nodeFs, key)),
+    ...[...CRYPTO_FUNCTIONS, ...SYNC_FUNCTIONS]
+      .filter((key) => key in nodeCrypto)
+      .map((key) => patchCallbackFunction(nodeCrypto, key)),
   ]
 }
 
@@ -88,7 +109,7 @@ async function awaitWithFixedDuration(
 /** Wraps a function whose last argument is a callback. */
 function patchCallbackFunction<T extends object>(target: T, key: keyof T & string): Patch {
   const real = target[key] as AnyFunction
-  const isSlow = key === 'scrypt' || key === 'pbkdf2'
+  const isSlow = key === 'scrypt' || key === 'pbkdf2' || key === 'argon2'
   return {
     target,
     key,
@@ -174,7 +195,7 @@ function runWithFixedDuration(
   const description = `${name}, called by ${actor.name}${location === undefined ? '' : ` at ${location}`} (seed ${actor.seed})`
   return new Promise((resolve) => {
     actor.holdTimeAfter(IO_DURATION_MS, async () =>
-      resolve(await withWatchdog(description, async () => real)),
+      resolve(await runOutsideSimulation(async () => withWatchdog(description, async () => real))),
     )
   })
 }

@@ -8,7 +8,7 @@ import inspector from 'node:inspector'
 import net from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DatabaseSync } from 'node:sqlite'
+import sqlite, { DatabaseSync } from 'node:sqlite'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { smallWorld } from '../../../../../../test/support/small-world.ts'
@@ -35,6 +35,18 @@ test('synchronous file writes are rejected, because files survive a crash', asyn
   for (const attempt of attempts) {
     assert.deepEqual(await collectViolations(attempt), ['unsimulated-io a#1: wrote a real file'])
   }
+})
+
+test('a database in a file is rejected before the file is created', async () => {
+  const violations = await collectViolations(() => new sqlite.DatabaseSync(UNWRITABLE_PATH))
+
+  assert.match(violations.join(), /used a database in a real file/)
+})
+
+test('a file is not opened asynchronously, because the crash would leave its handle open', async () => {
+  const violations = await collectViolations(async () => fs.promises.open(import.meta.filename))
+
+  assert.match(violations.join(), /^unsimulated-io a#1: opened a real file/)
 })
 
 test('a file-backed database is rejected, because it survives a crash', async () => {

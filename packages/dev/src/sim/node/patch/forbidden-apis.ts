@@ -5,20 +5,32 @@
  * the seed, and a native addon bypasses every patch. `real-io-detector.ts` detects asynchronous I/O
  * in general. This module also catches synchronous calls, and it reports each call in terms that
  * the user recognizes.
+ *
+ * Node.js does not update the named imports of a module that needs the prefix `node:`, such as `node:sqlite`. The
+ * methods of its classes are therefore patched as well.
  */
 import nodeChild from 'node:child_process'
+import nodeCrypto from 'node:crypto'
 import nodeDgram from 'node:dgram'
 import nodeDns from 'node:dns'
 import nodeFs from 'node:fs'
 import nodeInspector from 'node:inspector'
-import { Socket } from 'node:net'
+import nodeNet, { Socket } from 'node:net'
+import nodeOs from 'node:os'
+import perfHooks from 'node:perf_hooks'
+import nodeUtil from 'node:util'
 import nodeV8 from 'node:v8'
+import nodeVm from 'node:vm'
 import nodeThreads from 'node:worker_threads'
+import nodeZlib from 'node:zlib'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import { Incarnation } from '../../kernel/process.ts'
 import type { Patch } from './patch.ts'
+import { findFunction } from './replace.ts'
+import { withoutWarnings } from './without-warnings.ts'
 
-type Callable = (...args: readonly unknown[]) => unknown
+/** Returns the description of the violation, or `undefined` if the call is allowed. */
+type Describe = (args: readonly unknown[], self?: unknown) => string | undefined
 
 const WRITE_FUNCTIONS = [
   'writeFile',
@@ -31,6 +43,8 @@ const WRITE_FUNCTIONS = [
   'rename',
   'mkdir',
   'mkdtemp',
+  'mkdtempDisposable',
+  'mkstemp',
   'rmdir',
   'rm',
   'unlink',
@@ -39,6 +53,11 @@ const WRITE_FUNCTIONS = [
   'lchown',
   'utimes',
   'lutimes',
+  'lchmod',
+  'fchmod',
+  'fchown',
+  'ftruncate',
+  'futimes',
 ] as const
 const CHILD_PROCESS_FUNCTIONS = [
   'spawn',
@@ -64,82 +83,189 @@ const DNS_VIOLATION = 'made a DNS query, which is not simulated (use `dns.lookup
 const MOCK_ADVICE = '(in a program, replace the module that does this with `mocks`)'
 const PROCESS_VIOLATION = `started a real process ${MOCK_ADVICE}`
 const THREAD_VIOLATION = `started a real thread ${MOCK_ADVICE}`
+const NATIVE_VIOLATION = `called native code ${MOCK_ADVICE}`
 
-const noop = (): void => {}
+const KEY_GENERATORS = [
+  'generateKey',
+  'generateKeySync',
+  'generateKeyPair',
+  'generateKeyPairSync',
+  'generatePrime',
+  'generatePrimeSync',
+  'encapsulate',
+]
+const KEY_VIOLATION =
+  'generated a key that the seed does not determine (use a fixed key, or make one from `randomBytes`)'
 
-/**
- * Loads `node:sqlite` without the warning that Node.js prints before 24.15, since it is only being
- * patched. Before 22.13, the module needs a flag.
- */
-function loadSqlite(): typeof import('node:sqlite') | undefined {
-  const warn: unknown = Reflect.get(process, 'emitWarning')
-  Reflect.set(process, 'emitWarning', noop)
-  try {
-    return process.getBuiltinModule('node:sqlite')
-  } finally {
-    Reflect.set(process, 'emitWarning', warn)
-  }
+const PROFILER_VIOLATION = 'profiled the real process (turn the profiler off)'
+const HOST_VIOLATION = 'changed the real process, which all simulated processes share'
+
+/** Loads a module that Node.js may lack, without the warning that it is experimental, since it is only being patched. */
+function loadQuietly(name: string): object | undefined {
+  return withoutWarnings(() => process.getBuiltinModule(name))
 }
 
 /** Returns a patch for each forbidden API. */
 export function forbiddenApiPatches(): readonly Patch[] {
   return [
-    ...WRITE_FUNCTIONS.flatMap((key) => [
-      forbid(nodeFs, `${key}Sync`, () => FILE_VIOLATION),
-      forbid(nodeFs, key, () => FILE_VIOLATION),
-      forbid(nodeFs.promises, key, () => FILE_VIOLATION),
-    ]),
-    forbid(nodeFs, 'openSync', ([, flags]) => (isReadOnly(flags) ? undefined : FILE_VIOLATION)),
+    ...filePatches(),
     ...sqlitePatches(),
-    forbid(nodeFs, 'createReadStream', () => 'streamed a real file (`readFile` is simulated)'),
-    forbid(nodeFs, 'createWriteStream', () => FILE_VIOLATION),
-    ...CHILD_PROCESS_FUNCTIONS.map((key) => forbid(nodeChild, key, () => PROCESS_VIOLATION)),
-    // `promisify(execFile)` and `cluster` hold the real functions, which all end in this method.
-    forbid(nodeChild.ChildProcess.prototype, 'spawn', () => PROCESS_VIOLATION),
-    ...('execve' in process ? [forbid(process, 'execve', () => PROCESS_VIOLATION)] : []),
     ...networkPatches(),
-    forbid(nodeV8, 'writeHeapSnapshot', () => FILE_VIOLATION),
-    forbid(nodeThreads, 'Worker', () => THREAD_VIOLATION),
-    forbid(process, 'dlopen', (args) => `loaded the native addon ${addonName(args)}`),
+    ...foreignCodePatches(),
+    ...keyPatches(),
+    ...realClockPatches(),
+    ...hostPatches(),
   ]
 }
 
-/** A module that has already imported the class holds the real one, so its methods are patched instead. */
+function filePatches(): readonly Patch[] {
+  const syncWrites = WRITE_FUNCTIONS.map((key) => `${key}Sync`)
+  const zipFile: object | undefined = Reflect.get(nodeZlib, 'ZipFile')
+  const vfs = loadQuietly('node:vfs')
+  const vfsViolation = 'used a virtual file system, which is not simulated'
+  const zipViolation = 'used a ZIP archive in a real file (use `ZipBuffer`)'
+  return [
+    ...forbid(nodeFs, [...WRITE_FUNCTIONS, ...syncWrites, 'createWriteStream'], FILE_VIOLATION),
+    ...forbid(nodeFs.promises, WRITE_FUNCTIONS, FILE_VIOLATION),
+    ...forbid(nodeFs, ['openSync'], ([path, flags]) => {
+      if (/^\/dev\/u?random$/.test(String(path)))
+        return `read ${String(path)} (use \`randomBytes\`)`
+      return isReadOnly(flags) ? undefined : FILE_VIOLATION
+    }),
+    // The process would crash before it could close the file, and Node.js throws when it collects an open handle.
+    ...[nodeFs, nodeFs.promises].flatMap((api) =>
+      forbid(api, ['open', 'opendir'], ([, flags]) =>
+        isReadOnly(flags)
+          ? 'opened a real file (`readFile` and `readdir` are simulated)'
+          : FILE_VIOLATION,
+      ),
+    ),
+    ...forbid(
+      nodeFs,
+      ['createReadStream', 'openAsBlob', 'openAsBlobSync'],
+      'streamed a real file (`readFile` is simulated)',
+    ),
+    ...forbid(zipFile, ['open', 'openSync'], zipViolation),
+    ...forbid(nodeZlib, ['zipFiles'], zipViolation),
+    ...forbid(nodeV8, ['writeHeapSnapshot'], FILE_VIOLATION),
+    ...forbid(process.report, ['writeReport'], FILE_VIOLATION),
+    // It needs a flag. Its files have real times, and a mount would outlast the process.
+    ...forbid(vfs, ['create', 'VirtualFileSystem'], vfsViolation),
+    ...forbid(findFunction(vfs, 'VirtualFileSystem')?.prototype, ['mount'], vfsViolation),
+  ]
+}
+
 function sqlitePatches(): readonly Patch[] {
-  const DatabaseSync = loadSqlite()?.DatabaseSync
-  // Before Node.js 22.16, a database does not say whether it is in memory.
-  if (DatabaseSync === undefined || !('location' in DatabaseSync.prototype)) return []
-  return ['exec', 'prepare'].map((key) =>
-    forbid(DatabaseSync.prototype, key, (_, database) =>
+  const sqlite = process.getBuiltinModule('node:sqlite')
+  // `--no-experimental-sqlite` removes it.
+  if (sqlite === undefined) return []
+  const { DatabaseSync } = sqlite
+  const methods = ['exec', 'prepare', 'createTagStore', 'applyChangeset']
+  return [
+    ...forbid(sqlite, ['Database', 'DatabaseSync'], ([path]) =>
+      /^$|:memory:|mode=memory/.test(String(path)) ? undefined : DATABASE_VIOLATION,
+    ),
+    ...forbid(DatabaseSync.prototype, methods, (_, database) =>
       database instanceof DatabaseSync && database.location() === null
         ? undefined
         : DATABASE_VIOLATION,
     ),
-  )
+    ...forbid(DatabaseSync.prototype, ['loadExtension'], NATIVE_VIOLATION),
+    ...forbid(sqlite, ['backup'], FILE_VIOLATION),
+  ]
 }
 
 /** Blocks the ways to the real network that `../sockets` does not simulate. */
 function networkPatches(): readonly Patch[] {
   return [
-    forbid(nodeDgram, 'createSocket', () => UDP_VIOLATION),
+    ...forbid(nodeDgram, ['createSocket'], UDP_VIOLATION),
     // Using a socket that was opened before the simulation creates no asynchronous resource, so
     // `real-io-detector.ts` would not notice it.
-    ...['bind', 'connect', 'send'].map((key) =>
-      forbid(nodeDgram.Socket.prototype, key, () => UDP_VIOLATION),
+    ...forbid(nodeDgram.Socket.prototype, ['bind', 'connect', 'send'], UDP_VIOLATION),
+    ...forbid(Socket.prototype, ['write', 'end'], (_, socket) =>
+      isRealConnection(socket) ? CONNECTION_VIOLATION : undefined,
     ),
-    ...['write', 'end'].map((key) =>
-      forbid(Socket.prototype, key, (_, socket) =>
-        isRealConnection(socket) ? CONNECTION_VIOLATION : undefined,
-      ),
+    ...forbid(nodeNet, ['BoundSocket'], 'bound a real port (pass the port to `listen`)'),
+    ...[nodeDns, nodeDns.promises].flatMap((api) => {
+      const queries = Object.keys(api).filter((key) => DNS_QUERY.test(key))
+      return [api, api.Resolver.prototype].flatMap((target) =>
+        forbid(target, queries, DNS_VIOLATION),
+      )
+    }),
+    ...forbid(nodeInspector, ['open'], DEBUGGER_VIOLATION),
+    ...forbid(process.getBuiltinModule('node:inspector/promises'), ['open'], DEBUGGER_VIOLATION),
+  ]
+}
+
+/** Blocks the ways to run code that no patch reaches. */
+function foreignCodePatches(): readonly Patch[] {
+  const ffi = loadQuietly('node:ffi')
+  const lookups = ['getFunction', 'getFunctions', 'getSymbol', 'getSymbols', 'toFunction']
+  return [
+    ...forbid(nodeChild, CHILD_PROCESS_FUNCTIONS, PROCESS_VIOLATION),
+    // `promisify(execFile)` and `cluster` hold the real functions, which all end in this method.
+    ...forbid(nodeChild.ChildProcess.prototype, ['spawn'], PROCESS_VIOLATION),
+    ...forbid(process, ['execve'], PROCESS_VIOLATION),
+    ...forbid(nodeThreads, ['Worker', 'postMessageToThread'], THREAD_VIOLATION),
+    ...forbid(process, ['dlopen'], (args) => `loaded the native addon ${addonName(args)}`),
+    ...forbid(ffi, ['dlopen', 'dlsym', 'DynamicLibrary'], NATIVE_VIOLATION),
+    ...forbid(findFunction(ffi, 'DynamicLibrary')?.prototype, lookups, NATIVE_VIOLATION),
+    ...forbid(
+      loadQuietly('node:wasi'),
+      ['WASI'],
+      `gave WebAssembly the real system ${MOCK_ADVICE}`,
     ),
-    ...[nodeDns, nodeDns.promises].flatMap((api) =>
-      [api, api.Resolver.prototype].flatMap((target) =>
-        Object.keys(api)
-          .filter((key) => DNS_QUERY.test(key) && key in target)
-          .map((key) => forbid(target, key, () => DNS_VIOLATION)),
-      ),
+  ]
+}
+
+/** OpenSSL draws these keys from its own generator, which cannot be seeded. */
+function keyPatches(): readonly Patch[] {
+  const { DiffieHellman, DiffieHellmanGroup } = nodeCrypto
+  return [
+    ...forbid(nodeCrypto, KEY_GENERATORS, KEY_VIOLATION),
+    ...forbid(crypto.subtle, ['generateKey', 'encapsulateBits', 'encapsulateKey'], KEY_VIOLATION),
+    ...forbid(nodeCrypto, ['createDiffieHellman', 'DiffieHellman'], ([primeOrLength]) =>
+      typeof primeOrLength === 'number' ? KEY_VIOLATION : undefined,
     ),
-    forbid(nodeInspector, 'open', () => DEBUGGER_VIOLATION),
+    ...[DiffieHellman, DiffieHellmanGroup].flatMap(({ prototype }) =>
+      forbid(prototype, ['generateKeys'], KEY_VIOLATION),
+    ),
+  ]
+}
+
+function describeClock(name: string, advice: string): string {
+  return `used \`${name}\`, which follows the real clock (use ${advice})`
+}
+
+/** These functions use clocks and timers inside Node.js or V8, which cannot be replaced. */
+function realClockPatches(): readonly Patch[] {
+  return [
+    ...['debounce', 'throttle'].flatMap((key) =>
+      forbid(nodeUtil, [key], describeClock(`util.${key}`, '`setTimeout`, or a package that does')),
+    ),
+    ...forbid(
+      Atomics,
+      ['waitAsync'],
+      describeClock('Atomics.waitAsync', 'a promise and `setTimeout`'),
+    ),
+    ...forbid(perfHooks, ['createSlidingWindowHistogram'], ([options]) =>
+      Reflect.get(Object(options), 'chunkDuration') === undefined
+        ? undefined
+        : describeClock('chunkDuration', '`recordsPerChunk`'),
+    ),
+  ]
+}
+
+/** Blocks what inspects or changes the process in which the simulation runs. */
+function hostPatches(): readonly Patch[] {
+  const profilers = ['getHeapSnapshot', 'queryObjects', 'startCpuProfile', 'startHeapProfile']
+  const identity = ['setuid', 'seteuid', 'setgid', 'setegid', 'setgroups', 'initgroups']
+  return [
+    ...forbid(nodeV8, profilers, PROFILER_VIOLATION),
+    ...forbid(nodeVm, ['measureMemory'], PROFILER_VIOLATION),
+    // A program has its own `chdir`.
+    ...forbid(process, [...identity, 'chdir', 'reallyExit'], HOST_VIOLATION),
+    ...forbid(nodeOs, ['setPriority'], HOST_VIOLATION),
   ]
 }
 
@@ -156,15 +282,20 @@ export function isReadOnly(flags: unknown): boolean {
   return (Number(flags ?? 0) & (O_WRONLY | O_RDWR | O_CREAT | O_TRUNC)) === 0
 }
 
-/**
- * Patches a function or constructor so that it throws in a simulated process. `describe` returns
- * the description of the violation, or `undefined` if the call is allowed.
- */
+/** Patches functions or constructors so that they throw in a simulated process. It skips those that Node.js lacks. */
 function forbid(
-  target: object,
-  key: string,
-  describe: (args: readonly unknown[], self?: unknown) => string | undefined,
-): Patch {
+  target: object | undefined,
+  keys: readonly string[],
+  violation: string | Describe,
+): readonly Patch[] {
+  const describe = typeof violation === 'string' ? () => violation : violation
+  return keys.flatMap((key) => {
+    const original = findFunction(target, key)
+    return target && original ? [{ target, key, value: guard(original, key, describe) }] : []
+  })
+}
+
+function guard(original: Function, key: string, describe: Describe): Function {
   const assertAllowed = (args: readonly unknown[], self?: unknown): void => {
     const actor = currentExecutionContext()
     const violation = actor instanceof Incarnation ? describe(args, self) : undefined
@@ -174,7 +305,7 @@ function forbid(
     if (!(key === 'exec' && args[0] === 'uname -a')) actor.onUnsimulatedIo(violation, error.stack)
     throw error
   }
-  const value = new Proxy(Reflect.get(target, key) as Callable, {
+  return new Proxy(original, {
     apply: (real, self, args): unknown => {
       assertAllowed(args, self)
       return Reflect.apply(real, self, args)
@@ -185,7 +316,6 @@ function forbid(
       return Reflect.construct(real, args, newTarget) as object
     },
   })
-  return { target, key, value }
 }
 
 function addonName(args: readonly unknown[]): string {

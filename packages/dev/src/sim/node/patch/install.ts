@@ -29,25 +29,53 @@ import { forbiddenApiPatches } from './forbidden-apis.ts'
 import { timePatches } from './time.ts'
 import { timerPatches } from './timers.ts'
 import { installUnhandledErrorListeners } from './unhandled.ts'
-import type { Patch } from './patch.ts'
+import { applyPatch, type Patch } from './patch.ts'
+import { performancePatches } from './performance.ts'
+import { signaturePatches } from './signatures.ts'
+import { sqliteFunctionPatches } from './sqlite.ts'
+import { timestampPatches } from './timestamps.ts'
+import { vmContextPatches } from './vm-contexts.ts'
+import { webAssemblyPatches } from './web-assembly.ts'
+import { webLockPatches } from './web-locks.ts'
+import { webStoragePatches } from './web-storage.ts'
 
-/** Patches the globals, also for any database drivers, and returns a function that restores them. */
-export function installGlobals(driverPatches: readonly Patch[] = []): () => void {
-  const patches = [
+/** Returns every patch of Node.js. `node-apis.test.ts` compares them with everything that Node.js has. */
+export function listPatches(): readonly Patch[] {
+  return [...basePatches(), ...outerPatches()]
+}
+
+/** These wrap functions that have a patch already, so they are created after the others have been applied. */
+function outerPatches(): readonly Patch[] {
+  return [...signaturePatches(), ...sqliteFunctionPatches()]
+}
+
+function basePatches(): readonly Patch[] {
+  return [
     ...timePatches(),
+    ...performancePatches(),
+    ...timestampPatches(),
     ...timerPatches(),
     ...randomPatches(),
     ...deterministicIoPatches(),
     ...zlibPatches(),
     requestSignalPatch(),
     ...measurementPatches(),
+    ...vmContextPatches(),
+    ...webAssemblyPatches(),
+    ...webLockPatches(),
+    ...webStoragePatches(),
     ...forbiddenApiPatches(),
     ...socketPatches(),
-    ...driverPatches,
     ...processPatches(),
   ]
+}
+
+/** Patches the globals, also for any database drivers, and returns a function that restores them. */
+export function installGlobals(driverPatches: readonly Patch[] = []): () => void {
+  const patches = [...basePatches(), ...driverPatches]
   const restores = [
     ...patches.map(applyPatch),
+    ...outerPatches().map(applyPatch),
     installWorkflowTraps(),
     installUnhandledErrorListeners(),
     removeProgramGlobals,
@@ -56,18 +84,5 @@ export function installGlobals(driverPatches: readonly Patch[] = []): () => void
   return () => {
     for (const restore of restores.toReversed()) restore()
     syncBuiltinESMExports()
-  }
-}
-
-function applyPatch({ target, key, ...replacement }: Patch): () => void {
-  const original = Object.getOwnPropertyDescriptor(target, key)
-  Object.defineProperty(target, key, {
-    configurable: true,
-    enumerable: original?.enumerable ?? false,
-    ...('value' in replacement ? { ...replacement, writable: true } : replacement),
-  })
-  return () => {
-    if (original === undefined) Reflect.deleteProperty(target, key)
-    else Object.defineProperty(target, key, original)
   }
 }

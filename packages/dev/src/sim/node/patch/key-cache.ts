@@ -1,5 +1,5 @@
 /**
- * Caches the results of `scrypt` and `pbkdf2`. They are slow on purpose, and the runs of one seed
+ * Caches the results of `scrypt`, `pbkdf2` and `argon2`. They are slow on purpose, and the runs of one seed
  * hash the same passwords with the same salts.
  */
 import { serialize } from 'node:v8'

@@ -6,6 +6,8 @@ import nodeCrypto from 'node:crypto'
 import { devHooks } from 'holdfast/internal'
 import { type ExecutionContext, currentExecutionContext } from '../../kernel/current-process.ts'
 import type { Patch } from './patch.ts'
+import { type Call, replaceFunction } from './replace.ts'
+import { now } from './time.ts'
 
 const real = {
   random: Math.random,
@@ -32,11 +34,22 @@ export function randomPatches(): readonly Patch[] {
     { target: globalThis.crypto, key: 'randomUUID', value: randomUUID },
     { target: nodeCrypto, key: 'randomUUID', value: randomUUID },
     { target: nodeCrypto, key: 'randomBytes', value: randomBytes },
-    { target: nodeCrypto, key: 'pseudoRandomBytes', value: randomBytes },
+    ...['pseudoRandomBytes', 'prng', 'rng'].map((key) => ({
+      target: nodeCrypto,
+      key,
+      value: randomBytes,
+    })),
+    ...replaceFunction(nodeCrypto, 'randomUUIDv7', randomUUIDv7),
+    ...replaceFunction(nodeCrypto.ECDH.prototype, 'generateKeys', generateEcdhKeys),
     { target: nodeCrypto, key: 'randomFill', value: randomFill },
     { target: nodeCrypto, key: 'randomFillSync', value: randomFillSync },
     { target: nodeCrypto, key: 'randomInt', value: randomInt },
   ]
+}
+
+/** Returns the patch for the `Math` of another realm. */
+export function mathRandomPatches(math: Math | undefined): readonly Patch[] {
+  return math === undefined ? [] : [{ target: math, key: 'random', value: random }]
 }
 
 function random(): number {
@@ -54,8 +67,18 @@ function getRandomValues<T extends NodeJS.TypedArray>(array: T): T {
 function randomUUID(): string {
   const actor = currentExecutionContext()
   if (actor === undefined) return real.randomUUID()
+  return formatUuid(Buffer.from(actor.world.random.bytes(16)), 4)
+}
+
+/** Source: RFC 9562, section 5.7. The first 48 bits are the time. */
+function randomUUIDv7({ actor }: Call): string {
   const bytes = Buffer.from(actor.world.random.bytes(16))
-  bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40
+  bytes.writeUIntBE(now(), 0, 6)
+  return formatUuid(bytes, 7)
+}
+
+function formatUuid(bytes: Buffer, version: number): string {
+  bytes[6] = ((bytes[6] ?? 0) & 0x0f) | (version << 4)
   bytes[8] = ((bytes[8] ?? 0) & 0x3f) | 0x80
   const hex = bytes.toString('hex')
   const ends = [0, 8, 12, 16, 20, 32]
@@ -63,6 +86,16 @@ function randomUUID(): string {
     .slice(1)
     .map((end, index) => hex.slice(ends[index], end))
     .join('-')
+}
+
+/** Web Push clients call this for each message. */
+function generateEcdhKeys({ actor, self, args, real: generate }: Call): unknown {
+  const ecdh: nodeCrypto.ECDH = Object(self)
+  generate()
+  // A compressed key is a tag and one coordinate. A number with two bytes fewer is below the order of every curve.
+  const size = ecdh.getPublicKey(null, 'compressed').length - 3
+  ecdh.setPrivateKey(actor.world.random.bytes(size))
+  return Reflect.apply(Reflect.get(ecdh, 'getPublicKey'), ecdh, args)
 }
 
 function randomBytes(size: number, callback?: Callback<Buffer>): Buffer | void {

@@ -1,10 +1,11 @@
 /**
- * Patches `Date`, `performance.now` and the `process` clocks to read the calling process's
+ * Patches `Date`, `Temporal.Now`, `performance.now` and the `process` clocks to read the calling process's
  * simulated clock.
  */
 import { mainRealm } from 'holdfast/internal'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import type { Patch } from './patch.ts'
+import { type RealmClocks, realmClockPatches } from './realm-clocks.ts'
 
 const RealDate = globalThis.Date
 const MainRealmDate = mainRealm().Date
@@ -22,14 +23,29 @@ const READINGS_MAX = 2_000_000
 /** Returns the patches for every clock. */
 export function timePatches(): readonly Patch[] {
   return [
-    { target: globalThis, key: 'Date', value: simulatedDate() },
+    { target: globalThis, key: 'Date', value: simulatedDate(RealDate) },
     // This covers code that holds a reference to the real `Date`.
     { target: RealDate, key: 'now', value: now },
     // PGlite reads this one, which under Jest is not the test's.
     { target: MainRealmDate, key: 'now', value: now },
+    ...[...new Set([globalThis, mainRealm()])].flatMap((realm) => realmClockPatches(realm, now)),
     { target: performance, key: 'now', value: monotonic },
     { target: process, key: 'hrtime', value: Object.assign(hrtime, { bigint: hrtimeBigint }) },
     { target: process, key: 'uptime', value: uptime },
+  ]
+}
+
+/** Returns the patches for the clocks of another realm, whose global object is `global`. */
+export function clockPatchesOfRealm(
+  global: object,
+  clocks: RealmClocks & { readonly Date: DateConstructor | undefined },
+): readonly Patch[] {
+  const patches = realmClockPatches(clocks, now)
+  if (clocks.Date === undefined) return patches
+  return [
+    ...patches,
+    { target: global, key: 'Date', value: simulatedDate(clocks.Date) },
+    { target: clocks.Date, key: 'now', value: now },
   ]
 }
 
@@ -54,22 +70,24 @@ function createBusyWaitDetector(): (timeMs: number) => number {
 const checkWallReading = createBusyWaitDetector()
 const checkMonotonicReading = createBusyWaitDetector()
 
-function now(): number {
+/** Returns the wall-clock time of the calling code, in ms since the epoch. */
+export function now(): number {
   const actor = currentExecutionContext()
   if (actor === undefined) return realNow()
   return Math.floor(checkWallReading(actor.world.clock.wallMs()))
 }
 
-function monotonic(): number {
+/** Returns the monotonic time of the calling code, in ms. */
+export function monotonic(): number {
   const actor = currentExecutionContext()
   if (actor === undefined) return realPerformanceNow()
   return checkMonotonicReading(actor.world.clock.monotonicMs())
 }
 
 /** Uses a proxy because `Date` is both a function, which returns a string, and a constructor. */
-function simulatedDate(): DateConstructor {
-  return new Proxy(RealDate, {
-    apply: () => new RealDate(now()).toString(),
+function simulatedDate(Original: DateConstructor): DateConstructor {
+  return new Proxy(Original, {
+    apply: () => new Original(now()).toString(),
     construct: (target, args, newTarget): object => {
       const date: unknown = Reflect.construct(target, args.length === 0 ? [now()] : args, newTarget)
       // `Reflect.construct` returns an object, although its type does not say so.

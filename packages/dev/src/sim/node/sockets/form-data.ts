@@ -9,6 +9,7 @@
 import nodeCrypto from 'node:crypto'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import type { Patch } from '../patch/patch.ts'
+import { replaceFunction } from '../patch/replace.ts'
 import { patchInProcess } from './node-api.ts'
 
 /** Returns the patches for the constructors that take a body, and for reading a blob. */
@@ -17,6 +18,9 @@ export function formDataPatches(): readonly Patch[] {
     patchConstructor('Response', ([body, ...rest]) => [encodeIfForm(body), ...rest]),
     patchConstructor('Request', ([input, init]) => [input, withEncodedForm(init)]),
     patchInProcess(Blob.prototype, 'stream', (_, blob) => streamAtOnce(blob)),
+    ...replaceFunction(Blob.prototype, 'textStream', ({ self }) =>
+      streamAtOnce(Object(self)).pipeThrough(new TextDecoderStream()),
+    ),
   ]
 }
 

@@ -1,6 +1,7 @@
 /**
  * All patches that put the networking of Node.js on the simulated network.
  */
+import nodeHttp from 'node:http'
 import nodeHttp2 from 'node:http2'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import type { Patch } from '../patch/patch.ts'
@@ -13,6 +14,8 @@ import { formDataPatches } from './form-data.ts'
 import { listenPatches } from './listen.ts'
 import { patchInProcess } from './node-api.ts'
 import { UNSUPPORTED } from './unsupported.ts'
+
+const PROXY_VARIABLES = ['http_proxy', 'HTTP_PROXY', 'https_proxy', 'HTTPS_PROXY']
 
 /** Returns the patches for sockets, servers, agents, DNS and `fetch`. */
 export function socketPatches(): readonly Patch[] {
@@ -30,6 +33,14 @@ export function socketPatches(): readonly Patch[] {
     ...fetchPatches(),
     ...formDataPatches(),
     { target: globalThis, key: 'WebSocket', value: webSocket },
+    { target: nodeHttp, key: 'WebSocket', value: webSocket },
+    // The real function would replace the agents and the dispatcher of the host.
+    patchInProcess(nodeHttp, 'setGlobalProxyFromEnv', (_, __, [env = process.env]) =>
+      PROXY_VARIABLES.some((name) => Reflect.get(Object(env), name))
+        ? reject(UNSUPPORTED.proxy)
+        : () => {},
+    ),
+    patchInProcess(nodeHttp2, 'performServerHandshake', () => reject(UNSUPPORTED.http2)),
     patchInProcess(nodeHttp2, 'connect', () => reject(UNSUPPORTED.http2)),
     patchInProcess(nodeHttp2, 'createServer', () => reject(UNSUPPORTED.http2)),
     patchInProcess(nodeHttp2, 'createSecureServer', (_, self, args, real) =>
