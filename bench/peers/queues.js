@@ -107,12 +107,13 @@ const pgBoss = ({ notify = true, transactional = false }) => ({
     const boss = new PgBoss({ ...options, useListenNotify: notify })
     await boss.start()
     const handleBatch = async (jobs, tx) => {
-      if (!transactional) return void (await Promise.all(jobs.map(({ data }) => handle(data))))
+      if (!transactional) {
+        await Promise.all(jobs.map(({ data }) => handle(data)))
+        return
+      }
       for (const { data } of jobs) onStarted(data)
       const orderIds = jobs.map(({ data }) => data.orderId)
-      return void (await tx.executeSql('insert into shipments select unnest($1::text[])', [
-        orderIds,
-      ]))
+      await tx.executeSql('insert into shipments select unnest($1::text[])', [orderIds])
     }
     for (const type of TYPES)
       await boss.work(

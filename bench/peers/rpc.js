@@ -140,10 +140,17 @@ async function requestSchema() {
 /** Builds the service descriptor that the code generator would produce from a `.proto` file. */
 async function echoDescriptor() {
   const { create, createFileRegistry } = await import('@bufbuild/protobuf')
-  const { FileDescriptorProtoSchema } = await import('@bufbuild/protobuf/wkt')
-  const [BOOL, INT, STRING] = [8, 5, 9]
-  const [ONE, MANY] = [1, 3]
-  const field = (name, number, type, label = ONE) => ({ name, number, type, label, jsonName: name })
+  const { FieldDescriptorProto_Label, FieldDescriptorProto_Type, FileDescriptorProtoSchema } =
+    await import('@bufbuild/protobuf/wkt')
+  const { BOOL, INT32, STRING } = FieldDescriptorProto_Type
+  const { OPTIONAL, REPEATED } = FieldDescriptorProto_Label
+  const field = (name, number, type, label = OPTIONAL) => ({
+    name,
+    number,
+    type,
+    label,
+    jsonName: name,
+  })
   const file = create(FileDescriptorProtoSchema, {
     name: 'echo.proto',
     package: 'bench',
@@ -153,8 +160,8 @@ async function echoDescriptor() {
         name: 'EchoRequest',
         field: [
           field('id', 1, STRING),
-          field('n', 2, INT),
-          field('items', 3, STRING, MANY),
+          field('n', 2, INT32),
+          field('items', 3, STRING, REPEATED),
           field('note', 4, STRING),
         ],
       },
@@ -163,8 +170,8 @@ async function echoDescriptor() {
         field: [
           field('ok', 1, BOOL),
           field('id', 2, STRING),
-          field('n', 3, INT),
-          field('count', 4, INT),
+          field('n', 3, INT32),
+          field('count', 4, INT32),
         ],
       },
     ],

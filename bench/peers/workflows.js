@@ -18,10 +18,9 @@ export const engines = {
   async dbos({ databaseUrl, endpointOrigin, poolSize }) {
     const { DBOS } = await import('@dbos-inc/dbos-sdk')
     const sql = postgres(databaseUrl, { max: poolSize, onnotice() {} })
-    const insert = await registerDbosTransaction(
-      sql,
-      async (tx, id, step) => void (await tx`insert into effects values (${id}, ${step})`),
-    )
+    const insert = await registerDbosTransaction(sql, async (tx, id, step) => {
+      await tx`insert into effects values (${id}, ${step})`
+    })
     const call = DBOS.registerStep(createCaller(endpointOrigin), { name: 'call' })
     const register = (name, runStep) => {
       const workflow = DBOS.registerWorkflow(
@@ -164,7 +163,9 @@ async function registerDbosTransaction(sql, work) {
 
 /** The local step of an engine without transactional steps: a single statement, which a crash can repeat. */
 function createInserter(sql) {
-  return async (id, step) => void (await sql`insert into effects values (${id}, ${step})`)
+  return async (id, step) => {
+    await sql`insert into effects values (${id}, ${step})`
+  }
 }
 
 function createCaller(origin) {
