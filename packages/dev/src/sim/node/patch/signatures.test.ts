@@ -64,14 +64,19 @@ test('the signatures and ciphertexts of Web Crypto are valid, and depend only on
   const ecdsa = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' }
   const signer = await subtle.generateKey(ecdsa, false, ['sign', 'verify'])
   const oaep = { name: 'RSA-OAEP', hash: 'SHA-256' }
-  const publicKey = rsa.publicKey.toCryptoKey(oaep, false, ['encrypt'])
+  const publicKey = rsa.publicKey.toCryptoKey(oaep, false, ['encrypt', 'wrapKey'])
+  const secret = await subtle.importKey('raw', DATA, { name: 'HMAC', hash: 'SHA-256' }, true, [
+    'sign',
+  ])
 
   const signature = await repeat(async () => subtle.sign(ecdsa, signer.privateKey, DATA))
   const ciphertext = await repeat(async () => subtle.encrypt(oaep, publicKey, DATA))
+  const wrapped = await repeat(async () => subtle.wrapKey('raw', secret, publicKey, oaep))
 
   assert.ok(await subtle.verify(ecdsa, signer.publicKey, signature, DATA))
   const key = { key: rsa.privateKey, oaepHash: 'sha256' }
   assert.deepEqual(crypto.privateDecrypt(key, Buffer.from(ciphertext)), DATA)
+  assert.deepEqual(crypto.privateDecrypt(key, Buffer.from(wrapped)), DATA)
 })
 
 test('a randomized signature of another scheme fails the run', async () => {

@@ -72,6 +72,7 @@ export function signaturePatches(): readonly Patch[] {
     }),
     ...replaceFunction(crypto.subtle, 'sign', signWithWebCrypto),
     ...replaceFunction(crypto.subtle, 'encrypt', encryptWithWebCrypto),
+    ...replaceFunction(crypto.subtle, 'wrapKey', wrapWithWebCrypto),
   ]
 }
 
@@ -115,10 +116,29 @@ async function signWithWebCrypto({ actor, real, args }: Call): Promise<unknown> 
 async function encryptWithWebCrypto({ actor, real, args }: Call): Promise<unknown> {
   const original = await real(...args)
   const key: CryptoKey = Object(args[1])
+  return key.type === 'secret' ? original : encryptWithWebKey(actor, args[0], key, args[2])
+}
+
+async function wrapWithWebCrypto({ actor, real, args }: Call): Promise<unknown> {
+  const original = await real(...args)
+  const [format, wrapped, , algorithm] = args
+  const key: CryptoKey = Object(args[2])
   if (key.type === 'secret') return original
-  const { hash, label }: WebAlgorithm = { ...Object(args[0]), ...key.algorithm }
+  // The real function has accepted the format.
+  const exported = await crypto.subtle.exportKey(format as 'jwk', Object(wrapped))
+  const data = format === 'jwk' ? JSON.stringify(exported) : exported
+  return encryptWithWebKey(actor, algorithm, key, data)
+}
+
+function encryptWithWebKey(
+  actor: ExecutionContext,
+  algorithm: unknown,
+  key: CryptoKey,
+  data: unknown,
+): ArrayBuffer | undefined {
+  const { hash, label }: WebAlgorithm = { ...Object(algorithm), ...key.algorithm }
   const options = { oaepHash: toHashName(hash), oaepLabel: label }
-  return toArrayBuffer(encrypt(actor, toKeyObject(key, 'public'), options, toBuffer(args[2])))
+  return toArrayBuffer(encrypt(actor, toKeyObject(key, 'public'), options, toBuffer(data)))
 }
 
 /** Returns `undefined` if the scheme is deterministic. */
