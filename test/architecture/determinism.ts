@@ -48,8 +48,9 @@ const IO_GLOBAL = new RegExp(
 const TIME_OR_RANDOMNESS = new RegExp(
   [
     String.raw`\bDate\.|\bnew Date\b|\bDate\(|\bperformance\.|\bhrtime\b|\bAbortSignal\.timeout\b`,
+    String.raw`\bTemporal\.Now\b`,
     String.raw`\b(?:set(?:Timeout|Interval|Immediate)|nextTick)\b`,
-    String.raw`\bMath\.random\b|\brandom(?:UUID|Bytes|Int|FillSync)\b|\bgetRandomValues\b`,
+    String.raw`\bMath\.random\b|\brandom(?:UUID|UUIDv7|Bytes|Int|FillSync)\b|\bgetRandomValues\b`,
   ].join('|'),
   'g',
 )
