@@ -11,6 +11,12 @@ export interface RealmClocks {
   readonly Intl?: typeof Intl | undefined
 }
 
+/**
+ * A script that returns the global object of its realm. V8 creates `Temporal` when it is first read, and takes that of
+ * the reader's realm, so the first read must not come from another one.
+ */
+export const READ_GLOBAL = 'globalThis.Temporal, globalThis'
+
 /** The members of `Temporal.Now` that take a time zone, each with the way in which it converts the time there. */
 const ZONED_READINGS: Readonly<Record<string, (time: Temporal.ZonedDateTime) => unknown>> = {
   zonedDateTimeISO: (time) => time,

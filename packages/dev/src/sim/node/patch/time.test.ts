@@ -69,6 +69,12 @@ async function measure(): Promise<readonly unknown[]> {
   return [startedAt, duration, performance.getEntries().map(({ name }) => name)]
 }
 
+test('a `vm` context keeps a `Temporal` of its own', async () => {
+  const context = vm.createContext(vm.constants.DONT_CONTEXTIFY)
+
+  assert.notEqual(await runInProcess(() => vm.runInContext('Temporal', context)), Temporal)
+})
+
 test('the origin, the marks and the measures of `performance` belong to the process', async () => {
   const expected = [EPOCH_MS, 250, ['start', 'sleep']]
 

@@ -2,10 +2,11 @@
  * Patches `Date`, `Temporal.Now`, `performance.now` and the `process` clocks to read the calling process's
  * simulated clock.
  */
+import { runInThisContext } from 'node:vm'
 import { mainRealm } from 'holdfast/internal'
 import { currentExecutionContext } from '../../kernel/current-process.ts'
 import type { Patch } from './patch.ts'
-import { type RealmClocks, realmClockPatches } from './realm-clocks.ts'
+import { READ_GLOBAL, type RealmClocks, realmClockPatches } from './realm-clocks.ts'
 
 const RealDate = globalThis.Date
 const MainRealmDate = mainRealm().Date
@@ -28,7 +29,9 @@ export function timePatches(): readonly Patch[] {
     { target: RealDate, key: 'now', value: now },
     // PGlite reads this one, which under Jest is not the test's.
     { target: MainRealmDate, key: 'now', value: now },
-    ...[...new Set([globalThis, mainRealm()])].flatMap((realm) => realmClockPatches(realm, now)),
+    ...[...new Set([globalThis, runInThisContext(READ_GLOBAL)])].flatMap((realm) =>
+      realmClockPatches(realm, now),
+    ),
     { target: performance, key: 'now', value: monotonic },
     { target: process, key: 'hrtime', value: Object.assign(hrtime, { bigint: hrtimeBigint }) },
     { target: process, key: 'uptime', value: uptime },

@@ -5,16 +5,17 @@
 import { Script } from 'node:vm'
 import { applyPatch, type Patch } from './patch.ts'
 import { mathRandomPatches } from './random.ts'
+import { READ_GLOBAL } from './realm-clocks.ts'
 import { replaceFunction } from './replace.ts'
 import { clockPatchesOfRealm } from './time.ts'
 
-const READ_GLOBAL = new Script('globalThis')
+const globalReader = new Script(READ_GLOBAL)
 
 const patchedContexts = new WeakSet<object>()
 
 /** Returns the patch of the method in which every way to run a script in another context ends. */
 export function vmContextPatches(): readonly Patch[] {
-  const readGlobal = READ_GLOBAL.runInContext.bind(READ_GLOBAL)
+  const readGlobal = globalReader.runInContext.bind(globalReader)
   return replaceFunction(Script.prototype, 'runInContext', ({ real, args }) => {
     const context: object = Object(args[0])
     if (!patchedContexts.has(context)) {
