@@ -150,7 +150,10 @@ function onUse(source: string): void {
   const scope = currentContext()?.workflowScope
   if (scope === undefined || scope.step !== undefined) return
   const dependency = findCallingPackage()
-  if (dependency === undefined) return reportUnreplayable(source)
+  if (dependency === undefined) {
+    reportUnreplayable(source)
+    return
+  }
   if (warnedPackages.has(dependency)) return
   warnedPackages.add(dependency)
   const message =

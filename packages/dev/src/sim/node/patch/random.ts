@@ -108,6 +108,7 @@ function randomBytes(size: number, callback?: Callback<Buffer>): Buffer | void {
   const bytes = Buffer.from(actor.world.random.bytes(size))
   if (callback === undefined) return bytes
   actor.programTimers.after(0, () => callback(null, bytes))
+  return undefined
 }
 
 function randomFillSync<T extends NodeJS.ArrayBufferView>(array: T, offset = 0, size?: number): T {
@@ -126,7 +127,10 @@ function randomFill(
   ...rest: readonly (number | Callback<unknown>)[]
 ): void {
   const actor = currentExecutionContext()
-  if (actor === undefined) return Reflect.apply(real.randomFill, undefined, [array, ...rest])
+  if (actor === undefined) {
+    Reflect.apply(real.randomFill, undefined, [array, ...rest])
+    return
+  }
   const [offset, size] = rest.filter((each) => typeof each === 'number')
   fill(actor, array, offset, size)
   actor.programTimers.after(0, () => rest.find((each) => typeof each === 'function')?.(null, array))
@@ -142,6 +146,7 @@ function randomInt(...args: readonly (number | Callback<number> | undefined)[]):
   const callback = args.find((each) => typeof each === 'function')
   if (callback === undefined) return value
   actor.programTimers.after(0, () => callback(null, value))
+  return undefined
 }
 
 function fill(
