@@ -482,7 +482,7 @@ test('idle partitions do not delay a busy one (kafkajs#806)', async (context) =>
   const byPartition = await eventually(() => {
     const found = Map.groupBy(
       fetches.mock.calls,
-      (call) => call.arguments[7][0]?.partitions[0]?.partition,
+      (call) => call.arguments[1].from.partition,
     )
     return found.size > 1 && found
   })

@@ -12,12 +12,13 @@
  */
 import {
   createAPI,
-  fetchV13,
+  FetchIsolationLevels,
   IS_COMPRESSED,
   IS_CONTROL,
   IS_TRANSACTIONAL,
   Reader,
   ResponseError,
+  Writer,
 } from '@platformatic/kafka'
 import type { Position } from '../positions.ts'
 import { BATCH_BYTES_MAX, decompress } from './decompress.ts'
@@ -31,6 +32,15 @@ export type Fetched =
       readonly next: Position
     }
   | { readonly kind: 'lost'; readonly reason: string; readonly next: Position }
+
+/** A request for the committed records of one partition. */
+export interface FetchRequest {
+  readonly from: Position
+  /** The epoch of the partition's leader, or -1 if it is unknown. */
+  readonly leaderEpoch: number
+  readonly waitMsMax: number
+  readonly bytesMax: number
+}
 
 /** What Kafka has returned for one partition. */
 export interface FetchResponse {
@@ -46,10 +56,35 @@ const READ_MAX = { bytes: 1024 * 1024, records: 10_000 }
 const TOO_LARGE = `it exceeds ${RECORD_MAX.bytes} bytes or ${RECORD_MAX.headers} headers`
 const NO_CONTENT = { key: null, value: null, headers: new Map<string, null>() }
 
+const FETCH = { key: 1, version: 13 }
+
 /** Fetches from one partition of one topic. */
-export const fetchApi: ReturnType<
-  typeof createAPI<Parameters<typeof fetchV13.createRequest>, FetchResponse>
-> = createAPI(fetchV13.api.key, fetchV13.api.version, fetchV13.createRequest, parseResponse)
+export const fetchApi: ReturnType<typeof createAPI<[FetchRequest], FetchResponse>> = createAPI(
+  FETCH.key,
+  FETCH.version,
+  writeRequest,
+  parseResponse,
+)
+
+/** The client has an encoder too, but no path from which all of its versions export it without a warning. */
+function writeRequest({ from, leaderEpoch, waitMsMax, bytesMax }: FetchRequest): Writer {
+  const writer = Writer.create()
+  // The sender is no replica, and one byte ends the wait.
+  for (const field of [-1, waitMsMax, 1, bytesMax]) writer.appendInt32(field)
+  writer.appendInt8(FetchIsolationLevels.READ_COMMITTED)
+  // This ID and epoch ask for no fetch session.
+  writer.appendInt32(0).appendInt32(-1)
+  // The length of a list is written plus one. These have one topic and one partition.
+  writer.appendUnsignedVarInt(2).appendUUID(from.topicId).appendUnsignedVarInt(2)
+  writer.appendInt32(from.partition).appendInt32(leaderEpoch)
+  writer.appendInt64(from.offset).appendInt32(from.epoch)
+  // Only a replica sends the start of its log.
+  writer.appendInt64(-1n).appendInt32(bytesMax)
+  // The partition and the topic end without tagged fields.
+  writer.appendTaggedFields().appendTaggedFields()
+  // No topic is to be forgotten, and the client has no rack.
+  return writer.appendUnsignedVarInt(1).appendString('').appendTaggedFields()
+}
 
 function parseResponse(_id: number, key: number, version: number, reader: Reader): FetchResponse {
   const checkError = (code: number): void => {

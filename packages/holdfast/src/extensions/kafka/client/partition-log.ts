@@ -10,7 +10,7 @@
  *   position-passes-markers-and-gaps: The position passes transaction markers, aborted records and the gaps that
  *     compaction leaves.
  */
-import { Consumer, FetchIsolationLevels, ListOffsetTimestamps } from '@platformatic/kafka'
+import { Consumer, ListOffsetTimestamps } from '@platformatic/kafka'
 import type { Position } from '../positions.ts'
 import { isKafkaError, KafkaClient, type ClientSettings } from './client.ts'
 import { fetchApi, type Fetched, readRecords } from './fetch.ts'
@@ -20,9 +20,6 @@ import { readMetadata } from './topic-admin.ts'
 const FETCH_BYTES_MAX = 131_072
 
 const FETCH_WAIT_MS = 2_000
-
-/** The ID and the epoch of a fetch that does not use a session. */
-const NO_SESSION = [0, -1] as const
 
 /** Reads a topic over its own connections, because a fetch blocks its connection while it waits. */
 export class PartitionLog {
@@ -46,23 +43,13 @@ export class PartitionLog {
       const { id: topicId, partitions } =
         topics.get(this.#topic) ?? (await readMetadata(consumer, this.#topic))
       if (topicId !== from.topicId) return this.#describeLoss(from, topicId)
-      const { partition, offset: fetchOffset, epoch: lastFetchedEpoch } = from
-      const { leader = -1, leaderEpoch: currentLeaderEpoch = -1 } = partitions[partition] ?? {}
+      const { partition, offset: fetchOffset } = from
+      const { leader = -1, leaderEpoch = -1 } = partitions[partition] ?? {}
       const broker = brokers.get(leader)
       if (broker === undefined) throw new Error(`partition ${partition} has no leader`)
-      const wanted = { partition, fetchOffset, lastFetchedEpoch, currentLeaderEpoch }
+      const request = { from, leaderEpoch, waitMsMax: FETCH_WAIT_MS, bytesMax: FETCH_BYTES_MAX }
       try {
-        const response = await fetchApi.async(
-          await consumer.connections.get(broker),
-          FETCH_WAIT_MS,
-          1,
-          FETCH_BYTES_MAX,
-          FetchIsolationLevels.READ_COMMITTED,
-          ...NO_SESSION,
-          [{ topicId, partitions: [{ ...wanted, partitionMaxBytes: FETCH_BYTES_MAX }] }],
-          [],
-          '',
-        )
+        const response = await fetchApi.async(await consumer.connections.get(broker), request)
         const { truncatedAt } = response
         if (truncatedAt === undefined) return readRecords(response, from)
         const offset = truncatedAt < fetchOffset ? truncatedAt : fetchOffset
