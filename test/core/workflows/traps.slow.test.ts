@@ -210,6 +210,11 @@ const OUTER_VARIABLES: Readonly<Record<string, Body>> = {
     await w.sleep('nap', '1s')
     await w.step('say', () => note(prices.size))
   },
+  async dueDates(w) {
+    const dueDates = new Map([['mug', Temporal.PlainDate.from('2027-03-01')]])
+    await w.step('price', () => void dueDates.set('mug', Temporal.PlainDate.from('2027-04-01')))
+    await w.step('say', () => note(dueDates.size))
+  },
   async total(w) {
     let total = 0
     await logged(w, 'price', () => void (total = 500))

@@ -5,8 +5,8 @@
  * A scope outside the workflow's function is the same in both, so a counter in a test or a cache is not reported.
  */
 import { Session } from 'node:inspector'
-import { isDeepStrictEqual } from 'node:util'
-import { isPlainObject, mainRealm } from 'holdfast/internal'
+import { isDeepStrictEqual, types } from 'node:util'
+import { isPlainObject, isTemporal, mainRealm } from 'holdfast/internal'
 
 type Scopes = readonly { readonly object: Readonly<Record<string, unknown>> }[]
 
@@ -55,10 +55,28 @@ function isDifferentData(one: unknown, other: unknown, depth: number): boolean {
       return Object.keys({ ...one, ...other }).some((key) =>
         isDifferentData(one[key], other[key], depth - 1),
       )
-    return !isDeepStrictEqual(structuredClone(one), structuredClone(other))
+    return !isDeepStrictEqual(copyData(one), copyData(other))
   } catch {
     return false
   }
+}
+
+/** @throws if the value is no data, such as a promise or a client. */
+function copyData(value: unknown): unknown {
+  return structuredClone(withTemporalAsText(value, DEPTH_MAX))
+}
+
+/** `structuredClone` refuses `Temporal` values. */
+function withTemporalAsText(value: unknown, depth: number): unknown {
+  if (isTemporal(value)) return `${value[Symbol.toStringTag]} ${value.toJSON()}`
+  if (depth === 0) return value
+  const convert = (part: unknown): unknown => withTemporalAsText(part, depth - 1)
+  if (Array.isArray(value)) return value.map(convert)
+  if (types.isSet(value)) return new Set(Array.from(value, convert))
+  if (types.isMap(value))
+    return new Map(Array.from(value, ([key, item]) => [convert(key), convert(item)]))
+  if (!isPlainObject(value)) return value
+  return Object.fromEntries(Object.entries(value).map(([key, part]) => [key, convert(part)]))
 }
 
 /** A session in the same thread responds synchronously. */
