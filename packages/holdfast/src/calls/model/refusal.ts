@@ -22,7 +22,13 @@ export type Refuse<R extends Refusals> = {
   readonly [K in keyof R & string]: (data: Sendable<InputOf<R[K]>>) => Refusal<K>
 }
 
-/** What a command or query handler can return: the output or a declared business error. */
-export type ResultOf<Op, Output = Sendable<HandlerOutput<Op>>> =
-  | Output
-  | (Op extends { readonly refuses: infer R extends Refusals } ? Refusal<keyof R & string> : never)
+/**
+ * What a command or query handler can return: the output or a declared business error.
+ * The condition makes the compiler print the members of the union, so that its message names a broken rule.
+ */
+export type ResultOf<Op, Output = Sendable<HandlerOutput<Op>>> = Op extends unknown
+  ? | Output
+    | (Op extends { readonly refuses: infer R extends Refusals }
+        ? Refusal<keyof R & string>
+        : never)
+  : never
