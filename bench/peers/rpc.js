@@ -73,7 +73,6 @@ export const rpcServers = (respond) => ({
     Controller()(Echo)
     Module({ controllers: [Echo] })(Root)
     const options = { host: '127.0.0.1', port }
-    // oxlint-disable-next-line typescript/no-unsafe-class-instance-assignment -- NestJS declares its options as a class.
     const app = await NestFactory.createMicroservice(Root, {
       transport: Transport.TCP,
       options,

@@ -27,7 +27,7 @@ export interface Production {
 /** Returns a new RSA key as PEM. */
 export function generateSigningKey(): string {
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 })
-  return privateKey.export({ type: 'pkcs8', format: 'pem' }).toString()
+  return privateKey.export({ type: 'pkcs8', format: 'pem' })
 }
 
 /** Returns the key set that the issuer would publish. */

@@ -480,10 +480,7 @@ test('idle partitions do not delay a busy one (kafkajs#806)', async (context) =>
 
   // An idle fetch blocks its connection while it waits, so no two partitions may share one.
   const byPartition = await eventually(() => {
-    const found = Map.groupBy(
-      fetches.mock.calls,
-      (call) => call.arguments[1].from.partition,
-    )
+    const found = Map.groupBy(fetches.mock.calls, (call) => call.arguments[1].from.partition)
     return found.size > 1 && found
   })
   const connections = [...byPartition.values()].flatMap((calls) => [

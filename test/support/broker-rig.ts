@@ -88,8 +88,8 @@ export class Rig {
     options: RigOptions = {},
   ): Promise<Rig> {
     const [emitter, consumer] = await Promise.all([
-      eventDatabase(await postgres.fresh('core')),
-      eventDatabase(await postgres.fresh('core')),
+      postgres.fresh('core').then((fresh) => eventDatabase(fresh)),
+      postgres.fresh('core').then((fresh) => eventDatabase(fresh)),
     ])
     const rig = new Rig({ emitter, consumer }, options, createTestBroker)
     if (rig.testBroker.createBroker.isKafka === true) {

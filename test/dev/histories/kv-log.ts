@@ -59,6 +59,7 @@ function parseString(text: string | undefined, number: number): string | null {
   } catch (cause) {
     throw new RangeError(
       `line ${number}: ${text.slice(0, 40)} is not a valid string: ${String(cause)}`,
+      { cause },
     )
   }
 }

@@ -60,7 +60,7 @@ export async function issueCertificate(request: CertificateRequest): Promise<Iss
     ],
   })
   const key = KeyObject.from(keys.privateKey).export({ type: 'pkcs8', format: 'pem' })
-  return { cert: `${certificate.toString('pem')}\n`, key: key.toString() }
+  return { cert: `${certificate.toString('pem')}\n`, key }
 }
 
 function usageExtensions(request: CertificateRequest): x509.Extension[] {

@@ -416,7 +416,7 @@ function resolveHedge(
   if (declared === undefined) return undefined
   const delayMs = declared === true ? undefined : durationMs(declared)
   if (delayMs !== undefined && delayMs >= deadlineMs)
-    throwInvalidEdge(name, `hedge is '${declared}', but must be shorter than the deadline`)
+    throwInvalidEdge(name, `hedge is '${String(declared)}', but must be shorter than the deadline`)
   const limits = { ratioMax: 0.05, burst: 30 }
   return delayMs === undefined
     ? { delayMs, quantile: 0.95, samplesMin: 100, ...limits }

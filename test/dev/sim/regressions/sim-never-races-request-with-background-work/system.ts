@@ -1,4 +1,4 @@
-/* oxlint-disable typescript/no-non-null-assertion, typescript/consistent-return -- The application is as reported. */
+/* oxlint-disable typescript/no-non-null-assertion -- The application is as reported. */
 import { job } from 'holdfast'
 import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
@@ -51,7 +51,7 @@ const binService = service(bin, db, {
         `update files set status = 'restored' where id = $1 and status = 'discarded'`,
         [input.fileId],
       )
-      if (rowCount === 0) return refuse.gone({})
+      return rowCount === 0 ? refuse.gone({}) : undefined
     },
   },
 })

@@ -37,9 +37,11 @@ export function observePostgresJs(
       const pending = pendingBySession.get(session) ?? new Map<Query, DriverCall>()
       if (pending.size < PENDING_MAX) pendingBySession.set(session, pending.set(this, call))
       session.findCall = (text) =>
-        ([...pending].find(([{ built, statement }]) =>
-          (built?.text ?? statement?.string)?.includes(text),
-        ) ?? [...pending][0])?.[1]
+        (
+          [...pending].find(([{ built, statement }]) =>
+            (built?.text ?? statement?.string)?.includes(text),
+          ) ?? [...pending][0]
+        )?.[1]
       for (const key of ['resolve', 'reject'] as const) {
         const settle = this[key]
         this[key] = (value) => {

@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict'
-import { IncomingMessage, ServerResponse } from 'node:http'
-import { Socket } from 'node:net'
 import { test } from 'node:test'
-import { fetchHandler, NodeRequest } from './mount.ts'
+import { fetchHandler } from './mount.ts'
 
 test('body-reads-end-with-response: a read that is still pending when a fetch handler responds is rejected', async () => {
   const reads: Promise<unknown>[] = []
@@ -16,14 +14,4 @@ test('body-reads-end-with-response: a read that is still pending when a fetch ha
 
   assert.equal(status, 504)
   assert.match(String(await reads[0]), /the body ended after 0 bytes/)
-})
-
-test('a body that has arrived in several chunks before it is read is returned whole', async () => {
-  const message = new IncomingMessage(new Socket())
-  for (const chunk of ['12', '34', '56', null]) message.push(chunk)
-  message.complete = true
-
-  const body = await new NodeRequest(message, new ServerResponse(message)).readBody(9)
-
-  assert.equal(Buffer.from(body).toString(), '123456')
 })

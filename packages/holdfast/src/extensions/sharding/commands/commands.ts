@@ -100,7 +100,7 @@ function parseUpTo(max: Duration): (text: string) => number {
     // The pattern is that of a duration.
     const ms = /^[1-9]\d{0,5}(?:ms|s|m|h)$/.test(text) ? durationMs(text as Duration) : Infinity
     if (ms <= durationMs(max)) return ms
-    throw new InvalidArgumentError(`Pass a duration such as 30s, of at most ${max}.`)
+    throw new InvalidArgumentError(`Pass a duration such as 30s, of at most ${String(max)}.`)
   }
 }
 
