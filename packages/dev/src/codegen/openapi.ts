@@ -123,9 +123,7 @@ function createPathNormalizer(): (path: string) => string {
   const known = new Map<string, string>()
   return (path) => {
     const pattern = path.replaceAll(/\{\w+\}/g, '{}')
-    const first = known.get(pattern) ?? path
-    known.set(pattern, first)
-    return first
+    return known.getOrInsert(pattern, path)
   }
 }
 

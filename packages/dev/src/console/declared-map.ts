@@ -31,9 +31,7 @@ const cache = new WeakMap<System, DeclaredMap>()
 
 /** Returns the map of a system. It is built on first use, so that it does not delay the start. */
 export function declaredMapOf(system: System): DeclaredMap {
-  const map = cache.get(system) ?? buildDeclaredMap(system)
-  cache.set(system, map)
-  return map
+  return cache.getOrInsertComputed(system, () => buildDeclaredMap(system))
 }
 
 function buildDeclaredMap(system: System): DeclaredMap {

@@ -27,9 +27,7 @@ export async function getCachedInitdbFiles(
   folder: string = defaultCacheFolder(),
 ): Promise<Blob> {
   const path = join(folder, `pglite-${pgliteVersion()}${args.join('')}.tar`)
-  const files = loaded.get(path) ?? readOrCreate(path, create)
-  loaded.set(path, files)
-  return files
+  return loaded.getOrInsertComputed(path, () => readOrCreate(path, create))
 }
 
 async function readOrCreate(path: string, create: () => Promise<Blob>): Promise<Blob> {

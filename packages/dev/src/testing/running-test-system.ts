@@ -235,8 +235,7 @@ function createClient<C extends Contract>(
   ): Promise<unknown> => {
     const run = runs.current
     return run.runAsClient(async (context) => {
-      const client = clients.get(run) ?? context.client(contract, options)
-      clients.set(run, client)
+      const client = clients.getOrInsertComputed(run, () => context.client(contract, options))
       return invoke(Reflect.get(client, name))
     })
   }

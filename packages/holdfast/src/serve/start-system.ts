@@ -143,9 +143,9 @@ function createConnectors(
   const sizeOf = (service: Service, shard?: string): Promise<number> | undefined => {
     const postgres = postgresOptionsOf(config, service, shard)
     if (postgres === undefined) return undefined
-    const size = sizes.get(postgres.url) ?? fitPoolSizeOf(config, system, service, postgres)
-    sizes.set(postgres.url, size)
-    return size
+    return sizes.getOrInsertComputed(postgres.url, () =>
+      fitPoolSizeOf(config, system, service, postgres),
+    )
   }
   return {
     connect: async (service, shard) =>

@@ -196,9 +196,7 @@ export class RunningStubs {
   }
 
   #memoryOf(stub: Stub): StubMemory {
-    const memory = this.#memories.get(serviceOf(stub)) ?? createStubMemory(stub)
-    this.#memories.set(serviceOf(stub), memory)
-    return memory
+    return this.#memories.getOrInsertComputed(serviceOf(stub), () => createStubMemory(stub))
   }
 }
 

@@ -264,9 +264,7 @@ export function createWorkloadContext(options: WorkloadOptions): WorkloadContext
   const getCall = (principal: AnyPrincipal | undefined, session: string | undefined): Call => {
     if (session === undefined) return createCall(principal)
     const key = JSON.stringify([session, principal])
-    const call = sessions.get(key) ?? createCall(principal)
-    sessions.set(key, call)
-    return call
+    return sessions.getOrInsertComputed(key, () => createCall(principal))
   }
   const getOperations = createOperationCache()
   const context: WorkloadContext = {
@@ -360,12 +358,9 @@ type Operations = readonly (readonly [name: string, reference: EdgeOperation])[]
 function createOperationCache(): (contract: Contract, deadline: Duration) => Operations {
   const cache = new Map<Contract, Map<Duration, Operations>>()
   return (contract, deadline) => {
-    const byDeadline = cache.get(contract) ?? new Map<Duration, Operations>()
-    cache.set(contract, byDeadline)
+    const byDeadline = cache.getOrInsertComputed(contract, () => new Map<Duration, Operations>())
     const key = toDurationText(deadline)
-    const operations = byDeadline.get(key) ?? declareOperations(contract, deadline)
-    byDeadline.set(key, operations)
-    return operations
+    return byDeadline.getOrInsertComputed(key, () => declareOperations(contract, deadline))
   }
 }
 

@@ -101,8 +101,10 @@ export class Notifications {
   }
 
   #subscribe(session: Session, subscription: Subscription): void {
-    const listener = this.#listeners.get(session) ?? { channels: new Set(), inFlight: [] }
-    this.#listeners.set(session, listener)
+    const listener = this.#listeners.getOrInsertComputed(session, () => ({
+      channels: new Set(),
+      inFlight: [],
+    }))
     if (subscription.kind === 'unlistenAll') listener.channels.clear()
     else if (subscription.kind === 'listen') listener.channels.add(subscription.channel)
     else listener.channels.delete(subscription.channel)

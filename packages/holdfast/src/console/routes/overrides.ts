@@ -126,9 +126,7 @@ const targetsByApplication = new WeakMap<Application, OverrideTarget[]>()
 
 /** Returns what can be overridden. */
 export function listTargets(application: Application): OverrideTarget[] {
-  const targets = targetsByApplication.get(application) ?? buildTargets(application)
-  targetsByApplication.set(application, targets)
-  return targets
+  return targetsByApplication.getOrInsertComputed(application, () => buildTargets(application))
 }
 
 /** The sign after the name of the service says what kind of work a target is. */

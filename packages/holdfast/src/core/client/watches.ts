@@ -51,9 +51,7 @@ export function createWatchVerbs(
   const watchesOf = (job: Job, values: StoredValues): Watches => {
     const subject = subjectOf(backend.application, [job], values)
     const key = `${subject.service} ${job.workflow === undefined}`
-    const watches = known.get(key) ?? create(subject)
-    known.set(key, watches)
-    return watches
+    return known.getOrInsertComputed(key, () => create(subject))
   }
   const watchJob = (job: Job, id: string, { after, signal, ...tenant }: WatchOptions = {}) =>
     toWatch(readers.jobs.get(job, id, tenant), { after, signal }, (found, ended) =>

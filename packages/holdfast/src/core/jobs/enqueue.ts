@@ -115,8 +115,7 @@ export async function enqueueJobs(
       throw invalidValue('the inputs of enqueueMany exceed 64 MiB. Call it for each part')
     rows.push(row)
     const tenant = own.principal?.tenant ?? ''
-    const group = byTenant.get(tenant) ?? { access: own, rows: [] }
-    byTenant.set(tenant, group)
+    const group = byTenant.getOrInsertComputed(tenant, () => ({ access: own, rows: [] }))
     group.rows.push(row)
   }
   const holders = new Map<string | undefined, string>()

@@ -157,8 +157,7 @@ export class JobScheduler implements BackgroundWorker {
         lastSlotMs,
         unfinished?.isRetrying,
       ])
-      const decision = decisions.get(key) ?? decide(target, stored)
-      decisions.set(key, decision)
+      const decision = decisions.getOrInsertComputed(key, () => decide(target, stored))
       const { enqueueMs, ...next } = decision
       const added =
         enqueueMs === undefined

@@ -60,8 +60,10 @@ export class LeaseKeeper {
 
   start(): void {
     const { database } = this.#context
-    const shared = connections.get(database) ?? { dedicated: database.openDedicated?.(), users: 0 }
-    connections.set(database, shared)
+    const shared = connections.getOrInsertComputed(database, () => ({
+      dedicated: database.openDedicated?.(),
+      users: 0,
+    }))
     shared.users += 1
     this.#dedicated = shared.dedicated
     this.#loop.start()

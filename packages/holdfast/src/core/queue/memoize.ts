@@ -8,9 +8,5 @@ export function memoize<Kind extends { readonly table: string }>(
   build: (kind: Kind) => string,
 ): (kind: Kind) => string {
   const texts = new Map<string, string>()
-  return (kind) => {
-    const text = texts.get(kind.table) ?? build(kind)
-    texts.set(kind.table, text)
-    return text
-  }
+  return (kind) => texts.getOrInsertComputed(kind.table, () => build(kind))
 }

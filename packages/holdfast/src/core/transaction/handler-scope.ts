@@ -133,7 +133,8 @@ function bindEmit(
 const applicationOutboxes = new WeakMap<object, ApplicationOutbox>()
 
 function applicationOutboxOf(runtime: Runtime): ApplicationOutbox {
-  const outbox = applicationOutboxes.get(runtime.database) ?? new ApplicationOutbox(runtime)
-  applicationOutboxes.set(runtime.database, outbox)
-  return outbox
+  return applicationOutboxes.getOrInsertComputed(
+    runtime.database,
+    () => new ApplicationOutbox(runtime),
+  )
 }

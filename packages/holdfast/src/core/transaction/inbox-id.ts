@@ -39,7 +39,5 @@ const kinds = new Map<string, number>()
 export function inboxKind(scope: string, origin?: KeyOrigin): number {
   const command = scope.split(':', scope.startsWith('call:') ? 2 : 1).join(':')
   const name = origin === undefined ? command : `${command}:${origin}`
-  const kind = kinds.get(name) ?? hash('sha256', name, 'buffer').readInt32BE()
-  kinds.set(name, kind)
-  return kind
+  return kinds.getOrInsertComputed(name, () => hash('sha256', name, 'buffer').readInt32BE())
 }

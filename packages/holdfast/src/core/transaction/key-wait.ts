@@ -52,11 +52,9 @@ export async function whenKeyIsFree<T>(
 ): Promise<T> {
   const deadline = Deadline.in(world.clock, timeoutMs)
   const waitMsMax = lockTimeoutFor(timeoutMs)
-  const queues = queuesByInstance.get(world) ?? new Map<string, Wakeup[]>()
-  queuesByInstance.set(world, queues)
+  const queues = queuesByInstance.getOrInsertComputed(world, () => new Map<string, Wakeup[]>())
   const key = rowIdOf(claim)
-  const queue = queues.get(key) ?? []
-  queues.set(key, queue)
+  const queue = queues.getOrInsert(key, [])
   const turn = new Wakeup()
   try {
     if (queue.push(turn) > 1) {

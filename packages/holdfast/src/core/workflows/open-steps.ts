@@ -127,9 +127,7 @@ function whenSettled(value: unknown, react: () => unknown): void {
 const observations = new WeakMap<WorkflowScope, Observation>()
 
 function observationOf(scope: WorkflowScope): Observation {
-  const observation = observations.get(scope) ?? new Observation(scope)
-  observations.set(scope, observation)
-  return observation
+  return observations.getOrInsertComputed(scope, () => new Observation(scope))
 }
 
 /** Returns `undefined` unless the running code is a workflow's function. */

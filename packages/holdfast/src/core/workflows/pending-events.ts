@@ -97,9 +97,7 @@ export class EventReader {
   }
 
   #payloadOf(event: PendingEvent): Promise<unknown> {
-    const payload = this.#payloads.get(event) ?? this.#parse(event)
-    this.#payloads.set(event, payload)
-    return payload
+    return this.#payloads.getOrInsertComputed(event, () => this.#parse(event))
   }
 
   async #parse(event: PendingEvent): Promise<unknown> {

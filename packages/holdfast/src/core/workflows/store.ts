@@ -396,8 +396,7 @@ export function toStatements(
   form: FenceForm = 'upsert',
 ): readonly Statement[] {
   const key = `${form} ${row.next_status}`
-  const save = savesByStatus.get(key) ?? buildSave(row.next_status, form)
-  savesByStatus.set(key, save)
+  const save = savesByStatus.getOrInsertComputed(key, () => buildSave(row.next_status, form))
   return [
     { text: save.text, params: save.columns.map((each) => row[each] ?? null), isPlannedOnce: true },
     ...statements,

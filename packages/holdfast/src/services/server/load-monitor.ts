@@ -227,8 +227,10 @@ export class LoadMonitor {
     this.#remove(request)
     this.admission.recordCompletion({ durationMs: wasAlone ? durationMs : undefined, nowMs })
     if (!wasAlone) return
-    const histogram = this.#serviceTimes.get(operation) ?? new LatencyHistogram()
-    this.#serviceTimes.set(operation, histogram)
+    const histogram = this.#serviceTimes.getOrInsertComputed(
+      operation,
+      () => new LatencyHistogram(),
+    )
     histogram.record({ durationMs, nowMs })
   }
 

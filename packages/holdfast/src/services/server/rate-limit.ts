@@ -58,9 +58,7 @@ const localQuotas = new WeakMap<ServerContext, LocalQuota>()
 function getLocalQuota(server: ServerContext): LocalQuota | undefined {
   const { quota: declared } = server.serviceContext.service
   if (declared === undefined) return undefined
-  const take = localQuotas.get(server) ?? createLocalQuota(declared)
-  localQuotas.set(server, take)
-  return take
+  return localQuotas.getOrInsertComputed(server, () => createLocalQuota(declared))
 }
 
 function createLocalQuota(declared: { perSecond: number; burst: number }): LocalQuota {

@@ -81,8 +81,7 @@ export function createRouter(
   for (const pattern of patterns) {
     if (countParameters(pattern) > 0) continue
     const { method, path } = pattern
-    const atPath = literal.get(path) ?? new Map<string, Route>()
-    literal.set(path, atPath)
+    const atPath = literal.getOrInsertComputed(path, () => new Map<string, Route>())
     if (!atPath.has(method)) atPath.set(method, toRoute(pattern, NO_PARAMS))
   }
   return (method, path) => {

@@ -82,8 +82,7 @@ export class SnapshotReader {
     for (const [name, database] of this.#databases) {
       if (!database.isIdle || this.#changes.get(name) === database.changes) continue
       this.#changes.set(name, database.changes)
-      const layouts = this.#layouts.get(name) ?? listTables(database)
-      this.#layouts.set(name, layouts)
+      const layouts = this.#layouts.getOrInsertComputed(name, () => listTables(database))
       const selects = layouts.map(
         ({ source }) =>
           `(select json_agg(hf_row)::text from (select * from ${source} limit ${ROWS_MAX + 1}) hf_row)`,

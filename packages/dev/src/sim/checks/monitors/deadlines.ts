@@ -61,8 +61,10 @@ export class DeadlineMonitor implements Monitor {
   }
 
   #extend(process: Participant, trace: string, untilMs: number): void {
-    const deadlines = this.#deadlinesMs.get(process) ?? new Map<string, number>()
-    this.#deadlinesMs.set(process, deadlines)
+    const deadlines = this.#deadlinesMs.getOrInsertComputed(
+      process,
+      () => new Map<string, number>(),
+    )
     setBounded(deadlines, trace, Math.max(deadlines.get(trace) ?? 0, untilMs))
   }
 

@@ -134,8 +134,10 @@ export class IdempotencyMonitor implements Monitor {
   }
 
   #recordCompensation(service: string, executionKey: string): void {
-    const times = this.#compensatedAtMs.get(service) ?? new Map<string, number>()
-    this.#compensatedAtMs.set(service, times)
+    const times = this.#compensatedAtMs.getOrInsertComputed(
+      service,
+      () => new Map<string, number>(),
+    )
     setBounded(times, executionKey, this.#nowMs())
   }
 
@@ -164,8 +166,10 @@ export class IdempotencyMonitor implements Monitor {
       retentionMs = Infinity,
     }: { readonly edge: string; readonly description: string; readonly retentionMs?: number },
   ): MonitorViolation | undefined {
-    const executions = this.#executions.get(service) ?? new Map<string, Execution>()
-    this.#executions.set(service, executions)
+    const executions = this.#executions.getOrInsertComputed(
+      service,
+      () => new Map<string, Execution>(),
+    )
     const first = executions.get(executionKey)
     const atMs = this.#nowMs()
     const isExpired = first !== undefined && atMs - first.atMs >= retentionMs

@@ -128,8 +128,10 @@ export class RetryMonitor implements Monitor {
   #getUsage(message: ObservedMessage): BudgetUsage {
     const { from } = message
     const service = serviceOf(message)
-    const usageByService = this.#usage.get(from) ?? new Map<string, BudgetUsage>()
-    this.#usage.set(from, usageByService)
+    const usageByService = this.#usage.getOrInsertComputed(
+      from,
+      () => new Map<string, BudgetUsage>(),
+    )
     const known = usageByService.get(service)
     if (known !== undefined) return known
     const budgets = this.#systems.flatMap((system) =>

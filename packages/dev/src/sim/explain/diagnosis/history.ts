@@ -112,10 +112,8 @@ function readStatements(steps: readonly TraceStep[]): readonly Statement[] {
     const facts = step.info?.statement
     if (facts === undefined) continue
     const transaction = `${step.source} ${facts.transaction}`
-    const kept = open.get(transaction) ?? []
-    open.set(transaction, kept)
-    const beganAtUs = begins.get(transaction) ?? facts.startedAtUs
-    begins.set(transaction, beganAtUs)
+    const kept = open.getOrInsert(transaction, [])
+    const beganAtUs = begins.getOrInsertComputed(transaction, () => facts.startedAtUs)
     const statement = toStatement(step, facts, transaction, beganAtUs)
     if (statement !== undefined) statements.push(statement)
     if (facts.rowCount === undefined) kept.push('failure')

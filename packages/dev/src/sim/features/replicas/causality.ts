@@ -244,9 +244,7 @@ export class Causality {
     const trace = [...(this.#traces.get(context.trace.traceId) ?? [])]
     // Such a handler reads whatever has survived a failover.
     const excused = trace.map(([name, each]) => [name, { ...each, isExcused: true }] as const)
-    const known = this.#triggers.get(context) ?? new Map(excused)
-    this.#triggers.set(context, known)
-    return known
+    return this.#triggers.getOrInsertComputed(context, () => new Map(excused))
   }
 
   /** The request that the running code handles. A worker that a request has woken handles none. */

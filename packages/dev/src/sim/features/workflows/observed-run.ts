@@ -72,9 +72,7 @@ export class ObservedRun {
   }
 
   historyOf(cycle = 0): WorkflowHistory {
-    const history = this.histories.get(cycle) ?? new WorkflowHistory()
-    this.histories.set(cycle, history)
-    return history
+    return this.histories.getOrInsertComputed(cycle, () => new WorkflowHistory())
   }
 
   /** Returns true if the fault must be injected now, and records it. */

@@ -152,8 +152,11 @@ export class WorkflowTester implements SimulatedFeature {
     const id =
       sentKey ?? (attempt && `${attempt.workflow} ${attempt.id} ${attempt.cycle} ${attempt.step}`)
     if (id === undefined) return undefined
-    const key = this.#keys.get(`${name} ${id}`) ?? { id, isSent: false, refusal: undefined }
-    this.#keys.set(`${name} ${id}`, key)
+    const key = this.#keys.getOrInsertComputed(`${name} ${id}`, () => ({
+      id,
+      isSent: false,
+      refusal: undefined,
+    }))
     const call = attempt && this.#findCallAttempt(attempt, from, name)
     if (call !== undefined)
       return call.intercept(key, { isMisrouted: routed.target.service !== intended.service })

@@ -33,15 +33,12 @@ const texts = new Map<string, string>()
 
 /** Returns the compiled file. @throws SyntaxError */
 export function compileFile(path: string): CompiledFile {
-  const compiled = files.get(path) ?? compileSource(path, readSource(path))
-  files.set(path, compiled)
-  return compiled
+  return files.getOrInsertComputed(path, () => compileSource(path, readSource(path)))
 }
 
 /** Returns a new copy of the value in a JSON file. */
 export function readJson(path: string): unknown {
-  const text = texts.get(path) ?? readSource(path)
-  texts.set(path, text)
+  const text = texts.getOrInsertComputed(path, () => readSource(path))
   return JSON.parse(text)
 }
 

@@ -175,9 +175,7 @@ export class ModuleRegistry {
   }
 
   #stateOf(module: ModuleRecord): Loading {
-    const state = this.#states.get(module) ?? { isModule: false }
-    this.#states.set(module, state)
-    return state
+    return this.#states.getOrInsertComputed(module, () => ({ isModule: false }))
   }
 
   #evaluate(module: ModuleRecord): void {
@@ -293,9 +291,7 @@ const urls = new Map<string, string>()
 
 function toUrl(path: string): string {
   if (isBuiltin(path)) return path.replace(/^(?:node:)?/, 'node:')
-  const url = urls.get(path) ?? pathToFileURL(path).href
-  urls.set(path, url)
-  return url
+  return urls.getOrInsertComputed(path, () => pathToFileURL(path).href)
 }
 
 /** Compiled code calls this only if `reflect-metadata` has defined `Reflect.metadata`. */

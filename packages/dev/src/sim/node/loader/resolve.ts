@@ -37,8 +37,7 @@ export function resolveFile(
   from: string,
   condition: Condition,
 ): string | undefined {
-  const known = results.get(from) ?? new Map<string, string>()
-  results.set(from, known)
+  const known = results.getOrInsertComputed(from, () => new Map<string, string>())
   const key = `${condition} ${specifier}`
   const found = known.get(key) ?? search(specifier, from, condition)
   if (found !== undefined) known.set(key, found)

@@ -25,9 +25,7 @@ export function isInPackage(path: string): boolean {
 export function findProjectConfig(file: string): ProjectConfig {
   if (isInPackage(file)) return NONE
   const folder = dirname(file)
-  const config = configs.get(folder) ?? readConfig(folder)
-  configs.set(folder, config)
-  return config
+  return configs.getOrInsertComputed(folder, () => readConfig(folder))
 }
 
 /** False if the file is compiled by `tsc` without `esModuleInterop`. */

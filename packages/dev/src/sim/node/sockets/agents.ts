@@ -39,9 +39,7 @@ function partition(agent: Agent): void {
   const currentPool = (): Record<string, unknown> => {
     const context = currentExecutionContext()
     if (context === undefined) return outside
-    const pool = pools.get(context) ?? createPool()
-    pools.set(context, pool)
-    return pool
+    return pools.getOrInsertComputed(context, () => createPool())
   }
   for (const key of Object.keys(outside)) {
     outside[key] = Reflect.get(agent, key)

@@ -133,9 +133,7 @@ export class Comparer {
   }
 
   #read(state: State): Snapshot {
-    const data = this.#data.get(state) ?? toData(state, this.#allow)
-    this.#data.set(state, data)
-    return data
+    return this.#data.getOrInsertComputed(state, () => toData(state, this.#allow))
   }
 }
 

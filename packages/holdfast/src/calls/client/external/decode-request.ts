@@ -183,8 +183,10 @@ function addNested(
 ): void {
   // `name[]` appends an item.
   const key = given === '' ? String(siblings.size) : given
-  const node: FieldNode = siblings.get(key) ?? { values: [], source: 'brackets' }
-  siblings.set(key, node)
+  const node: FieldNode = siblings.getOrInsertComputed(key, () => ({
+    values: [],
+    source: 'brackets',
+  }))
   if (rest.length === 0) node.values.push(value)
   else addNested((node.children ??= new Map()), rest, value)
   if (node.children !== undefined && node.values.length > 0)

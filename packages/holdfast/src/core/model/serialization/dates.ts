@@ -60,8 +60,7 @@ class DateRestorer {
     if (typeof value !== 'object' || value === null || !mayHoldDate(shape)) return value
     if (shape.kind === 'object') return isPlainObject(value) ? this.#object(shape, value) : value
     if (shape.kind === 'array') return Array.isArray(value) ? this.#array(shape, value) : value
-    const cache = this.#caches.get(value) ?? new ShapeCache()
-    this.#caches.set(value, cache)
+    const cache = this.#caches.getOrInsertComputed(value, () => new ShapeCache())
     return cache.get(shape, () => this.#composite(shape, value))
   }
 

@@ -102,9 +102,7 @@ class Position {
   >()
 
   child(key: string | number): Position {
-    const child = this.#children.get(key) ?? new Position()
-    this.#children.set(key, child)
-    return child
+    return this.#children.getOrInsertComputed(key, () => new Position())
   }
 }
 

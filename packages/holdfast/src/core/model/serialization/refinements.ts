@@ -22,9 +22,7 @@ const copies = new WeakMap<Schema, Schema>()
 /** Returns the copy, or the schema itself if Holdfast cannot read its library's definitions. */
 export function withoutRefinements(schema: Schema): Schema {
   // Each function returns a schema of the library whose schema it receives.
-  const copy = copies.get(schema) ?? (copyNode(schema, Object(schema)) as Schema)
-  copies.set(schema, copy)
-  return copy
+  return copies.getOrInsertComputed(schema, () => copyNode(schema, Object(schema)) as Schema)
 }
 
 function copyNode(schema: Schema, node: Node): unknown {

@@ -29,8 +29,7 @@ const known = new WeakMap<Schema, ReadonlySet<string> | 'unknown'>()
 
 /** Returns true if the JSON of an input, or the result of parsing it, holds a guessable secret. */
 export function holdsSecret(schema: Schema, json: unknown, parsed: unknown = json): boolean {
-  const names = known.get(schema) ?? findSecretNames(schema)
-  known.set(schema, names)
+  const names = known.getOrInsertComputed(schema, () => findSecretNames(schema))
   if (names === 'unknown') return hasSecret(parsed, isSecretName)
   return names.size > 0 && hasSecret(json, (name) => names.has(name))
 }

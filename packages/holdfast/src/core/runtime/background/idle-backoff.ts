@@ -65,8 +65,10 @@ export class IdleBackoff {
 
   /** Waits until `wakeup` is signaled or work is due. */
   async sleep(wakeup: Wakeup, dueAt: DueAt, chore?: Chore): Promise<void> {
-    const probe = probes.get(this.#database) ?? new Probe(this.#database, this.#world)
-    probes.set(this.#database, probe)
+    const probe = probes.getOrInsertComputed(
+      this.#database,
+      () => new Probe(this.#database, this.#world),
+    )
     const unwatch = probe.watch({ dueAt, wakeup })
     try {
       while (!(await wakeup.wait(this.#world.timers, Math.max(1, chore?.dueInMs() ?? 60_000))))

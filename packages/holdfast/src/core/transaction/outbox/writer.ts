@@ -196,8 +196,7 @@ const edgesByWork = new WeakMap<Work, Map<string, readonly string[]>>()
 
 /** Returns the names of the edges that carry the event. */
 function findDeclaredEdges({ work }: WriterContext, event: string): readonly string[] {
-  const known = edgesByWork.get(work) ?? new Map<string, readonly string[]>()
-  edgesByWork.set(work, known)
+  const known = edgesByWork.getOrInsertComputed(work, () => new Map<string, readonly string[]>())
   const name = `${work.name}.${event}`
   const found =
     known.get(name) ??

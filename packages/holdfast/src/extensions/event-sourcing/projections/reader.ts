@@ -69,8 +69,7 @@ export function createProjectionReader(
   return {
     version(name) {
       chosen ??= new Map()
-      const version = chosen.get(name) ?? readVersion(service, tx, name, access)
-      chosen.set(name, version)
+      const version = chosen.getOrInsertComputed(name, () => readVersion(service, tx, name, access))
       // A handler that does not await the result must not crash the process.
       version.catch(() => undefined)
       return version

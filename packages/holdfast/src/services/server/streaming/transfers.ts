@@ -43,8 +43,7 @@ export class Transfers {
   /** Takes a slot until `leave`. @throws HF_DRAINING, HF_OVERLOADED (effect none) */
   enter(kind: TransferKind, client: string, transfer: Transfer): void {
     if (this.#drained !== undefined) throw drainingError()
-    const slots = this.#slots.get(kind) ?? new FairSlots(SLOTS[kind])
-    this.#slots.set(kind, slots)
+    const slots = this.#slots.getOrInsertComputed(kind, () => new FairSlots(SLOTS[kind]))
     if (!slots.isFairToAdd(client)) throw overloadedError(kind)
     this.#open.set(transfer, kind)
     slots.add(client, transfer)?.stop(overloadedError(kind))

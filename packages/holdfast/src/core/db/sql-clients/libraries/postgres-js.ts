@@ -329,8 +329,7 @@ function isScopeOpen(handler: object): boolean | undefined {
 /** Returns a function that is true until a reserved connection begins its next transaction. */
 function bindReserved(sql: typeof SQL): () => boolean {
   const handler = handlerOf(sql)
-  const scope = scopes.get(handler) ?? { isNested: false, hasEnded: false }
-  scopes.set(handler, scope)
+  const scope = scopes.getOrInsertComputed(handler, () => ({ isNested: false, hasEnded: false }))
   return () => scopes.get(handler) === scope
 }
 
