@@ -55,7 +55,11 @@ export function orderHooks(
     .map(({ distance }) => distance - 0.5)
   for (const each of all) {
     if (each.hasProvider(token)) each.distance = Math.min(each.distance, ...behindProviders)
-    if (each.metatype === HoldfastFirstModule) each.distance = Number.POSITIVE_INFINITY
+    if (each.metatype === HoldfastFirstModule) {
+      each.distance = Number.POSITIVE_INFINITY
+      // NestJS 12.9 sorts by this first, and gives each global module a finite one.
+      each.hooksPriority = Number.POSITIVE_INFINITY
+    }
     if (each.metatype === HoldfastLastModule) each.distance = Number.NEGATIVE_INFINITY
   }
 }
