@@ -409,3 +409,14 @@ ${respond('[g(), compiled instanceof WebAssembly.Module]')}`,
 
   assert.deepEqual(await ask({ entry: files.url('main.mjs') }), [7, true])
 })
+
+test('Sentry does not start in a program', async (t) => {
+  const files = await installed(t, {
+    'package.json': '{ "type": "module" }',
+    'main.js': `import * as Sentry from '@sentry/node'
+Sentry.init({ dsn: 'http://key@127.0.0.1:1/1' })
+${respond('Sentry.isInitialized()')}`,
+  })
+
+  assert.equal(await ask({ entry: files.url('main.js') }), false)
+})

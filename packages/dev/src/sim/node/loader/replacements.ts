@@ -63,7 +63,8 @@ export function isSharedPackage(path: string): boolean {
   return /\/node_modules\/(?:reflect-metadata|mime-types|mime-db)\//.test(path)
 }
 
-const SENTRY = /\/node_modules\/@sentry\/(?:node|nestjs)\/(?:build\/)?(?:cjs|esm|dist)\/index\.js$/
+const SENTRY =
+  /\/node_modules\/@sentry\/(?:node|nestjs)\/(?:build\/)?(?:cjs|esm|dist)\/(?:runtime\/)?index\.js$/
 const OPENTELEMETRY_SDK = /\/node_modules\/@opentelemetry\/sdk-node\/build\/src\/sdk\.js$/
 const NEST_OBSERVE = /\/node_modules\/@nestjs\/observe\/dist\/agent\/observe-agent\.worker\.js$/
 
