@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
-import { connect } from 'node:net'
+import { connect, createServer as createTcpServer } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { getCACertificates, setDefaultCACertificates } from 'node:tls'
 import { contract, edge, query } from 'holdfast/services'
@@ -90,6 +90,23 @@ test('HTTPS is tunneled, and a refused tunnel means that nothing was sent', asyn
 
   assert.match(result, /^failed: .*was not sent.*403/s)
   assert.equal(proxy.targets[0], 'CONNECT 127.0.0.1:1')
+})
+
+test('a SOCKS proxy is greeted in its own protocol', async (t) => {
+  const versions: unknown[] = []
+  const proxy = createTcpServer((socket) =>
+    socket.once('data', ([version]) => {
+      versions.push(version)
+      // The proxy accepts none of the client's ways to authenticate.
+      socket.end(Uint8Array.of(5, 255))
+    }),
+  )
+  await once(proxy.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => proxy.close())
+  const HTTPS_PROXY = `socks5://127.0.0.1:${Object(proxy.address()).port}`
+
+  assert.match(await callWith({ HTTPS_PROXY }, 'https://127.0.0.1:1'), /^failed: .*was not sent/s)
+  assert.equal(versions[0], 5)
 })
 
 test('a tunnel hides the credentials from the proxy, and verifies the certificate', async (t) => {

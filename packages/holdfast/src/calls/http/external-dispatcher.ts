@@ -42,8 +42,8 @@ export function createExternalDispatcher(
     ...options,
     // Many proxies allow CONNECT only to port 443, so plain HTTP is forwarded instead.
     proxyTunnel: false,
-    proxyTls: { timeout },
-    requestTls: { timeout },
+    // `proxyTls` could set it too, but would make undici speak TLS to a SOCKS proxy.
+    connectTimeout: timeout,
     // Without the factories, the pools that connect to the proxy would have undici's own limits.
     factory: (url, given) => new undici.Pool(url, Object.assign({}, options, given)),
     clientFactory: (url, given) =>
