@@ -103,19 +103,21 @@ test('`onError` names every kind of work, and its own failures change nothing', 
 })
 
 test("Sentry receives the error of a step with its stack and its tags, in the request's trace", async () => {
-  const { envelopes } = await runWithSentry(await freshPostgresUrl(), { tracesSampleRate: 1 })
+  const { envelopes } = await runWithSentry(await freshPostgresUrl(), {
+    tracesSampleRate: 1,
+    enableOpenTelemetrySetup: true,
+  })
 
   const items = envelopes.flatMap((each) => each.split('\n')).map((line) => JSON.parse(line))
-  const request = items.find(({ transaction }) => transaction === 'POST /claims')
+  const spans = items.flatMap((each) => each.items ?? [])
+  const request = spans.find(({ name }) => name === 'POST /claims')
   const { tags, exception, contexts } = items.find(
     (each) => each.tags?.step === 'pay' && each.tags.attempt === 1,
   )
   assert.partialDeepStrictEqual(tags, { kind: 'workflow', name: 'claim', id: 'c1' })
   assert.match(JSON.stringify(exception), /RangeError.*renderAddress/)
-  assert.equal(contexts.trace.trace_id, request.contexts.trace.trace_id)
+  assert.equal(contexts.trace.trace_id, request.trace_id)
   assert.notEqual(items.find((each) => each.tags?.name === 'letter').tags.traceId, tags.traceId)
-  const step = items.find(
-    ({ type, transaction }) => type === 'transaction' && transaction === 'step claim/pay',
-  )
-  assert.equal(step.spans[0].description, 'transfer')
+  const step = spans.find(({ name }) => name === 'step claim/pay')
+  assert.ok(spans.some((each) => each.parent_span_id === step.span_id && each.name === 'transfer'))
 })
