@@ -206,3 +206,16 @@ test('a count stops at its bound, and a range of time narrows counts, lists and 
     /cancel 3 jobs/,
   )
 })
+
+test('a list shows the dates and the Temporal values of an input as their text', async (t) => {
+  const rig = await openRig(t)
+  await rig.start({ jobs: [mail] })
+  const client = connect({ environment: { DATABASE_URL: rig.url } })
+  t.after(() => client.close())
+  const input = [new Date(0), Temporal.PlainDate.from('2027-03-01'), String.raw`\u002d`]
+  await client.jobs.enqueue(job({ name: 'mail', input: z.array(z.unknown()) }), input)
+
+  const { items } = await callConsole(rig.url, 'GET /api/jobs', { name: 'mail' })
+
+  assert.equal(items[0]?.inputPreview, JSON.stringify(input))
+})

@@ -133,8 +133,18 @@ export const qualifiedIdSql = (target: string, id: string): string => `(case
   else '@' || replace(replace(${target}.tenant, '%', '%25'), '/', '%2F') || '/' || ${id}
 end)`
 
+/** The characters that `stored-json.ts` writes as escapes, to mark a `Date` or a `Temporal` value. */
+const TIME_MARKS = ['-', ':', 'P', 'T', 'Z']
+
+/** An escape that follows a backslash is part of the application's own text. */
+const UNMARKED_INPUT_SQL = TIME_MARKS.reduce(
+  (text, mark) =>
+    String.raw`regexp_replace(${text}, '(?<!\\)\\u00${mark.charCodeAt(0).toString(16)}', '${mark}', 'g')`,
+  'left(input::text, 400)',
+)
+
 /** The beginning of the input's JSON text. It is null for a large input, which would have to be read in full. */
-export const INPUT_PREVIEW_SQL = `(case when pg_column_size(input) < 20000 then left(input::text, 200) end)`
+export const INPUT_PREVIEW_SQL = `(case when pg_column_size(input) < 20000 then left(${UNMARKED_INPUT_SQL}, 200) end)`
 
 /** A shorter text would be a part of many IDs by chance. */
 const ID_PART_CHARS_MIN = 8
