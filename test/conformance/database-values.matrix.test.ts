@@ -72,15 +72,19 @@ for (const engine of engines) {
 
     const { rows } = await database.query(
       `select $1::timestamptz[] = array_fill('2027-03-01 09:00:00.000001Z'::timestamptz, '{2}') as times,
-        $2::text as day, $3::interval = '-1 day -1.5 seconds' as duration`,
+        $2::text as day, $3::interval = '-1 day -1.5 seconds' as duration,
+         $4::timestamptz = 'epoch' as offset_with_seconds`,
       [
         [zoned, zoned.toInstant()],
         zoned.toPlainDate().withCalendar('hebrew'),
         Temporal.Duration.from('-P1DT1.5S'),
+        Temporal.Instant.fromEpochMilliseconds(0).toZonedDateTimeISO('Africa/Monrovia'),
       ],
     )
 
-    assert.deepEqual(rows, [{ times: true, day: '2027-03-01', duration: true }])
+    assert.deepEqual(rows, [
+      { times: true, day: '2027-03-01', duration: true, offset_with_seconds: true },
+    ])
   })
 
   test(`${engine.name}: values-convert-as-in-pg: every parameter is encoded as pg would encode it`, async () => {

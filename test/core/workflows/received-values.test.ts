@@ -166,6 +166,26 @@ test('a Temporal value that a transform has returned never changes in a replay',
   assert.deepEqual(showTemporal(await receiver.deploy(schema)), showTemporal(first))
 })
 
+test('a transform may return more Temporal values than a record can hold', async () => {
+  const texts = Array.from({ length: 25_000 }, () => '2027-03-01T10:00:00Z')
+  const instant = Temporal.Instant.from('2027-03-01T10:00:00Z')
+  const stored: StoredValue = {
+    what: 'the input',
+    schema: unchecked(),
+    text: '',
+    version: 1,
+    state: 'accepted',
+    read: () => texts,
+    parse: async () => texts.map(() => instant),
+  }
+
+  const { record } = await receive(stored, undefined)
+  const again = await receive(stored, record)
+
+  assert.equal(again.record, record)
+  assert.equal(Object(again.value)[24_999], instant)
+})
+
 test('a result keeps its Temporal values and their texts, also as an operator reads and writes it', () => {
   const texts = TEMPORAL_VALUES.map(String)
   const value = [TEMPORAL_VALUES, texts, { '~PlainDate': '2027-03-01' }]

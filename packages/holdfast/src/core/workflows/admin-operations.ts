@@ -250,8 +250,8 @@ function readAssumption(call: OperationCall, { filter }: RunTarget): Assumption 
       result: json === undefined ? undefined : encodeResult(decodeResult(json), '--result'),
     }
   } catch (error) {
-    const reason = error instanceof RangeError ? `, but ${error.message}` : ''
-    throw usageError(`--result must be JSON of at most 1 MiB${reason}`)
+    if (error instanceof RangeError) throw usageError(`--result is invalid: ${error.message}`)
+    throw usageError('--result must be JSON of at most 1 MiB')
   }
 }
 

@@ -98,7 +98,23 @@ export async function receive(
 
 function encodePatch(data: unknown, value: unknown, what: string): string {
   const patch = diff(data, value)
-  return patch === undefined ? '' : encodeResult(patch, `what the schema makes of ${what}`)
+  if (patch === undefined) return ''
+  const subject = `what the schema makes of ${what}`
+  try {
+    return encodeResult(patch, subject)
+  } catch {
+    // There can be too many `Temporal` values, or this Node.js cannot read them. The schema then supplies them again.
+    return encodeResult(withTemporalAsInstance(patch), subject)
+  }
+}
+
+function withTemporalAsInstance(patch: Patch): Patch {
+  if (patch[0] === 'instance') return patch
+  if (patch[0] === 'value') return isTemporal(patch[1]) ? ['instance'] : patch
+  const parts = Object.fromEntries(
+    Object.entries(patch[1]).map(([key, part]) => [key, withTemporalAsInstance(part)]),
+  )
+  return patch[0] === 'array' ? ['array', parts, patch[2]] : ['object', parts]
 }
 
 function kindOf(value: unknown): string {

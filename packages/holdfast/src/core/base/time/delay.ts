@@ -38,7 +38,7 @@ export function toDueTime(delay: Delay, toError: (detail: string) => Error): Due
   const ms = typeof delay === 'number' ? delay : toMs(delay, toError)
   if (ms <= DELAY_MS_MAX) return { inMs: Math.max(ms, 0) }
   throw toError(
-    "a delay must be a Date, a number of milliseconds or a duration such as '30s', of at most 1,000 years",
+    "a delay must be a Date, a number of milliseconds, a Temporal value or a duration such as '30s', of at most 1,000 years",
   )
 }
 

@@ -68,7 +68,8 @@ export function temporalDurationMs(
   const given = duration as Temporal.Duration
   if (given.years !== 0 || given.months !== 0)
     throw toError(
-      `the duration ${given.toJSON()} has months or years, whose length varies. Use days, as in { days: 30 }`,
+      `the duration ${given.toJSON()} has months or years, whose length varies. Use days for a fixed length. ` +
+        'To follow the calendar, pass a time such as zonedDateTime.add({ months: 1 }), or give a schedule a `cron`',
     )
   const hours = (given.weeks * 7 + given.days) * 24 + given.hours
   const seconds = (hours * 60 + given.minutes) * 60 + given.seconds

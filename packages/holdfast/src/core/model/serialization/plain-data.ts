@@ -71,7 +71,13 @@ export function toPlainData(
   function copyTemporal(value: TemporalValue): TemporalValue {
     const type = temporalTypeOf(value)
     const result = parseTemporal(type, value.toJSON())
-    if (result !== undefined) return result
+    if (result?.toJSON() === value.toJSON()) return result
+    if (!('Temporal' in globalThis))
+      throw toError(
+        `this Node.js was built without Temporal, so it cannot read a Temporal.${type} back. ` +
+          "Assign your polyfill's to globalThis.Temporal, or pass value.toString()",
+        path,
+      )
     throw toError(`the global Temporal.${type} cannot read this value. Pass value.toString()`, path)
   }
 

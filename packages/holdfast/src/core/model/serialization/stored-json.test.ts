@@ -235,6 +235,8 @@ test('a Temporal value of another realm or of a polyfill arrives as the class th
   for (const value of [polyfilled, runInNewContext('Temporal.PlainDate.from("2027-03-01")')])
     assert.ok((await store(value)) instanceof Temporal.PlainDate)
   assert.ok((await store(polyfilled, z.instanceof(Polyfill))) instanceof Polyfill)
+  // The built-in class would change the name of this calendar.
+  await assert.rejects(store(new Polyfill('2027-03-01[u-ca=islamicc]')), /cannot read this value/)
 })
 
 test('a ZonedDateTime keeps its exact time if the rules of its zone change', async () => {

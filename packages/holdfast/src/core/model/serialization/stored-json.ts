@@ -92,7 +92,11 @@ export function markedTemporalType(text: string, source = ''): TemporalType | un
 export function readTemporal(type: TemporalType, text: string): TemporalValue {
   const value = parseTemporal(type, text)
   if (value !== undefined) return value
-  throw new RangeError(`the global Temporal.${type} cannot read '${text}'`)
+  if (!('Temporal' in globalThis))
+    throw new RangeError(
+      `this Node.js was built without Temporal, so it cannot read a stored Temporal.${type}. Use a build from https://nodejs.org`,
+    )
+  throw new RangeError(`Temporal.${type} cannot read '${text}'`)
 }
 
 function escapeCharacter(character: string): string {
