@@ -128,7 +128,7 @@ async function writeWithJava(name: string, steps: readonly Step[], codec = 'none
       'org.apache.kafka.tools.ConsoleProducer',
       `--bootstrap-server=${cluster.brokers.join()}`,
       `--topic=${name}`,
-      '--property=parse.key=true',
+      '--reader-property=parse.key=true',
       `--compression-codec=${codec}`,
     ],
     steps.map((each) => `${each.key}\t${JSON.stringify(each)}\n`).join(''),
@@ -143,7 +143,7 @@ async function readWithJava(name: string, count: number): Promise<string[][]> {
     `--topic=${name}`,
     '--from-beginning',
     `--max-messages=${count}`,
-    ...['partition', 'headers', 'key'].map((each) => `--property=print.${each}=true`),
+    ...['partition', 'headers', 'key'].map((each) => `--formatter-property=print.${each}=true`),
   ])
   return output
     .trim()
