@@ -29,7 +29,7 @@ const CREATE_BASE_IMAGE = String.raw`
   mkdir -p base/{usr/local/bin,usr/local/lib/node_modules,root} && mkdir -m 1777 base/tmp
   programs=$(echo /bin/{sh,cp,rm,ln,sed,dirname,uname,readlink} /usr/bin/env)
   libraries=$(ldd "$(command -v node)" $programs | grep -oP '\s\K/\S+' | sort -u)
-  cp -L --parents $programs $libraries /lib/*-linux-gnu/librt.so.1 ${CERTIFICATES} base
+  cp -L --parents $programs $libraries /lib/*-linux-gnu/librt.so.1 /etc/ld.so.cache ${CERTIFICATES} base
   cp -L "$(command -v node)" base/usr/local/bin
   cp -a "$(dirname "$(readlink -f "$(command -v npm)")")/.." base/usr/local/lib/node_modules/npm
   ln -s ../lib/node_modules/npm/bin/npm-cli.js base/usr/local/bin/npm
