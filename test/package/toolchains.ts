@@ -40,7 +40,8 @@ export async function checkYarn(): Promise<void> {
   const tools = await installTools(YARN)
   const project = await scaffold('services', 'sql', { manager: 'yarn', tools })
   const install = 'YARN_NPM_REGISTRY_SERVER=$(npm config get registry) yarn install --no-immutable'
-  await project.run(`npm pkg set devDependencies.typescript=6.0.3 && ${install}`)
+  // Yarn refuses a release during its first day, so it chooses the version of Zod itself.
+  await project.run(`npm pkg set devDependencies.typescript=6.0.3 dependencies.zod=4 && ${install}`)
   // Yarn's default is Plug'n'Play, under which only the runtime works.
   await project.run(`yarn node -e "import('holdfast')" && yarn holdfast --help`)
   for (const script of ['sim', 'test'])
