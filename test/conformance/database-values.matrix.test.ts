@@ -65,26 +65,27 @@ for (const engine of engines) {
     }
   })
 
-  test(`${engine.name}: values-convert-as-in-pg: a Temporal parameter is sent as text that PostgreSQL reads`, async () => {
+  test(`${engine.name}: values-convert-as-in-pg: a Temporal parameter is sent as text, unless that would lose its zone or calendar`, async () => {
     await using fresh = await engine.fresh()
     const database = openDatabase(fresh, world)
     const zoned = Temporal.ZonedDateTime.from('2027-03-01T10:00:00.000001[Europe/Paris]')
 
     const { rows } = await database.query(
       `select $1::timestamptz[] = array_fill('2027-03-01 09:00:00.000001Z'::timestamptz, '{2}') as times,
-        $2::text as day, $3::interval = '-1 day -1.5 seconds' as duration,
-         $4::timestamptz = 'epoch' as offset_with_seconds`,
+        $2::text as day, $3::interval = '-1 day -1.5 seconds' as duration`,
       [
-        [zoned, zoned.toInstant()],
-        zoned.toPlainDate().withCalendar('hebrew'),
+        [zoned.toInstant(), zoned.toInstant()],
+        zoned.toPlainDate(),
         Temporal.Duration.from('-P1DT1.5S'),
-        Temporal.Instant.fromEpochMilliseconds(0).toZonedDateTimeISO('Africa/Monrovia'),
       ],
     )
 
-    assert.deepEqual(rows, [
-      { times: true, day: '2027-03-01', duration: true, offset_with_seconds: true },
-    ])
+    assert.deepEqual(rows, [{ times: true, day: '2027-03-01', duration: true }])
+    for (const value of [zoned, zoned.toPlainDate().withCalendar('hebrew')])
+      await assert.rejects(database.query('select $1::text', [value]), {
+        code: 'HF_USAGE',
+        effect: 'none',
+      })
   })
 
   test(`${engine.name}: values-convert-as-in-pg: every parameter is encoded as pg would encode it`, async () => {
