@@ -144,7 +144,9 @@ const UNMARKED_INPUT_SQL = TIME_MARKS.reduce(
 )
 
 /** The beginning of the input's JSON text. It is null for a large input, which would have to be read in full. */
-export const INPUT_PREVIEW_SQL: string = `(case when pg_column_size(input) < 20000 then left(${UNMARKED_INPUT_SQL}, 200) end)`
+export const INPUT_PREVIEW_SQL: string = `(case
+  when pg_column_size(input) < 20000 then left(${UNMARKED_INPUT_SQL}, 200)
+end)`
 
 /** A shorter text would be a part of many IDs by chance. */
 const ID_PART_CHARS_MIN = 8
