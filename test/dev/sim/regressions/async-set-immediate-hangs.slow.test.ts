@@ -126,7 +126,7 @@ crypto.subtle.digest = () => (++calls === 1 ? Promise.resolve() : new Promise(()
       const { code, output } = await files.holdfast(...ONE_SEED)
 
       assert.match(output, /HF_SIM_STALLED.*waiting for the top-level code of app\.sim\.js/)
-      assert.notEqual(code, 0)
+      assert.equal(code, 1)
     })
 
   test('ends the process with the source line if the thread is blocked', async (t) => {

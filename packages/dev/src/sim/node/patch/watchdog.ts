@@ -104,9 +104,9 @@ export function exitIfKeptAlive(): void {
 
 function exitProcess(): never {
   // On exit, Node.js joins its thread pool, which never finishes while one of the threads is
-  // blocked in a read.
-  if (hasStalled && process.getActiveResourcesInfo().some((name) => name.startsWith('FSReq')))
-    process.once('exit', () => process.kill(process.pid, 'SIGKILL'))
+  // blocked in a read, and it does not list such reads. Replacing the program ends every thread.
+  if (hasStalled && isMainThread && process.platform !== 'win32')
+    process.once('exit', (code) => process.execve?.('/bin/sh', ['sh', '-c', `exit ${code}`]))
   process.exit()
 }
 
