@@ -1,5 +1,6 @@
 /**
- * Several workers race with transactions that commit late, roll back and cancel, in real time.
+ * Workers race with transactions that commit late, roll back and cancel. `generated-claims.pg.test.ts` searches for
+ * further races.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -7,14 +8,28 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
+import { resolveQueueOptions } from '../../../packages/holdfast/src/core/model/work-queue.ts'
 import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'
+import { jobDriver } from '../../core/jobs/driver.ts'
 import { postgres } from '../../support/databases.ts'
 import { byLevel } from '../../support/level.ts'
 import { ManualNetwork, ManualWorld } from '../../support/manual-world.ts'
 import type { Driver } from './driver.ts'
+import { GatedDatabase } from './gated-database.ts'
 import { KINDS } from './kinds.ts'
 import type { ModelLimits } from './model.ts'
-import { assertCovered, countTurns, log, range, readLog, startHost, tenant } from './rig.ts'
+import {
+  assertCovered,
+  countTurns,
+  log,
+  MINUTE,
+  range,
+  readLog,
+  SECOND,
+  startHost,
+  tenant,
+} from './rig.ts'
+import { SteppedWorker } from './stepped-worker.ts'
 import { eventually } from '../../support/eventually.ts'
 
 const BATCHES = byLevel({ push: 20, full: 200 })
@@ -133,3 +148,47 @@ for (const [index, kind] of KINDS.entries())
         [],
       )
     })
+
+for (const limit of ['breaker', 'maxPerKey'])
+  test(`a job that arrives during a slow claim starts, although ${limit} has held its key back`, async () => {
+    await using db = await GatedDatabase.open()
+    const { session, database } = await db.connectDatabase('worker')
+    const { client: locker } = await db.connectClient('locker')
+    const { database: application } = await db.connectDatabase('application')
+    const limits = resolveQueueOptions('main', {
+      concurrency: limit === 'maxPerKey' ? { maxPerKey: 1 } : {},
+      breaker: { failures: 1, cooldown: '3s' },
+    })
+    const worker = new SteppedWorker('worker', database, [
+      { ...limits, name: 'main', version: 1, overrideTargets: [] },
+    ])
+    const enqueue = (name: string) =>
+      application.transaction({ timeoutMs: MINUTE }, (tx) =>
+        jobDriver().enqueue(tx, [{ label: name, key: 'host' }], tenant(name)),
+      )
+    // The first job of each tenant holds its key back, by failing or by still running.
+    for (const name of ['acme', 'bolt']) await enqueue(name)
+    const first = await worker.claim(['main'], 2, [])
+    if (limit === 'breaker')
+      for (const job of first) await worker.release(job, { status: 'failed', isFailure: true })
+    await worker.claim(['main'], 2, [])
+
+    // The claim waits at the key of one tenant, and finds the job of the other one afterward.
+    await enqueue('bolt')
+    await locker.query('begin; lock table hf.job_breaker')
+    await db.start(session, [], () => worker.claim(['main'], 1, []))
+    assert.equal(session.waitsFor, 'relation')
+    await db.advance(4 * SECOND)
+    const [id] = await enqueue('acme')
+    await locker.query('commit')
+    await session.ended
+
+    await db.advance(MINUTE)
+    const earlier = [...worker.running].filter((job) => job.id !== id)
+    await worker.claim(['main'], 2, earlier)
+    assert.ok(
+      [...worker.running].some((job) => job.id === id),
+      'the job has started',
+    )
+    await assertCovered(db, 'job')
+  })

@@ -1,0 +1,139 @@
+/**
+ * A worker without a loop or timers. It sends the statements of a real worker, each when the test says so.
+ */
+import assert from 'node:assert/strict'
+import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
+import type { ClaimedJob } from '../../../packages/holdfast/src/core/jobs/attempt.ts'
+import { toCompletion } from '../../../packages/holdfast/src/core/jobs/lease.ts'
+import { JOB_TABLE } from '../../../packages/holdfast/src/core/jobs/worker.ts'
+import { claim } from '../../../packages/holdfast/src/core/queue/claim.ts'
+import type { QueueDefinition } from '../../../packages/holdfast/src/core/queue/kind.ts'
+import { scopeOf } from '../../../packages/holdfast/src/core/queue/limits.ts'
+import { Line, type Polled } from '../../../packages/holdfast/src/core/queue/line.ts'
+import { poll } from '../../../packages/holdfast/src/core/queue/poll.ts'
+import { confirmStarts } from '../../../packages/holdfast/src/core/queue/rates.ts'
+import { type Release, release } from '../../../packages/holdfast/src/core/queue/transitions.ts'
+import type { Runtime } from '../../../packages/holdfast/src/core/runtime/runtime.ts'
+import { ManualWorld } from '../../support/manual-world.ts'
+import { HOUR } from './rig.ts'
+
+/** Longer than a test runs, so that leases need no renewals. */
+export const LEASE_MS: number = HOUR
+
+const leaseOf = (job: ClaimedJob) => ({ ...job, leaseMs: LEASE_MS, progress: null })
+
+/** The worker. */
+export class SteppedWorker {
+  /** The jobs whose functions are running. */
+  readonly running = new Set<ClaimedJob>()
+  /** The claims whose starts it has not confirmed yet. */
+  readonly unconfirmed: string[] = []
+  /** The scopes with a success that no claim has recorded yet. */
+  readonly succeeded = new Set<string>()
+  readonly #id: string
+  readonly #database: Database
+  readonly #lines: readonly Line[]
+  #polled: Polled
+  #claims = 0
+
+  /** It ignores the leases that have ended before `leasesFromMs`. */
+  constructor(
+    id: string,
+    database: Database,
+    queues: readonly QueueDefinition[],
+    leasesFromMs = 0,
+  ) {
+    // A line without overrides or shards uses only the world.
+    const runtime = { world: new ManualWorld() } as Partial<Runtime> as Runtime
+    this.#id = id
+    this.#database = database
+    this.#lines = queues.map((queue) => new Line(runtime, queue, queue.name))
+    this.#polled = { timersFromMs: leasesFromMs, heldAccounts: [] }
+  }
+
+  /** Completes some of its jobs, and claims up to `slots` with these names. Returns the jobs that have started. */
+  async claim(
+    names: readonly string[],
+    slots: number,
+    completing: readonly ClaimedJob[],
+  ): Promise<readonly ClaimedJob[]> {
+    for (const job of completing) {
+      this.running.delete(job)
+      this.succeeded.add(scopeOf(job.name, job))
+      this.#lineOf(job).free(job, { status: 'completed', isFailure: false })
+    }
+    const asked = names.flatMap((name) => {
+      const line = this.#lineOf({ name })
+      const request = line.request(Math.max(0, Math.min(slots, line.freeSlots)), this.#polled)
+      return request === undefined ? [] : { line, request }
+    })
+    const owner = `${this.#id}/${(this.#claims += 1)}`
+    const { completed, reports, items } = await claim<ClaimedJob>(this.#database, JOB_TABLE, {
+      owner,
+      leaseMs: LEASE_MS,
+      slots,
+      mayStartSuspect: true,
+      lines: asked.map(({ request }) => request),
+      completions: completing.map((job) => toCompletion(leaseOf(job), null)),
+    }).catch((error: unknown) => {
+      for (const { line } of asked) line.onFailed(0)
+      for (const job of completing) this.#hold(job)
+      throw error
+    })
+    for (const [index, { line }] of asked.entries()) line.receive(reports[index] ?? null)
+    if (asked.length === this.#lines.length && !reports.includes(null)) this.succeeded.clear()
+    for (const job of completing.filter((_, index) => !completed.includes(index + 1)))
+      this.#hold(job)
+    for (const job of items) this.#hold(job)
+    if (items.some((job) => this.#lineOf(job).queue.rate !== undefined))
+      this.unconfirmed.push(owner)
+    return items
+  }
+
+  /** Ends an attempt without completing its job. */
+  async release(job: ClaimedJob, ending: Release): Promise<void> {
+    this.running.delete(job)
+    const status = await release(this.#database, 'job', leaseOf(job), ending).catch(
+      (error: unknown) => {
+        this.running.add(job)
+        throw error
+      },
+    )
+    this.#lineOf(job).free(job, { status, isFailure: ending.isFailure === true })
+  }
+
+  async confirmStarts(): Promise<void> {
+    await confirmStarts(this.#database, 'job', this.unconfirmed.shift() ?? assert.fail())
+  }
+
+  async poll(isSweep: boolean): Promise<void> {
+    const found = await poll(this.#database, JOB_TABLE, {
+      queues: this.#lines.map(({ queue }) => queue),
+      fromMs: isSweep ? -Infinity : this.#polled.timersFromMs,
+      worker: this.#id,
+      running: [...this.running].map(({ id }) => id),
+      mayTakeOver: true,
+    })
+    this.#polled = found
+    for (const { name, firstMs } of found.firstTurns)
+      this.#lineOf({ name }).onSwept(firstMs, found.nowMs)
+  }
+
+  /** Forgets its jobs, and lets their leases expire now. The worker must not be used afterward. */
+  async crash(): Promise<void> {
+    this.running.clear()
+    await this.#database.query(
+      `update hf.job set wake_at = clock_timestamp() where starts_with(owner, $1)`,
+      [`${this.#id}/`],
+    )
+  }
+
+  #hold(job: ClaimedJob): void {
+    this.running.add(job)
+    this.#lineOf(job).hold(job)
+  }
+
+  #lineOf({ name }: { readonly name: string }): Line {
+    return this.#lines.find((line) => line.name === name) ?? assert.fail(name)
+  }
+}
