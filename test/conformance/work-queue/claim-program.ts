@@ -23,6 +23,7 @@ import { LEASE_MS, SteppedWorker } from './stepped-worker.ts'
 
 const STEPS = 120
 
+/** This many consecutive seeds close every gate. */
 const GATE_PARTS = 9
 
 /** After this many claims in a row without progress, the ready jobs count as stranded. */
@@ -88,6 +89,7 @@ export class ClaimProgram {
   readonly #seed: number
   readonly #random: ManualWorld['random']
   readonly #db: GatedDatabase
+  readonly #isUnlimited: boolean
   readonly #options: QueueOptions
   /** The values from which jobs draw. Most programs have few, so that their jobs meet in the same lanes. */
   readonly #values: ReturnType<typeof drawValues>
@@ -105,7 +107,9 @@ export class ClaimProgram {
     this.#seed = seed
     this.#random = new ManualWorld({ seed }).random
     this.#db = db
-    this.#options = drawOptions((values) => this.#pick(values))
+    // Shared limits make the claims of a name wait for each other, so some programs must have none.
+    this.#isUnlimited = seed % 4 === 0
+    this.#options = this.#isUnlimited ? {} : drawOptions((values) => this.#pick(values))
     this.#values = drawValues((values) => this.#pick(values))
     this.#limits = new LimitChecker(resolveQueueOptions('test', this.#options))
     this.#workers = workers
@@ -154,9 +158,9 @@ export class ClaimProgram {
   #listWorkerSteps(actor: WorkerActor): readonly Choice[] {
     const { session, worker } = actor
     const hasJobs = worker.running.size > 0
-    const isClaiming = this.#workers.some((each) => each.session.isBusy)
+    const mayWait = !this.#isUnlimited && this.#workers.some((each) => each.session.isBusy)
     return [
-      [isClaiming ? 5 : 25, () => this.#claim(actor)],
+      [mayWait ? 5 : 25, () => this.#claim(actor)],
       [hasJobs ? 4 : 0, () => this.#release(actor)],
       [
         10 * worker.unconfirmed.length,

@@ -16,7 +16,7 @@ import { ClaimProgram, type Connections } from './claim-program.ts'
 import { GatedDatabase } from './gated-database.ts'
 import { MINUTE, range } from './rig.ts'
 
-/** The seeds that have ever failed. */
+/** The seeds that have ever failed. What a seed does also depends on the statements of the queue's functions. */
 const RECORDED_SEEDS: readonly number[] = [11, 19]
 
 const SEEDS = process.env['HOLDFAST_SEEDS']?.split(',').map(Number)
@@ -31,7 +31,7 @@ const COVERAGE_MIN = 0.7
 function* listSeeds(): Generator<number> {
   if (SEEDS !== undefined) return yield* SEEDS
   if (SEARCH_MS === 0)
-    return yield* new Set([...RECORDED_SEEDS, ...range(byLevel({ push: 12, full: 200 }))])
+    return yield* new Set([...RECORDED_SEEDS, ...range(byLevel({ push: 9, full: 200 }))])
   const endMs = performance.now() + SEARCH_MS
   let seed = Number(process.env['HOLDFAST_FIRST_SEED'] ?? randomInt(2 ** 30))
   while (performance.now() < endMs) yield seed++
@@ -45,7 +45,7 @@ async function connect(db: GatedDatabase): Promise<Connections> {
   }
 }
 
-test('every ready job stays reachable and starts once, within the limits, wherever a claim is held', async (context) => {
+test('wherever a claim is held, each ready job stays reachable and starts once within the limits', async (context) => {
   const seeds = listSeeds()
   const statements = new Set<string>()
   const held = new Set<string | undefined>()
