@@ -200,11 +200,14 @@ export async function claimEvent(
   id: string,
   owner = 'worker',
 ): Promise<ClaimedEvent> {
+  const columns = Object.entries(WAITING_TABLE.claimedColumns).map(
+    ([name, sql]) => `${sql} as "${name}"`,
+  )
   const { rows } = await queryByIndex<ClaimedEvent>(database, {
     text: `update hf.waiting_event set status = 'running', owner = $3
-      from (select array[wake_at] as ready_at, 1 as ordinality from hf.waiting_event where id = hf.inbox_id($1, $2)) as claim
+      from (select wake_at as ready_at from hf.waiting_event where id = hf.inbox_id($1, $2)) as claim
       where (name, tenant, id) = ($1, '', hf.inbox_id($1, $2))
-      returning name, owner, account, key, ${WAITING_TABLE.claimedSql}`,
+      returning name, owner, account, key, ${columns.join()}`,
     params: [EDGE, id, owner],
   })
   return rows[0] ?? assert.fail(`${id} is not waiting`)

@@ -19,7 +19,7 @@ import type { User } from './driver.ts'
 import type { ClientSession, DatabaseSession, GatedDatabase, Session } from './gated-database.ts'
 import { LimitChecker } from './limit-checker.ts'
 import { assertCovered, MINUTE, range, tenant } from './rig.ts'
-import { LEASE_MS, SteppedWorker } from './stepped-worker.ts'
+import { LEASE_MS, SteppedWorker, waitingLineOf } from './stepped-worker.ts'
 
 const STEPS = 120
 
@@ -162,6 +162,7 @@ export class ClaimProgram {
     return [
       [mayWait ? 5 : 25, () => this.#claim(actor)],
       [hasJobs ? 4 : 0, () => this.#release(actor)],
+      [hasJobs && this.#values.hasQuota ? 25 : 0, () => this.#wait(actor)],
       [
         10 * worker.unconfirmed.length,
         () => this.#start(session, 'confirms starts', [], () => worker.confirmStarts()),
@@ -184,8 +185,10 @@ export class ClaimProgram {
   }
 
   #claim(actor: WorkerActor): Promise<void> {
-    const { names } = this.#values
-    const asked = this.#pick([names, names.toReversed(), [this.#pick(names)]])
+    const { names, hasQuota } = this.#values
+    const asked = this.#pick([names, names.toReversed(), [this.#pick(names)]]).map((name) =>
+      hasQuota && this.#random.float() < 0.5 ? waitingLineOf(name) : name,
+    )
     const slots = this.#pick([1, 2, 3, 8])
     const completing = [...actor.worker.running].filter(
       () => this.#random.float() < this.#values.completionChance,
@@ -210,6 +213,12 @@ export class ClaimProgram {
     const ending = this.#pick(ENDINGS)
     const text = `releases ${this.#labelsOf([running])} with ${JSON.stringify(ending)}`
     return this.#start(session, text, this.#drawGates(), () => worker.release(running, ending))
+  }
+
+  #wait({ session, worker }: WorkerActor): Promise<void> {
+    const running = this.#pick([...worker.running])
+    const text = `lets ${this.#labelsOf([running])} wait for a quota`
+    return this.#start(session, text, this.#drawGates(), () => worker.wait(running))
   }
 
   #crash(actor: WorkerActor): Promise<void> {
@@ -295,8 +304,11 @@ export class ClaimProgram {
     const { names, versions } = this.#values
     const worker = this.#createWorker(actor, Math.max(...versions), this.#db.wallMs)
     const claim = async (): Promise<void> => {
-      const started = await worker.claim(names, 100, [...worker.running])
-      this.#limits.onStarted(started, [...worker.running], this.#db.nowMs)
+      // A worker never puts two lines that share their slots into one claim.
+      for (const lines of [names, names.map(waitingLineOf)]) {
+        const started = await worker.claim(lines, 100, [...worker.running])
+        this.#limits.onStarted(started, [...worker.running], this.#db.nowMs)
+      }
     }
     let ready = await this.#listReady()
     for (let idleClaims = 0; ready.length > 0; idleClaims += 1) {
@@ -453,6 +465,7 @@ function drawValues(pick: Draw) {
     uniqueKeys: pick<readonly (string | undefined)[]>([[undefined], [undefined, 'u', 'v']]),
     onDuplicate: pick(['ignore', 'replace', 'ignore-until-finished']),
     batchSizes: pick<readonly number[]>([[1], [1, 1, 2, 4]]),
+    hasQuota: pick([true, true, false]),
     enqueueWeight: pick([5, 10]),
     completionChance: pick([0.1, 0.4]),
   }

@@ -262,3 +262,81 @@ test('a claim does not read what a limit, a pause or a newer version holds back'
   assert.ok(rows < 50, `${rows} rows`)
   assert.equal((await claim(db, { version: 2 })).keys.length, 5)
 })
+
+/** Counts the entries that the open transaction has read in the indexes of jobs, including those of dead rows. */
+async function countEntries(db: Client): Promise<number> {
+  const { rows } = await db.query(`
+    select sum(pg_stat_get_xact_tuples_returned(indexrelid))::int as entries
+    from pg_index
+    where indrelid = 'hf.job'::regclass`)
+  return rows[0].entries
+}
+
+const LOCKED_LANES = {
+  'without a key': [`''`, {}],
+  'with a key': [`'k'`, {}],
+  'whose key is at its limit': [
+    `'k'`,
+    // The earlier jobs count as ended.
+    { ...LIMITED, max_per_key: 5, leases_from_ms: 1e15, ended: [{ scope: '["main","","k"]' }] },
+  ],
+} as const
+
+for (const [name, [key, request]] of Object.entries(LOCKED_LANES))
+  test(`a locked job ${name} makes no claim read the jobs that have started since`, async (context) => {
+    const [db, application] = await connect(context)
+    await fill(db, 200, { key })
+    await application.query('begin; select from hf.job order by wake_at limit 1 for update')
+    for (const _ of range(30)) assert.equal((await claim(db, request)).keys.length, 5)
+
+    await db.query('begin')
+    const before = await countEntries(db)
+    assert.equal((await claim(db, request)).keys.length, 5)
+    const entries = (await countEntries(db)) - before
+    await db.query('commit')
+
+    assert.ok(entries < 30, `${entries} entries`)
+    await assertCovered(db, 'job')
+    await application.query('commit')
+    await db.query(
+      'update hf.job_turn set turn_at = least(turn_at, now()), from_at = least(from_at, now())',
+    )
+    await claim(db, { ...request, slots: 1 })
+    const first = await db.query('select status from hf.job order by enqueued_at limit 1')
+    assert.deepEqual(first.rows, [{ status: 'running' }])
+  })
+
+test('a claim chooses a job once, although two of its turns lead to it', async (context) => {
+  const [db] = await connect(context)
+  await fill(db, 2)
+  await db.query(`
+    insert into hf.job_turn (turn_at, from_at, until_at, rank, version, has_keys, line, account, tenant, key)
+    select now(), wake_at, wake_at, 0, 1, false, name, '', '', '' from hf.job`)
+
+  assert.partialDeepStrictEqual(await claim(db, {}), { lines: [{ taken: 2 }] })
+})
+
+test('a claim does not wait for a circuit breaker that a transaction has locked', async (context) => {
+  const [db, application] = await connect(context)
+  const scopes = ['a', 'b', 'c'].map((key) => JSON.stringify(['main', '', key]))
+  await db.query(
+    `insert into hf.job_breaker select unnest($1::text[]), 5, now(), now() + interval '1 day'`,
+    [scopes],
+  )
+  await fill(db, 1, { key: `'c'` })
+  await application.query('begin; update hf.job_breaker set retry_at = now()')
+  await db.query(`set lock_timeout = '2s'`)
+  const ended = [
+    { scope: scopes[0], has_succeeded: true, failures: 0 },
+    { scope: scopes[1], has_succeeded: false, failures: 1 },
+  ]
+
+  const { keys } = await claim(db, {
+    ...LIMITED,
+    breaker_failures: 5,
+    breaker_cooldown_ms: 1,
+    ended,
+  })
+
+  assert.deepEqual(keys, ['c'])
+})

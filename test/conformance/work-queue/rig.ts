@@ -74,11 +74,11 @@ export async function assertCovered(db: Executor, table: string): Promise<void> 
     where status = 'ready' and not exists (
       select
       from hf.${table}_turn
-      where line = hf.${table}_line(item.name, item.key, item.priority)
+      where line = hf.${table}_line(item)
         and (account, key, version) = (item.account, item.key, item.version)
         and rank = ${RANK_SQL}
         and (key = '' or tenant = item.tenant)
-        and from_at <= item.wake_at
+        and item.wake_at between from_at and until_at
         and not has_keys)
     union all
     select 'key', account, key

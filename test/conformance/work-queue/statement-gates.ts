@@ -85,7 +85,9 @@ export async function installGates(db: Client): Promise<readonly Gate[]> {
       const text = body.slice(start, starts[index + 1])
       // Unlike `perform`, a condition does not change `found`.
       gated += `if gate.pass(${gates.length}) then end if; ${text}`
-      const label = `${name} #${index + 1} (${text.replaceAll(/\s+/g, ' ').slice(0, 50).trim()})`
+      // The copies of `lane.sql` have the same statements.
+      const source = name.replace(/take_(?:ready|waiting)/, 'take_lane')
+      const label = `${source} #${index + 1} (${text.replaceAll(/\s+/g, ' ').slice(0, 50).trim()})`
       gates.push({ label, isInClaim: inClaim.has(name) })
     }
     await db.query(definition.replace(body, () => gated))

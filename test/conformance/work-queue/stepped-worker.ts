@@ -20,6 +20,11 @@ import { HOUR } from './rig.ts'
 /** Longer than a test runs, so that leases need no renewals. */
 export const LEASE_MS: number = HOUR
 
+const QUOTA_ID = -101
+
+/** Returns the line in which the items with this name wait for a quota. */
+export const waitingLineOf = (name: string): string => `${name} ${QUOTA_ID}`
+
 const leaseOf = (job: ClaimedJob) => ({ ...job, leaseMs: LEASE_MS, progress: null })
 
 /** The worker. */
@@ -33,6 +38,7 @@ export class SteppedWorker {
   readonly #id: string
   readonly #database: Database
   readonly #lines: readonly Line[]
+  readonly #waitingLines: readonly Line[]
   #polled: Polled
   #claims = 0
 
@@ -48,10 +54,13 @@ export class SteppedWorker {
     this.#id = id
     this.#database = database
     this.#lines = queues.map((queue) => new Line(runtime, queue, queue.name))
-    this.#polled = { timersFromMs: leasesFromMs, heldAccounts: [] }
+    this.#waitingLines = this.#lines.map(
+      ({ queue, group }) => new Line(runtime, queue, waitingLineOf(queue.name), group),
+    )
+    this.#polled = { timersFromMs: leasesFromMs, overdue: null, heldAccounts: [] }
   }
 
-  /** Completes some of its jobs, and claims up to `slots` with these names. Returns the jobs that have started. */
+  /** Completes some of its jobs, and claims up to `slots` from these lines. Returns the jobs that have started. */
   async claim(
     names: readonly string[],
     slots: number,
@@ -68,7 +77,7 @@ export class SteppedWorker {
       return request === undefined ? [] : { line, request }
     })
     const owner = `${this.#id}/${(this.#claims += 1)}`
-    const { completed, reports, items } = await claim<ClaimedJob>(this.#database, JOB_TABLE, {
+    const { completed, reports, ...result } = await claim<ClaimedJob>(this.#database, JOB_TABLE, {
       owner,
       leaseMs: LEASE_MS,
       slots,
@@ -80,8 +89,10 @@ export class SteppedWorker {
       for (const job of completing) this.#hold(job)
       throw error
     })
+    const items = result.items.map((each) => ('owner' in each ? each : assert.fail('it is large')))
     for (const [index, { line }] of asked.entries()) line.receive(reports[index] ?? null)
-    if (asked.length === this.#lines.length && !reports.includes(null)) this.succeeded.clear()
+    const hasAskedAll = this.#lines.every((line) => asked.some((each) => each.line === line))
+    if (hasAskedAll && !reports.includes(null)) this.succeeded.clear()
     for (const job of completing.filter((_, index) => !completed.includes(index + 1)))
       this.#hold(job)
     for (const job of items) this.#hold(job)
@@ -91,15 +102,21 @@ export class SteppedWorker {
   }
 
   /** Ends an attempt without completing its job. */
-  async release(job: ClaimedJob, ending: Release): Promise<void> {
+  async release(job: ClaimedJob, ending: Release, ...assignments: string[]): Promise<void> {
     this.running.delete(job)
-    const status = await release(this.#database, 'job', leaseOf(job), ending).catch(
+    const status = await release(this.#database, 'job', leaseOf(job), ending, ...assignments).catch(
       (error: unknown) => {
         this.running.add(job)
         throw error
       },
     )
     this.#lineOf(job).free(job, { status, isFailure: ending.isFailure === true })
+  }
+
+  /** Puts a job into the line of a quota, as a run's save does. Its timer is due after two seconds. */
+  wait(job: ClaimedJob): Promise<void> {
+    const timer = `timer_at = clock_timestamp() + interval '2 seconds'`
+    return this.release(job, { status: 'ready' }, `quota_id = ${QUOTA_ID}`, timer)
   }
 
   async confirmStarts(): Promise<void> {
@@ -110,13 +127,14 @@ export class SteppedWorker {
     const found = await poll(this.#database, JOB_TABLE, {
       queues: this.#lines.map(({ queue }) => queue),
       fromMs: isSweep ? -Infinity : this.#polled.timersFromMs,
+      overdue: isSweep ? null : this.#polled.overdue,
       worker: this.#id,
       running: [...this.running].map(({ id }) => id),
       mayTakeOver: true,
     })
     this.#polled = found
-    for (const { name, firstMs } of found.firstTurns)
-      this.#lineOf({ name }).onSwept(firstMs, found.nowMs)
+    for (const { line, firstMs } of found.firstTurns)
+      this.#lineOf({ name: line }).onSwept(firstMs, found.nowMs)
   }
 
   /** Forgets its jobs, and lets their leases expire now. The worker must not be used afterward. */
@@ -134,6 +152,7 @@ export class SteppedWorker {
   }
 
   #lineOf({ name }: { readonly name: string }): Line {
-    return this.#lines.find((line) => line.name === name) ?? assert.fail(name)
+    const lines = [...this.#lines, ...this.#waitingLines]
+    return lines.find((line) => line.name === name) ?? assert.fail(name)
   }
 }

@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { JOB_TABLE } from '../../../packages/holdfast/src/core/jobs/worker.ts'
 import { selectNextWork } from '../../../packages/holdfast/src/core/queue/poll.ts'
 import { jobDriver } from '../../core/jobs/driver.ts'
 import { engines } from '../../support/databases.ts'
@@ -45,7 +46,7 @@ async function enqueue(
 async function hasDueWork(rig: WorkRig, version: number): Promise<boolean> {
   const params: unknown[] = []
   const dueAt = selectNextWork(
-    'job',
+    JOB_TABLE,
     [{ name: 'main', version }],
     (each) => `$${params.push(each)}`,
   )

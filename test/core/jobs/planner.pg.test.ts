@@ -85,7 +85,7 @@ for (const isAnalyzed of [false, true]) {
       await measure('poll', () => poll(db, JOB_TABLE, { ...SWEEP, fromMs: timersFromMs }))
       const { items } = await measure('claim', () => claimJobs(3, cursors))
       const [one, other, third] = items.map((each) =>
-        Object.assign(each, { progress: null, commits: 0, leaseMs: 15_000 }),
+        'owner' in each ? { ...each, progress: null, commits: 0, leaseMs: 15_000 } : undefined,
       )
       assert.ok(one && other && third)
       assert.deepEqual(await measure('renew', () => renew(db, JOB_TABLE, [one], 1)), [

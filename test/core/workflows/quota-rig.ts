@@ -6,6 +6,7 @@ import type { Job, Workflow } from 'holdfast'
 import { service } from 'holdfast/services'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import type { HostOptions } from '../../../packages/holdfast/src/services/host/host-options.ts'
 import { startHost } from '../../conformance/work-queue/rig.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
@@ -33,9 +34,13 @@ export async function openQuotaRig() {
       const counts = times.map((from) => times.filter((ms) => ms >= from && ms < from + periodMs))
       return Math.max(0, ...counts.map(({ length }) => length))
     },
-    async addWorker(work: { readonly jobs?: Job[]; readonly workflows?: Workflow[] }) {
+    async addWorker(
+      work: { readonly jobs?: Job[]; readonly workflows?: Workflow[] },
+      worker?: HostOptions['worker'],
+    ) {
       const process = time.createProcess()
-      await startHost(service(media, database, { ...work, handlers: {} }), process, [])
+      const declared = service(media, database, { ...work, handlers: {} })
+      await startHost(declared, process, [], worker && { worker })
       await time.settle()
       return process
     },

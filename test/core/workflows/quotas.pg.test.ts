@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, type Quota, quota, workflow, type WorkflowSteps } from 'holdfast'
 import { z } from 'zod'
+import { quotaIdOf } from '../../../packages/holdfast/src/core/queue/quotas.ts'
 import { assertCovered, range } from '../../conformance/work-queue/rig.ts'
 import { byLevel } from '../../support/level.ts'
 import { openQuotaRig } from './quota-rig.ts'
@@ -237,6 +238,123 @@ test('a timer fires in time if it is due before the quota has room', async () =>
   assert.equal((await rig.workflows.get(ask, 'b'))?.status, 'completed')
 })
 
+test('a timer fires in time behind a backlog, although the quota has room before', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 1, per: '2s' })
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      const call = w.step('call', () => rig.call(id), { rate })
+      await (id === 'racer' ? Promise.race([call, w.sleep('limit', '5s')]) : call)
+    },
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'a b c d e f racer')
+
+  await rig.time.advanceUntil(async () => (await rig.workflows.get(ask, 'racer'))?.endedAt)
+
+  assert.ok(rig.time.nowMs >= 5 * SECOND && rig.time.nowMs < 5_100, `${rig.time.nowMs} ms`)
+  await assertCovered(rig.db, 'job')
+})
+
+test('waiting-keeps-its-place: a run whose timers keep firing still gets its turn', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 1, per: '5s' })
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      const call = w.step('call', () => rig.call(id), { rate })
+      if (id === 'b') for (const n of range(3)) await w.sleep(`tick ${n}`, '1s')
+      await call
+    },
+  })
+  await rig.addWorker({ workflows: [ask] })
+  for (const id of ['a', 'b', 'c', 'd']) {
+    await startAll(rig, ask, id)
+    await rig.time.advance(10)
+  }
+
+  await rig.time.advanceUntil(() => rig.calls.length === 4)
+
+  assert.equal(rig.labels().join(' '), 'a b c d')
+})
+
+test('a priority applies in the line of a quota, also after the run has slept', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 1, per: '5s' })
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      if (id === 'high') await w.sleep('rest', '1s')
+      await w.step('call', () => rig.call(id), { rate })
+    },
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'first')
+  for (const [id, priority] of Object.entries({ low: -1, usual: 0, high: 1, urgent: 100 })) {
+    await rig.workflows.start(ask, id, { priority })
+    await rig.time.notify()
+  }
+
+  await rig.time.advanceUntil(() => rig.calls.length === 5)
+
+  assert.equal(rig.labels().join(' '), 'first urgent high usual low')
+})
+
+for (const limit of ['max', 'maxPerKey'])
+  test(`lines-precede-direct-permits: a new run does not take the room under \`${limit}\` from one that waits`, async () => {
+    await using rig = await openQuotaRig()
+    const ask = declareCaller(rig, quota({ name: 'provider', [limit]: 1, per: '10s' }))
+    const slow = await rig.addWorker({ workflows: [ask] })
+    await startAll(rig, ask, 'a waiting')
+    await rig.time.advance(10_400)
+    // The quota has room from 10.5 seconds on. A new run arrives before the line has claimed.
+    slow.isFrozen = true
+    await rig.time.advance(500)
+    await rig.workflows.start(ask, 'new')
+    await rig.db.query(`update hf.job_turn set turn_at = now() + '1s' where line <> 'workflow:ask'`)
+    await rig.addWorker({ workflows: [ask] })
+
+    assert.deepEqual(rig.labels(), ['a', 'waiting'])
+  })
+
+test('a run that needs two quotas is not kept from one by the backlog of the other', async () => {
+  await using rig = await openQuotaRig()
+  const busy = quota({ name: 'busy', max: 1, per: '4s' })
+  const spare = quota({ name: 'spare', max: 1, per: '6s' })
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      const ask = (rate: Quota) =>
+        w.step(rate.quota, () => rig.call(`${id} ${rate.quota}`), { rate })
+      const rates = { first: [spare], racer: [busy, spare] }[id] ?? [busy]
+      await Promise.race(rates.map(ask))
+    },
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'first a b c d e racer')
+
+  await rig.time.advance(SECOND, 10)
+
+  assert.ok(rig.labels().includes('racer spare'), rig.labels().join())
+})
+
+test('a run that a worker of version 0.4 has put into a line waits there with its priority', async () => {
+  await using rig = await openQuotaRig()
+  const ask = declareCaller(rig, onePerMinute)
+  await rig.workflows.start(ask, 'a', { priority: 7 })
+
+  await rig.db.query(`update hf.job set status = 'ready', priority = $1`, [quotaIdOf(onePerMinute)])
+
+  const { rows } = await rig.db.query('select priority, hf.job_line(job) as line from hf.job')
+  assert.deepEqual(rows, [{ priority: 7, line: 'workflow:ask -770715476' }])
+  await assertCovered(rig.db, 'job')
+})
+
 test('the end of a child reaches a waiting run before its turn', async () => {
   await using rig = await openQuotaRig()
   const child = workflow({ name: 'child', ...byId, run: (w) => w.sleep('rest', '5s') })
@@ -295,8 +413,6 @@ test('unused-permits-are-returned: runs that have passed their deadlines use non
   await startAll(rig, ask, 'a b c d e')
   await rig.time.advanceUntil(() => rig.time.nowMs >= 100 * SECOND)
   await startAll(rig, ask, 'late')
-  // The third permit is due after two minutes, and the fourth after three. A claim that overlaps the return of a permit
-  // does not see it, so each of the three expired runs can cause a wait of 10 seconds for the next claim.
   await rig.time.advanceUntil(() => rig.time.nowMs >= 170 * SECOND)
 
   assert.deepEqual(rig.labels(), ['a', 'b', 'late'])

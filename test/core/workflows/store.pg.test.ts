@@ -42,6 +42,7 @@ function saveOf(lease: Lease, options: Partial<SaveOptions> = {}, output = 'save
     lease,
     commits: 0,
     job,
+    priority: 0,
     inbox,
     next: { kind: 'continue', wakeAtMs: Infinity },
     dependsOnEvents: false,

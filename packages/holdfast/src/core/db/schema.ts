@@ -8,7 +8,7 @@
  * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
  */
 import type { Migration } from './migrations/migration.ts'
-import { queueSql } from './queue/migrations.ts'
+import { laneSql, queueSql } from './queue/migrations.ts'
 import { readSql } from './read-sql.ts'
 import { AUDIT_TABLES } from './tables/audit.ts'
 import { BUCKET_TABLES } from './tables/buckets.ts'
@@ -34,7 +34,10 @@ comment on table  hf.migration          is 'Migrations that have been applied to
 comment on column hf.migration.scope    is 'hf for Holdfast''s core, hf:<name> for one of its features, service for the service''s tables';
 comment on column hf.migration.checksum is 'Hexadecimal SHA-256 of the file, with line endings normalized to \\n'`
 
-const QUEUE = queueSql('waiting_event', readSql(new URL('./queue/events.sql', import.meta.url)))
+const QUEUE = queueSql('waiting_event', {
+  items: readSql(new URL('./queue/events.sql', import.meta.url)),
+  lanes: laneSql('lane', `status = 'ready'`),
+})
 const ERROR_PATTERN = readSql(new URL('./queue/error-pattern.sql', import.meta.url))
 
 /** The number of core migrations in version 0.3. A database with fewer must be upgraded by that version. */
@@ -70,11 +73,24 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     releasedChecksum: '6f77f386d4b0288f35b8e576ff8d3daa31d5907f3c23b3118810e8287938e276',
   },
   { number: 5, name: 'producers', sql: PRODUCER_TABLES },
-  { number: 6, name: 'claim_needs_6', sql: QUEUE.claim },
-  { number: 7, name: 'backfill', sql: QUEUE.backfill },
+  {
+    number: 6,
+    name: 'claim_needs_6',
+    sql: QUEUE.turns,
+    releasedChecksum: '444142ee91e12cbc6ad6f42343eeebd3166d65b9107ee0322068ec4dc940dd42',
+  },
+  {
+    number: 7,
+    name: 'backfill',
+    sql: '',
+    releasedChecksum: '3bb0f87f4fdfd8e54ac098664242df783936f4a2cdbed81e85f30a3e67cc9a27',
+  },
   {
     number: 8,
     name: 'error_pattern',
     sql: ERROR_PATTERN + patternColumnSql('waiting_event', 'move_waiting_event'),
   },
+  { number: 9, name: 'claim', sql: QUEUE.claim },
+  { number: 10, name: 'turn_triggers', sql: QUEUE.triggers },
+  { number: 11, name: 'lost_turns', sql: QUEUE.backfill },
 ]

@@ -75,6 +75,8 @@ export interface ClaimedJob extends ClaimedItem {
     readonly slotMs?: number
     /** True if the SQL function `hf.enqueue` has stored the input. */
     readonly isUnparsed?: boolean
+    /** The `priority` with which a run was started, unless that is 0. */
+    readonly priority?: number
     /** Set if it was started from a declaration without `run` (`retention.ts`). */
     readonly assumedRetentionMs?: number
   }
@@ -89,8 +91,8 @@ export interface ClaimedJob extends ClaimedItem {
   /** The latest record of the row's history, if it is a run. */
   readonly lastRecord: AttemptRecord | null
   readonly enqueuedAtMs: number
-  /** The database's time at the claim. */
-  readonly nowMs: number
+  /** The place that a run has had in the line of a quota, if it has not waited for anything else since. */
+  readonly queuedAtMs: number | null
 }
 
 /** What an attempt needs from its worker. */

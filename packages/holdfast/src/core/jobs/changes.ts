@@ -23,7 +23,7 @@ import {
   setStatusSql,
 } from '../queue/transitions.ts'
 import { cooldownEndSql } from '../queue/measure.ts'
-import { lockStatement, SCOPE_SQL } from '../queue/limits.ts'
+import { SCOPE_SQL } from '../queue/limits.ts'
 import type { ChangeReport, RepairOptions } from '../model/jobs/work-filter.ts'
 import { eraseKeysSql } from './erase-keys.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
@@ -318,6 +318,7 @@ function changeSql(
           select scope
           from hf.job_breaker
           where scope in (select job_scope from changed)
+            and retry_at > now()
           for update skip locked
         )
     )
@@ -341,15 +342,6 @@ export async function changeBatch(
   options: ChangeOptions,
 ): Promise<readonly Candidate[]> {
   const { executor } = tx
-  // Take the queue's lock to wait for a claim in progress. If that claim has already read the old
-  // cooldown, it would otherwise postpone the key again after this retry.
-  const withBreakers =
-    action === 'retry' ? Object.keys(JSON.parse(selection.thresholds ?? '{}')) : []
-  for (const name of withBreakers.toSorted()) {
-    const { text, params } = lockStatement('job', name)
-    // Some clients cannot read a column of the type `void`.
-    if (batch.some((each) => each.name === name)) await executor.query(`${text}::text`, params)
-  }
   const { text, params } = buildStatement((bind) =>
     changeSql(bind, action, selection, batch, options),
   )

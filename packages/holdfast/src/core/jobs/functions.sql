@@ -1,9 +1,4 @@
--- The functions that enqueue and complete jobs, and what `db/queue/claim.sql` needs to know about jobs. The comments
--- cite the invariants of `enqueue.ts` and `lease.ts`.
-
--- A run that waits for a quota has a priority below -100, which stands for that quota (core/queue/quotas.ts).
-create or replace function hf.job_line(name text, key text, priority int) returns text immutable
-return case when priority < -100 then name || ' ' || priority::text else name end;
+-- The functions that enqueue and complete jobs. The comments cite the invariants of `enqueue.ts` and `lease.ts`.
 
 create or replace function hf.job_has_started(wanted text) returns boolean
 language plpgsql stable set search_path = pg_catalog, pg_temp as $$

@@ -20,7 +20,7 @@ import type { Runtime } from '../runtime/runtime.ts'
 import { type Job, jobOperation } from '../model/jobs/job.ts'
 import { parseTiming, slotsOf } from '../model/schedules/timing.ts'
 import { selectUnsettled, storeDeclared } from './declared-schedules.ts'
-import { sweepIntervalMs } from '../queue/poll.ts'
+import { SweepPace } from '../queue/sweep-pace.ts'
 import { JoinedSlots } from './replaced-timing.ts'
 import type { JobEngine } from './engine.ts'
 import {
@@ -56,6 +56,7 @@ export class JobScheduler implements BackgroundWorker {
   readonly #loop: BackgroundLoop
   readonly #beginning: readonly ScheduleCursor[]
   #cursors: readonly ScheduleCursor[]
+  readonly #sweepPace = new SweepPace()
   #sweepDueMs = -Infinity
   /** The monotonic times of the last `lookForWork`, and of the start of the last step that has left no slot due. */
   readonly #lookMs = { asked: -Infinity, finished: -Infinity }
@@ -107,7 +108,7 @@ export class JobScheduler implements BackgroundWorker {
     const cursors = await advanceCursors(this.#context.database, from).finally(() => {
       // A `lookForWork` during this sweep needs another one.
       if (isSweep && this.#lookMs.asked <= startedMs)
-        this.#sweepDueMs = startedMs + sweepIntervalMs(this.#nowMs - startedMs)
+        this.#sweepDueMs = startedMs + this.#sweepPace.intervalAfter(this.#nowMs - startedMs)
     })
     this.#cursors = cursors
     let waitMs = POLL_MS

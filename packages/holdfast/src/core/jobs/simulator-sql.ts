@@ -8,7 +8,6 @@ import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, setStatusSql } from '../queue/trans
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { type Limits, limitsOf, SCOPE_SQL } from '../queue/limits.ts'
 import type { Job } from '../model/jobs/job.ts'
-import { isWaitingPrioritySql } from '../queue/quotas.ts'
 
 /** For each table of work, the query that selects a row if an item is parked. */
 export const PARKED_WORK: readonly { readonly table: string; readonly query: string }[] = [
@@ -54,8 +53,8 @@ function selectRateEnd(limits: readonly Limits[]): string {
       ) end`,
   )
   // The row of a run does not name the quota for which it waits, so the first start of any quota stands for it.
-  const stepEnd = `case when ${isWaitingPrioritySql('job.priority')} then (
-    select min(expires_at)
+  const stepEnd = `case when job.quota_id is not null then (
+    select case when count(*) > 0 then least(min(expires_at), job.timer_at) end
     from hf.job_start
     where starts_with(scope, 'quota ')
       and expires_at > now()

@@ -22,7 +22,14 @@ export const JOB_TABLES: TableSet = {
     'job_turn',
     'job_worker',
   ],
-  moveSafeTriggers: ['job_ended', 'work_inserted', 'work_updated', 'work_copied'],
+  moveSafeTriggers: [
+    'job_ended',
+    'quota_entered',
+    'quota_left',
+    'work_inserted',
+    'work_updated',
+    'work_copied',
+  ],
   dueWork: [JOB_DUE_WORK, JOB_SCHEDULE_DUE_WORK],
   heartbeat: { table: 'hf.job_worker', key: 'id', column: 'seen_at' },
 }

@@ -4,16 +4,16 @@
 import {
   attemptColumnsSql,
   patternColumnSql,
+  RANK_SQL,
   WORK_COLUMNS,
   workTablesSql,
 } from '../db/tables/work.ts'
 import { BUCKET_COLUMN } from '../db/tables/buckets.ts'
 import type { Migration } from '../db/migrations/migration.ts'
-import { queueSql } from '../db/queue/migrations.ts'
+import { laneSql, queueSql } from '../db/queue/migrations.ts'
 import { readSql } from '../db/read-sql.ts'
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { NOT_HELD_SQLSTATE } from '../queue/classify-error.ts'
-import { leaveQuotaSql } from '../queue/quotas.ts'
 
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
@@ -28,12 +28,11 @@ end)`
 /**
  * Returns the assignments that tell the run in the row `job` of an event or a cancellation. A waiting run becomes
  * ready, and so does a parked run for which the condition `mayUnpark` holds. `hf.end_child_job` does the same when
- * a child ends. A run that waits for a quota leaves that line, so that it can react before its turn.
+ * a child ends. A run that waits for a quota leaves that line (any-change-leaves-the-line in `queue/quotas.ts`).
  */
 export function wakeSql(mayUnpark: string = `job.crashes < ${CRASHES_PARKED}`): string {
   const isWaiting = `job.status = 'scheduled' or job.status = 'parked' and ${mayUnpark}`
   return `wakes = job.wakes + 1,
-    priority = ${leaveQuotaSql('job.priority')},
     status = case when ${isWaiting} then 'ready' else job.status end,
     wake_at = case when ${isWaiting} then clock_timestamp() else job.wake_at end`
 }
@@ -283,7 +282,38 @@ begin
 end $$;
 `
 
-const QUEUE = queueSql('job', readSql(new URL('./functions.sql', import.meta.url)))
+const QUOTA_COLUMNS = `
+alter table hf.job add column quota_id int, add column queued_at timestamptz, add column timer_at timestamptz;
+comment on column hf.job.quota_id  is 'Set while a ready run waits for a quota. It is a hash of the name of that quota';
+comment on column hf.job.queued_at is 'The place to which a run returns if it leaves the line of a quota without a permit';
+comment on column hf.job.timer_at  is 'When a run leaves the line of a quota, because one of its timers is due';
+`
+
+// Only runs that wait for a quota have entries. The conditions omit the status, so no other scan can use them.
+const QUOTA_INDEXES = `
+create index concurrently job_waiting on hf.job (name, quota_id, account, ${RANK_SQL}, key, wake_at, id)
+  where quota_id is not null;
+create index concurrently job_waiting_timer on hf.job (name, timer_at) where timer_at is not null;
+`
+
+/** The line of a quota has the name of the workflow, a space and the quota's ID. */
+const LANES = `
+${laneSql('ready', `status = 'ready' and quota_id is null`)}
+${laneSql('waiting', `quota_id = split_part(turn.line, ' ', 2)::int and (status = 'ready') is true`)}
+create function hf.job_take_lane(claim hf.job_progress, request hf.job_request, turn hf.job_turn, share int)
+returns hf.job_progress
+return case
+  when turn.line = request.name then hf.job_take_ready(claim, request, turn, share)
+  else hf.job_take_waiting(claim, request, turn, share)
+end;
+`
+
+const FUNCTIONS = readSql(new URL('./functions.sql', import.meta.url))
+const QUOTA_LINES = readSql(new URL('./quota-lines.sql', import.meta.url))
+const QUEUE = queueSql('job', {
+  items: readSql(new URL('./claiming.sql', import.meta.url)),
+  lanes: LANES,
+})
 
 /** See `Feature.migrations` for the rules. */
 export const JOB_MIGRATIONS: readonly Migration[] = [
@@ -307,8 +337,28 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 8, name: 'statistics', sql: STATISTICS },
   { number: 9, name: 'worker_limits', sql: WORKER_LIMITS },
   { number: 10, name: 'errors', sql: ERRORS },
-  { number: 11, name: 'claim_needs_11', sql: QUEUE.claim },
-  { number: 12, name: 'backfill', sql: QUEUE.backfill },
+  {
+    number: 11,
+    name: 'claim_needs_11',
+    sql: QUEUE.turns + FUNCTIONS,
+    releasedChecksum: '5b793aefc4358f8b05f8b433b2d10276f3a9a876653d5cc6def5d7122eeca81c',
+  },
+  {
+    number: 12,
+    name: 'backfill',
+    sql: '',
+    releasedChecksum: 'bd7cac519cb8b8c5bf2360c3a76d8579732f328e35705873e22e231ff12c7c3b',
+  },
   { number: 13, name: 'error_pattern', sql: patternColumnSql('job') },
-  { number: 14, name: 'child_wake', sql: CHILD_WAKE },
+  {
+    number: 14,
+    name: 'child_wake',
+    sql: '',
+    releasedChecksum: '46966fd5349362efee220a9aadaa74f552d634140f7d5dc8281f52dc8c56e462',
+  },
+  { number: 15, name: 'quota_columns', sql: QUOTA_COLUMNS },
+  { number: 16, name: 'quota_indexes', sql: QUOTA_INDEXES },
+  { number: 17, name: 'claim', sql: QUEUE.claim + CHILD_WAKE },
+  { number: 18, name: 'triggers', sql: QUEUE.triggers + QUOTA_LINES },
+  { number: 19, name: 'lost_turns', sql: QUEUE.backfill },
 ]

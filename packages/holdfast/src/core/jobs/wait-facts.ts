@@ -13,7 +13,6 @@ import type { OperationCall } from '../operate/operation.ts'
 import { scheduleJobName } from '../model/schedules/schedule-job.ts'
 import { scheduleOperation, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { explainWait, type WaitFacts, type WaitReason, type WorkerFacts } from './wait-reasons.ts'
-import { isWaitingPrioritySql } from '../queue/quotas.ts'
 
 /** No limit can be higher than `running`. */
 const ROWS_MAX = { running: 10_000, ahead: 1_000, declarations: 20 }
@@ -47,7 +46,7 @@ const RUNNING_SQL = `(
 /** Selects the `StoredFacts` of an unfinished item. $1 is its name, $2 its tenant, and $3 the value of `idColumn`. */
 const factsSql = (idColumn: string): string => `
   select ${epochMs('now()')} as "nowMs", status, version, account, scope, key,
-    ${isWaitingPrioritySql('priority')} as "needsPermit",
+    quota_id is not null as "needsPermit",
     run_id is not null as "isRun",
     key <> '' as "hasKey",
     owner is not null as "hasOwner",

@@ -28,15 +28,28 @@ const SELECT_PARENT = `
 /** Describes `hf.job` to the work queue. `functions.sql` has the rest. */
 export const JOB_TABLE: WorkTable = {
   table: 'job',
-  claimedSql: `input::text, checkpoint::text, context, parent, commits, final_error as "finalError",
-    cancel_reason is not null as "isUnwanted",
-    unique_key as "uniqueKey", ${IDEMPOTENCY_KEY_SQL} as "idempotencyKey", run_id as "runId", wakes, error,
-    case when run_id is not null then attempt_history -> -1 end as "lastRecord",
-    ${epochMs('enqueued_at')} as "enqueuedAtMs", (select ${epochMs('clock_timestamp()')}) as "nowMs"`,
+  claimedColumns: {
+    input: 'input::text',
+    checkpoint: 'checkpoint::text',
+    context: 'context',
+    parent: 'parent',
+    commits: 'commits',
+    finalError: 'final_error',
+    isUnwanted: 'cancel_reason is not null',
+    uniqueKey: 'unique_key',
+    idempotencyKey: IDEMPOTENCY_KEY_SQL,
+    runId: 'run_id',
+    wakes: 'wakes',
+    error: 'error',
+    lastRecord: 'case when run_id is not null then attempt_history -> -1 end',
+    enqueuedAtMs: epochMs('enqueued_at'),
+    queuedAtMs: epochMs('queued_at'),
+  },
   isNeededSql: 'hf.is_job_needed(parent)',
   onDeletedSql: 'case when run_id is not null then hf.delete_run(id) end',
   wakesSql: 'wakes',
   hasRenewals: true,
+  hasQuotaLines: true,
   // A canceled child ends with its lease, and its trigger then updates its parent.
   wouldWaitSql: `is_canceled
     and exists (${SELECT_PARENT} ${OPTIMIZATION_FENCE})

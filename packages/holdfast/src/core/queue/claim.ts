@@ -4,9 +4,13 @@
 import { assert } from '../base/errors/assert.ts'
 import type { Database } from '../db/database.ts'
 import { sqlTag } from '../db/statement-tags.ts'
-import { ATTEMPT_SQL } from './history.ts'
-import type { WorkTable } from './kind.ts'
+import { epochMs } from '../db/sql-times.ts'
+import { claimedItemSql, createItemReader } from './claimed-columns.ts'
+import type { ClaimedItem, SlotHolder, WorkTable } from './kind.ts'
 import { memoize } from './memoize.ts'
+
+/** Bounds the payloads in the response of one claim (claim-responses-are-small). */
+const PAYLOAD_BYTES_MAX = 65_536
 
 /** The arguments of one claim. */
 export interface ClaimRequest {
@@ -40,39 +44,51 @@ export interface LineReport {
   readonly overridden: readonly string[]
 }
 
+/** A leased item whose payload was too large for the response of its claim. `large-items.ts` reads it. */
+export interface UnreadItem extends SlotHolder {
+  readonly id: string
+  /** When it became ready, as the database's text. */
+  readonly unreadSince: string
+}
+
 /** The result of a claim. */
 export interface Claim<Item> {
+  /** The database's time at its end. */
+  readonly nowMs: number
   /** The positions of the completions that it has applied, counted from 1. */
   readonly completed: readonly number[]
   /** A report is null if the line's name was locked. A restored shard returns none until it may claim. */
   readonly reports: readonly (LineReport | null)[]
   /** In the order of the lines. */
-  readonly items: readonly Item[]
+  readonly items: readonly (Item | UnreadItem)[]
 }
 
 /** The parameters are the members of `ClaimRequest`, in their order. */
 const claimSql = memoize(
-  ({ table, claimedSql }: WorkTable) => `
+  (kind: WorkTable) => `
   select ${sqlTag('claim')} coalesce(to_json(completed), '[]') as completed,
     coalesce(to_json(lines), '[]') as reports,
+    ${epochMs('clock_timestamp()')} as "nowMs",
     (
-      select coalesce(json_agg(claimed), '[]')
+      select coalesce(json_agg(case
+        when status is not null then ${claimedItemSql(kind)}
+        else json_build_object(
+          'name', name, 'tenant', tenant, 'id', id, 'account', account, 'key', key, 'crashes', crashes,
+          'unreadSince', ready_at
+        )
+      end), '[]')
       from (
-        select name, tenant, id, account, key, owner, bucket, version, failures, crashes,
-          error_code as "errorCode",
-          ${ATTEMPT_SQL} as attempt,
-          retried_ms as "retriedMs",
-          date_part('epoch', started_at - ready_at[ordinality]) * 1000 as "waitedMs",
-          date_part('epoch', started_at - retrying_since) * 1000 as "retryingMs",
-          ${claimedSql}
+        select item.*, claimed.ready_at[ordinality] as ready_at
         from unnest(items) with ordinality as item
-      ) as claimed
+      ) as item
     ) as items
-  from hf.${table}_claim($1::text, $2::float8, $3::int, $4::boolean, $5::text::json, $6::text::json)`,
+  from hf.${kind.table}_claim(
+    $1::text, $2::float8, $3::int, $4::boolean, $5::text::json, $6::text::json, ${PAYLOAD_BYTES_MAX}
+  ) as claimed`,
 )
 
 /** Sends one claim. @throws HF_DB_* */
-export async function claim<Item>(
+export async function claim<Item extends ClaimedItem>(
   database: Pick<Database, 'queryAll'>,
   kind: WorkTable,
   { owner, leaseMs, slots, mayStartSuspect, lines, completions }: ClaimRequest,
@@ -82,5 +98,7 @@ export async function claim<Item>(
   const [result] = await database.queryAll([{ text: claimSql(kind), params, isPlannedOnce: true }])
   assert(result?.rows[0] !== undefined, 'the function returns one row')
   // The statement determines the row type.
-  return result.rows[0] as Claim<Item>
+  const row = result.rows[0] as Claim<unknown[]>
+  const toItem = createItemReader<Item>(kind, { owner, nowMs: row.nowMs })
+  return { ...row, items: row.items.map((each) => (Array.isArray(each) ? toItem(each) : each)) }
 }

@@ -5,6 +5,8 @@
  *
  * Invariants:
  *   slots-are-never-exceeded: A claim reserves the slots that it may fill. Nothing is claimed in advance.
+ *   waiting-claims-leave-slots: A claim that can wait for the lock of a shared limit reserves at most half of the free
+ *     slots, so that a worker which is stuck with that lock stops no other line.
  *   fewest-items-first: The lines that run the fewest items come first in a claim, and then those that have waited
  *     longest.
  *   completions-are-independent: Each completion has its own fence. One that a claim has not applied, for whatever
@@ -14,10 +16,12 @@ import { drainMicrotasks } from '../base/world/promises.ts'
 import { currentContext, runInContext } from '../telemetry/context.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { type Claim, claim, type ClaimRequest } from './claim.ts'
+import { type Claim, claim, type ClaimRequest, type UnreadItem } from './claim.ts'
+import type { ClaimFacts } from './claimed-columns.ts'
 import { isolationMs } from './crashes.ts'
 import { toOwner } from './history.ts'
-import type { ClaimedItem, Outcome, WorkKind } from './kind.ts'
+import type { ClaimedItem, Outcome, SlotHolder, WorkKind } from './kind.ts'
+import { LargeItems } from './large-items.ts'
 import { leaseMsOf } from './lease-duration.ts'
 import { Line, type PendingCompletion, type Polled, RECHECK_MS } from './line.ts'
 import type { LostClaims } from './lost-claims.ts'
@@ -54,8 +58,18 @@ export interface ClaimerOwner<Item> {
   readonly lostClaims: LostClaims
   /** Keeps the worker from stopping before a task has ended, and reports its failure. */
   readonly spawn: (task: Promise<unknown>) => void
-  /** Runs the items of a claim, which have their slots. `sentMs` is a monotonic time just before it was sent. */
-  readonly run: (items: ReadonlyMap<Line, readonly Item[]>, sentMs: number) => Promise<void>
+  /** Runs the items of a claim, which have their slots. */
+  readonly run: (claimed: Claimed<Item>) => Promise<void>
+}
+
+/** The items of one claim, in the order in which to start them. */
+export interface Claimed<Item> {
+  /** A monotonic time just before the claim was sent. */
+  readonly sentMs: number
+  /** The items that have come with the response. A line whose items are all large has an empty array. */
+  readonly items: ReadonlyMap<Line, readonly Item[]>
+  /** The large items, as they are read. It never throws, and must be iterated to its end. */
+  readonly later: AsyncIterable<readonly [Line, Item]> | undefined
 }
 
 /** One line's part of a claim. */
@@ -64,7 +78,7 @@ interface Part {
   readonly slots: number
 }
 
-const NOTHING_POLLED: Polled = { timersFromMs: 0, heldAccounts: [] }
+const NOTHING_POLLED: Polled = { timersFromMs: 0, overdue: null, heldAccounts: [] }
 
 /** The lines and the slots of one worker. */
 export class Claimer<Item extends ClaimedItem> {
@@ -73,6 +87,7 @@ export class Claimer<Item extends ClaimedItem> {
   readonly #owner: ClaimerOwner<Item>
   readonly #loop: BackgroundLoop
   readonly #lines: Line[]
+  readonly #largeItems: LargeItems<Item>
   /** The slots that neither an item nor a claim in flight has. */
   #freeSlots: number
   #usedSlots = 0
@@ -88,6 +103,7 @@ export class Claimer<Item extends ClaimedItem> {
     this.#context = context
     this.#kind = kind
     this.#owner = owner
+    this.#largeItems = new LargeItems(context, kind)
     this.#freeSlots = kind.slots ?? Infinity
     this.#lines = kind.queues.flatMap((queue) =>
       (queue.lines ?? [queue.name]).map((name) => new Line(context, queue, name)),
@@ -172,7 +188,7 @@ export class Claimer<Item extends ClaimedItem> {
   }
 
   /** Frees the slot of an item. Returns false if `complete` has done so already. */
-  free(line: Line, item: Item, outcome: Outcome | undefined): boolean {
+  free(line: Line, item: SlotHolder, outcome: Outcome | undefined): boolean {
     if (!line.free(item, outcome)) return false
     // Otherwise the line of the item would always take the slot again.
     for (const each of this.#lines) if (each.group === line.group && each.hasBacklog) each.lookIn(0)
@@ -187,7 +203,7 @@ export class Claimer<Item extends ClaimedItem> {
     return this.#context.world.clock.monotonicMs()
   }
 
-  #hold(line: Line, item: Item): void {
+  #hold(line: Line, item: SlotHolder): void {
     line.hold(item)
     this.#freeSlots -= 1
     this.#usedSlots += 1
@@ -267,7 +283,7 @@ export class Claimer<Item extends ClaimedItem> {
     const request: ClaimRequest = {
       owner: toOwner(`${this.#owner.id()}/${number}`, this.#context),
       leaseMs: leaseMsOf(this.#context),
-      slots: Math.max(0, Math.min(wanted, this.#freeSlots, CLAIM_SLOTS_MAX)),
+      slots: Math.max(0, Math.min(wanted, this.#slotsToReserve(asked), CLAIM_SLOTS_MAX)),
       mayStartSuspect: wanted > 0 && this.#mayStartSuspect(parts),
       lines: asked.map((each) => each.request),
       completions: completions.map(({ json }) => json),
@@ -291,6 +307,7 @@ export class Claimer<Item extends ClaimedItem> {
       for (const [index, { resolve }] of completions.entries()) resolve(applied.has(index + 1))
     }
     const items = new Map<Line, readonly Item[]>()
+    const unread = new Map<UnreadItem, Line>()
     let end = 0
     for (const [index, { line }] of asked.entries()) {
       const report = result.reports[index]
@@ -298,10 +315,50 @@ export class Claimer<Item extends ClaimedItem> {
       line.receive(report)
       if (report === null || report.taken === 0) continue
       line.servedBy = number
-      items.set(line, result.items.slice(end, (end += report.taken)))
+      const own: Item[] = []
+      for (const item of result.items.slice(end, (end += report.taken))) {
+        this.#start(line, item, sentMs)
+        if ('unreadSince' in item) unread.set(item, line)
+        else own.push(item)
+      }
+      items.set(line, own)
     }
-    for (const [line, own] of items) for (const item of own) this.#start(line, item, sentMs)
-    if (items.size > 0) await this.#owner.run(items, sentMs)
+    if (items.size === 0) return
+    const facts = { owner: request.owner, nowMs: result.nowMs, sentMs }
+    const later = unread.size === 0 ? undefined : this.#readLarge(unread, facts)
+    await this.#owner.run({ sentMs, items, later })
+  }
+
+  /** Enforces waiting-claims-leave-slots. Only the claim of a single line waits for a lock. */
+  #slotsToReserve(asked: readonly { readonly line: Line }[]): number {
+    const [first, second] = asked
+    const mayWait = second === undefined && first?.line.isShared === true
+    const hasOthers = mayWait && this.#lines.some(({ group }) => group !== first.line.group)
+    return hasOthers ? Math.ceil(this.#freeSlots / 2) : this.#freeSlots
+  }
+
+  /** Yields the large items of a claim. Those that it cannot read lose their slots, and return to the queue. */
+  async *#readLarge(
+    unread: Map<UnreadItem, Line>,
+    facts: ClaimFacts & { readonly sentMs: number },
+  ): AsyncIterable<readonly [Line, Item]> {
+    try {
+      while (unread.size > 0 && this.#owner.polled() !== undefined) {
+        const portion = await this.#largeItems.readPortion([...unread.keys()], facts)
+        if (portion.length === 0) break
+        for (const [index, [holder, line]] of [...unread].slice(0, portion.length).entries()) {
+          const item = portion[index]
+          unread.delete(holder)
+          if (item === undefined) this.free(line, holder, undefined)
+          // The object that holds the slot becomes the item.
+          else yield [line, Object.assign(holder, item)]
+        }
+      }
+    } catch (error) {
+      this.#loop.report(error)
+    }
+    this.#owner.lostClaims.addUnread(facts.owner, [...unread.keys()])
+    for (const [holder, line] of unread) this.free(line, holder, undefined)
   }
 
   #reserve(parts: readonly Part[], request: ClaimRequest): void {
@@ -319,7 +376,7 @@ export class Claimer<Item extends ClaimedItem> {
     this.#loop.wake()
   }
 
-  #start(line: Line, item: Item, sentMs: number): void {
+  #start(line: Line, item: SlotHolder, sentMs: number): void {
     this.#hold(line, item)
     line.recordStart(item)
     const ms = isolationMs(item.crashes)

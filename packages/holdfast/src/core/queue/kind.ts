@@ -8,8 +8,8 @@ import type { QueueLimits, Quota } from '../model/work-queue.ts'
 export interface WorkTable {
   /** A table in Holdfast's schema, with `WORK_COLUMNS`, `workTablesSql` and `queueSql`. */
   readonly table: string
-  /** What a claim returns besides the fields of `ClaimedItem`. `ready_at[ordinality]` is when the item became ready. */
-  readonly claimedSql: string
+  /** The SQL of each field that a claimed item has besides those of `ClaimedItem`. `ready_at` is when it became ready. */
+  readonly claimedColumns: Readonly<Record<string, string>>
   /** True while a finished item must be kept although its retention has ended. */
   readonly isNeededSql: string
   /** Deletes what belongs to an item whose retention has ended. @defaultValue nothing */
@@ -18,6 +18,8 @@ export interface WorkTable {
   readonly wakesSql?: string
   /** True if it has a table for the leases of locked items (`renewals.ts`). @defaultValue false */
   readonly hasRenewals?: boolean
+  /** True if its items can wait in the lines of quotas, and have timers there (`quotas.ts`). @defaultValue false */
+  readonly hasQuotaLines?: boolean
   /** True if a poll would have to wait for a lock on another row to end an item's lease. @defaultValue false */
   readonly wouldWaitSql?: string
 }
@@ -107,9 +109,14 @@ export interface Keyed {
   readonly key: string
 }
 
-/** An item that this process has claimed. `core/db/tables/work.ts` describes the columns. */
-export interface ClaimedItem extends Keyed {
+/** What a worker needs to know to give an item a slot. */
+export interface SlotHolder extends Keyed {
   readonly name: string
+  readonly crashes: number
+}
+
+/** An item that this process has claimed. `core/db/tables/work.ts` describes the columns. */
+export interface ClaimedItem extends SlotHolder {
   readonly id: string
   /** The ID of the claim. Only statements that name it can commit for the item. */
   readonly owner: string
@@ -117,7 +124,8 @@ export interface ClaimedItem extends Keyed {
   readonly bucket: number
   readonly version: number
   readonly failures: number
-  readonly crashes: number
+  /** The database's time at the claim. */
+  readonly nowMs: number
   /** The number of this start, counted from 1. */
   readonly attempt: number
   /** How its latest attempt has ended, or null if it has had none. */

@@ -3,7 +3,6 @@
  */
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
-import type { Statement } from '../db/connection.ts'
 import type { QueueLimits, Rate } from '../model/work-queue.ts'
 import type { Keyed } from './kind.ts'
 
@@ -65,14 +64,6 @@ export function isShared(limits: Limits): boolean {
   return (
     waitsForEnds(limits) || Math.min(limits.running, limits.starts, limits.startsPerKey) < Infinity
   )
-}
-
-/** Returns the statement that waits for the claims of a queue with shared limits, and holds back further ones. */
-export function lockStatement(table: string, name: string): Statement {
-  return {
-    text: `select pg_advisory_xact_lock('hf.${table}'::regclass::oid::int, hashtext($1))`,
-    params: [name],
-  }
 }
 
 /** Names what a limit per key counts: a tenant's key, or else an account. The scope of all keys is the name. */

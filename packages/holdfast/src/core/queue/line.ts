@@ -8,7 +8,7 @@ import type { OperationContext } from '../telemetry/context.ts'
 import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import type { LineReport } from './claim.ts'
 import { isolationMs } from './crashes.ts'
-import type { ClaimedItem, Outcome, QueueDefinition } from './kind.ts'
+import type { ClaimedItem, Outcome, QueueDefinition, SlotHolder } from './kind.ts'
 import { hasAccountRoom, isShared, type Limits, limitsOf, scopeOf, waitsForEnds } from './limits.ts'
 import { COMMIT_MARGIN_MS, type Poll } from './poll.ts'
 import type { Quota } from '../model/work-queue.ts'
@@ -33,7 +33,7 @@ interface KeyEnds {
 }
 
 /** What a claim needs from the last poll. */
-export type Polled = Pick<Poll, 'timersFromMs' | 'heldAccounts'>
+export type Polled = Pick<Poll, 'timersFromMs' | 'overdue' | 'heldAccounts'>
 
 /** A completion that waits for the next claim. */
 export interface PendingCompletion {
@@ -47,7 +47,7 @@ export interface PendingCompletion {
 export interface SlotGroup {
   /** The name of its first line. */
   readonly name: string
-  readonly running: Set<ClaimedItem>
+  readonly running: Set<SlotHolder>
   isInFlight: boolean
 }
 
@@ -182,17 +182,17 @@ export class Line {
   }
 
   /** Counts the start of an item against the rates of overrides. */
-  recordStart({ account }: ClaimedItem): void {
+  recordStart({ account }: SlotHolder): void {
     for (const each of this.#findOverrides(account)) each.recordStart(this.#nowMs, this.#rateKey)
   }
 
   /** Gives an item a slot. */
-  hold(item: ClaimedItem): void {
+  hold(item: SlotHolder): void {
     this.group.running.add(item)
   }
 
   /** Frees the slot of an item. Returns false if it had none. */
-  free(item: ClaimedItem, outcome: Outcome | undefined): boolean {
+  free(item: SlotHolder, outcome: Outcome | undefined): boolean {
     if (!this.group.running.delete(item)) return false
     if (this.hasBacklog || this.isShared) this.lookIn(0)
     else if (this.group.isInFlight) this.guess()
@@ -206,7 +206,7 @@ export class Line {
   }
 
   /** Returns the request for up to `slots` items, if there is anything to ask. `receive` or `onFailed` must follow. */
-  request(slots: number, { heldAccounts, timersFromMs }: Polled): object | undefined {
+  request(slots: number, { heldAccounts, timersFromMs, overdue }: Polled): object | undefined {
     if (slots === 0 && this.#ends.size === 0) return undefined
     const { name, version, rate = this.#quota, breaker } = this.queue
     this.requestedQuota = this.#quota
@@ -243,6 +243,8 @@ export class Line {
         breaker_failures: breaker?.failures,
         breaker_cooldown_ms: breaker?.cooldownMs,
         leases_from_ms: Math.max(0, timersFromMs),
+        overdue_from_ms: overdue?.fromMs,
+        overdue_until_ms: overdue?.untilMs,
         ended: this.#sentEnds.length > 0 ? this.#sentEnds : undefined,
       }),
     }

@@ -1,11 +1,12 @@
 /**
- * Returns the items of claims whose responses were lost.
+ * Returns the items of claims whose responses were lost, and the large items that could not be read after their claim.
  *
  * Such a claim may have committed. If its leases expired, they would count as interrupted attempts, which parks an item
  * with `maxAttempts: 1`. Only the worker that sent the claim knows that nothing has started, so it releases the items.
  *
- * Invariant: an item is released only if its `owner` is a claim that has failed in this process. No attempt is ever
- * created for such a claim, and no other claim has the same owner (`ClaimRequest.owner`).
+ * Invariant: an item is released only if its `owner` is a claim that has failed in this process, or that has left the
+ * item unread. No attempt is ever created for such an item, and no other claim has the same owner
+ * (`ClaimRequest.owner`).
  */
 import { isHoldfastError } from '../base/errors/error.ts'
 import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
@@ -16,10 +17,13 @@ import { leaseMsOf } from './lease-duration.ts'
 import { select } from './poll.ts'
 import { RELEASE_COLUMNS, RELEASE_SQL, toReleaseRow } from './transitions.ts'
 
-/** Bounds the remembered claims. The leases of any further ones expire. */
-const CLAIMS_MAX = 1_000
+/** Bounds the remembered claims and unread items. The leases of any further ones expire. */
+const CLAIMS_MAX = 10_000
 
-/** `$1` holds the names of the queues, `$2` the owners, and `$3` the release. Locked items are skipped. */
+/**
+ * `$1` holds the names of the queues, and `$3` the release. Each element of `$2` is an owner, which a space and the ID
+ * of one item can follow. Locked items are skipped.
+ */
 const releaseSql = ({ table, wouldWaitSql = 'false' }: WorkTable): string => `
   update hf.${table}
   set ${RELEASE_SQL}
@@ -30,7 +34,7 @@ const releaseSql = ({ table, wouldWaitSql = 'false' }: WorkTable): string => `
       where name = any($1::text[])
         and status = 'running'
         and ${USE_TIMER_INDEX}
-        and owner = any($2::text[])
+        and array[owner, owner || ' ' || id] && $2::text[]
         and ${isOwnedSql()}
         and not (${wouldWaitSql})
       for no key update skip locked
@@ -56,6 +60,12 @@ export class LostClaims {
     if ((isHoldfastError(error) && error.effect === 'none') || this.#claims.size >= CLAIMS_MAX)
       return
     this.#claims.set(owner, this.#context.world.clock.monotonicMs())
+  }
+
+  /** Remembers items of a claim that will not be started. */
+  addUnread(owner: string, items: readonly { readonly id: string }[]): void {
+    for (const { id } of items.slice(0, CLAIMS_MAX - this.#claims.size))
+      this.#claims.set(`${owner} ${id}`, this.#context.world.clock.monotonicMs())
   }
 
   /**

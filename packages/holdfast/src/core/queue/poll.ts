@@ -9,6 +9,8 @@
  *   database-clock-expires-timers: Only the database's clock decides that a timer or a lease has expired.
  *   polls-skip-dead-index-entries: Except in a sweep, every scan starts where the previous one found the earliest work.
  *     It thus skips the dead index entries that vacuum cannot remove while a transaction has an old snapshot.
+ *   overdue-timers-pin-no-scan: The timers that a poll has had to leave, such as those of locked items, get a span of
+ *     their own. The scans of later polls and claims skip the time between that span and the present.
  */
 import { appendRecordSql, EXPIRED_RECORD_SQL } from './history.ts'
 import { assert } from '../base/errors/assert.ts'
@@ -46,17 +48,6 @@ const COMMIT_MARGIN_SQL = `interval '${COMMIT_MARGIN_MS} ms'`
 
 /** Bounds the lines of one queue that a sweep finds. */
 const LINES_MAX = 1_000
-
-/**
- * How often a worker sweeps. Dead index entries make sweeps slow (polls-skip-dead-index-entries), so the interval grows
- * until they take only `timeRatio` of the time.
- */
-const SWEEP = { timeRatio: 0.02, intervalMsMin: 1_000, intervalMsMax: 30_000 }
-
-/** Returns the time from the start of a sweep until the next one. */
-export function sweepIntervalMs(durationMs: number): number {
-  return Math.min(Math.max(durationMs / SWEEP.timeRatio, SWEEP.intervalMsMin), SWEEP.intervalMsMax)
-}
 
 const IS_OWNED = isOwnedSql()
 
@@ -96,25 +87,51 @@ const versionsOf = (queues: readonly DeclaredQueue[]): number[] =>
  */
 const MAY_WAKE = `(status <> 'running' or version <= declared_version)`
 
+/** Selects some timers. */
+interface TimerScan {
+  /** The result of `queuesSql`, which further `from` items can follow. */
+  readonly from: string
+  /** Returns the condition on the time, which is in `column`. */
+  readonly isInRange: (column: string) => string
+  /** The condition on an item that waits for nothing but its `wake_at`. */
+  readonly condition: string
+  /** It may end in a locking clause. @defaultValue 1 */
+  readonly limit?: string
+  /** @defaultValue the earliest first */
+  readonly order?: 'desc'
+}
+
 /**
- * Returns a `from` list with the earliest timers and leases that match `condition`: up to `limit`
- * for each name and status. Each pair is one ordered scan of the `_timer` index. `queues` is the
- * result of `queuesSql`, and `limit` may end in a locking clause.
+ * Returns a `from` item with the first timers and leases: up to `limit` for each name and status. Each pair is one
+ * ordered scan of the `_timer` index. The timers of the items that wait for a quota are one more.
  */
-const timersSql = (table: string, queues: string, condition: string, limit = '1'): string => `
-  ${queues},
-  unnest(array['scheduled', 'blocked', 'running', 'parked']) as statuses(waiting),
-  lateral (
-    select ctid, status, owner, wake_at
-    from hf.${table} as item
-    where name = wanted
-      and status = waiting
-      and ${USE_TIMER_INDEX}
-      and ${condition}
-      and ${IS_OWNED}
-    order by wake_at
-    limit ${limit}
+function timersSql({ table, hasQuotaLines }: TimerKind, scan: TimerScan): string {
+  const { from, isInRange, condition, limit = '1', order = '' } = scan
+  const firstSql = (column: string, selects: string): string => `
+    lateral (
+      select ctid as address, status, owner, ${column} as due_at
+      from hf.${table} as item
+      where name = wanted
+        and ${selects}
+        and ${isInRange(column)}
+        and ${IS_OWNED}
+      order by ${column} ${order}
+      limit ${limit}
+    ) as first`
+  const inQuotaLines = `
+    union all
+    select first.*
+    from ${from}, ${firstSql('timer_at', 'timer_at is not null')}`
+  return `(
+    select first.*
+    from ${from},
+      unnest(array['scheduled', 'blocked', 'running', 'parked']) as statuses(waiting),
+      ${firstSql('wake_at', `status = waiting and ${USE_TIMER_INDEX} and ${condition}`)}
+    ${hasQuotaLines === true ? inQuotaLines : ''}
   ) as timer`
+}
+
+type TimerKind = Pick<WorkTable, 'table' | 'hasQuotaLines'>
 
 /** Returns a `from` list with the first turn that the worker could use in each line of `queues`. */
 function firstTurnsSql(table: string, queues: string): string {
@@ -148,16 +165,17 @@ function firstTurnsSql(table: string, queues: string): string {
  * parameter and returns its placeholder.
  */
 export function selectNextWork(
-  table: string,
+  kind: TimerKind,
   declared: readonly DeclaredQueue[],
   bind: (value: unknown) => string,
 ): string {
+  const { table } = kind
   const queues = queuesSql(bind(namesOf(declared)), bind(versionsOf(declared)))
   return `least(
     -- The first timer or lease.
     (
-      select min(wake_at)
-      from ${timersSql(table, queues, MAY_WAKE)}
+      select min(due_at)
+      from ${timersSql(kind, { from: queues, isInRange: () => 'true', condition: MAY_WAKE })}
     ),
     -- The first end of a retention. It is delayed, so that one wakeup purges many rows.
     (
@@ -188,8 +206,10 @@ export interface Poll {
    * expired or is about to.
    */
   readonly hasLateLeases: boolean
-  /** Where the next poll's scans can begin. Nothing that it may wake is due earlier. */
+  /** Where the next poll's scans can begin. Nothing that it may wake is due earlier, except in `overdue`. */
   readonly timersFromMs: number
+  /** The span of the earlier timers and leases, without its end (overdue-timers-pin-no-scan). */
+  readonly overdue: { readonly fromMs: number; readonly untilMs: number } | null
   /** The time until the next timer, if that is within a second. */
   readonly dueInMs: number | null
   readonly heldAccounts: readonly HeldAccount[]
@@ -204,6 +224,15 @@ export interface Poll {
 
 const QUEUES = queuesSql('$1', '$6')
 
+/** Has a row for each queue and each span of time that the poll scans. */
+const SPANS = `${QUEUES}, unnest($2::float8[], $7::float8[]) as spans(from_ms, until_ms)`
+
+/** Returns the condition for a time in the current span, and up to `end`. */
+const isInSpanUntil =
+  (end: string) =>
+  (column: string): string =>
+    `${column} between ${atMs('from_ms')} and least(${atMs('until_ms')} - interval '1 us', ${end})`
+
 /** True if an item has crashed too often, including the crash that this poll counts. */
 const IS_PARKING = `item.crashes + is_crash::int >= ${CRASHES_PARKED}`
 
@@ -212,51 +241,67 @@ const SET_READY_OR_PARKED = setStatusSql(
   `case when not ${IS_PARKING} then clock_timestamp() end`,
 )
 
-/** True for an expired timer, and for an expired lease that this worker may take over. */
-const isDueSql = (kind: WorkTable): string => `wake_at between ${atMs('$2')} and now()
-  and ${MAY_WAKE}
-  and (
-    status <> 'running'
-    or $5::boolean
-      and id <> all($4::uuid[])
-      and not ${isRenewedSql(kind, 'now()')}
-      and not (${kind.wouldWaitSql ?? 'false'})
-  )`
+/** Locks the expired timers, and the expired leases that this worker may take over. */
+const dueTimersSql = (kind: WorkTable): string =>
+  timersSql(kind, {
+    from: SPANS,
+    isInRange: isInSpanUntil('now()'),
+    condition: `${MAY_WAKE}
+      and (
+        status <> 'running'
+        or $5::boolean
+          and id <> all($4::uuid[])
+          and not ${isRenewedSql(kind, 'now()')}
+          and not (${kind.wouldWaitSql ?? 'false'})
+      )`,
+    limit: `${BATCH_ROWS} for no key update skip locked`,
+  })
 
 const LATE_UNTIL = `now() + interval '${RENEWAL_MS_MAX} ms'`
 
-/** True for a lease that has expired or is about to, unless this worker is running its item. */
-const isLateLeaseSql = (kind: WorkTable): string => `waiting = 'running'
-  and wake_at between ${atMs('$2')} and ${LATE_UNTIL}
-  and not ${isRenewedSql(kind, LATE_UNTIL)}
-  and id <> all($4::uuid[])`
+/** Has the leases that have expired or are about to, unless this worker is running their items. */
+const lateLeasesSql = (kind: WorkTable): string =>
+  timersSql(
+    { table: kind.table },
+    {
+      from: SPANS,
+      isInRange: isInSpanUntil(LATE_UNTIL),
+      condition: `waiting = 'running' and not ${isRenewedSql(kind, LATE_UNTIL)} and id <> all($4::uuid[])`,
+    },
+  )
+
+const OVERDUE_UNTIL = `now() - ${COMMIT_MARGIN_SQL}`
 
 /**
- * True for a timer or a lease that the next poll still has to reach. The expired lease of a newer
- * item falls behind `timersFromMs`, and so stops counting against the limits.
+ * Has the first or last timers and leases that the next poll still has to reach. The expired lease of a newer
+ * item is not among them, and so stops counting against the limits.
  */
-const isOverdueSql = (
-  kind: WorkTable,
-): string => `wake_at between ${atMs('$2')} and now() - ${COMMIT_MARGIN_SQL}
-  and (${MAY_WAKE} or ${isRenewedSql(kind, 'now()')})`
+const overdueTimersSql = (kind: WorkTable, order?: 'desc'): string =>
+  timersSql(kind, {
+    from: SPANS,
+    isInRange: isInSpanUntil(OVERDUE_UNTIL),
+    condition: `(${MAY_WAKE} or ${isRenewedSql(kind, 'now()')})`,
+    ...(order && { order }),
+  })
 
-const IS_DUE_SOON = `wake_at > now() and wake_at < now() + interval '1 second'`
+const isDueSoonSql = (column: string): string =>
+  `${column} > now() and ${column} < now() + interval '1 second'`
 
 /**
  * Wakes the items that are due, and selects most of a `Poll`. The parameters are those of `PollRequest`:
- * `$1` and `$6` are the names and versions of `queues`, `$2` is `fromMs`, `$3` is `worker`,
- * `$4` is `running` and `$5` is `mayTakeOver`.
+ * `$1` and `$6` are the names and versions of `queues`, `$2` and `$7` the starts and ends of the spans,
+ * `$3` is `worker`, `$4` is `running` and `$5` is `mayTakeOver`.
  */
 const pollSql = memoize(
   (kind: WorkTable, { table }: WorkTable = kind) => `
   -- Lock the items whose timers or leases have expired.
   with due as materialized (
     select
-      ctid as row_address,
+      address as row_address,
       status = 'running' as was_running,
       -- An owner begins with the ID of its worker. Timers and released leases have no owner.
       coalesce(not starts_with(owner, $3), false) as is_crash
-    from ${timersSql(table, QUEUES, isDueSql(kind), `${BATCH_ROWS} for no key update skip locked`)}
+    from ${dueTimersSql(kind)}
   ),
 
   -- Make them ready, for which a trigger adds their turns, or park them after too many crashes.
@@ -287,14 +332,22 @@ const pollSql = memoize(
       from woken
       where was_running
     ) as expired,
-    not $5 and exists (select from ${timersSql(table, QUEUES, isLateLeaseSql(kind))}) as "hasLateLeases",
+    not $5 and exists (select from ${lateLeasesSql(kind)}) as "hasLateLeases",
+    ${epochMs(OVERDUE_UNTIL)} as "timersFromMs",
     (
-      select ${epochMs(`least(min(wake_at), now() - ${COMMIT_MARGIN_SQL})`)}
-      from ${timersSql(table, QUEUES, isOverdueSql(kind))}
-    ) as "timersFromMs",
+      select json_build_object(
+        'fromMs', ${epochMs('min(due_at)')},
+        'untilMs', (
+          select least(${epochMs('max(due_at)')} + 1, ${epochMs(OVERDUE_UNTIL)})
+          from ${overdueTimersSql(kind, 'desc')}
+        )
+      )
+      from ${overdueTimersSql(kind)}
+      having count(*) > 0
+    ) as overdue,
     (
-      select (extract(epoch from min(wake_at) - now()) * 1000)::float8
-      from ${timersSql(table, QUEUES, IS_DUE_SOON)}
+      select (extract(epoch from min(due_at) - now()) * 1000)::float8
+      from ${timersSql(kind, { from: QUEUES, isInRange: isDueSoonSql, condition: 'true' })}
     ) as "dueInMs"
   ${sqlTag('job-poll')}`,
 )
@@ -323,6 +376,8 @@ export interface PollRequest {
   readonly queues: readonly DeclaredQueue[]
   /** Where the scans begin: `timersFromMs` of the previous poll, or `-Infinity` in a sweep. */
   readonly fromMs: number
+  /** That of the previous poll, unless this is a sweep. */
+  readonly overdue?: Poll['overdue']
   /**
    * The ID of the polling worker. An expired lease that it owns is not counted as a crash, because
    * the worker is still running.
@@ -346,8 +401,10 @@ export async function poll(
   kind: WorkTable,
   request: PollRequest,
 ): Promise<Poll> {
-  const { queues, fromMs, worker, running, mayTakeOver } = request
-  const params = [namesOf(queues), fromMs, worker, running, mayTakeOver, versionsOf(queues)]
+  const { queues, fromMs, overdue, worker, running, mayTakeOver } = request
+  const spans = [...(overdue ? [overdue] : []), { fromMs, untilMs: Infinity }]
+  const [starts, ends] = [spans.map((each) => each.fromMs), spans.map((each) => each.untilMs)]
+  const params = [namesOf(queues), starts, worker, running, mayTakeOver, versionsOf(queues), ends]
   const swept = fromMs === -Infinity ? queues : []
   const results = await queryAllByIndex(
     database,

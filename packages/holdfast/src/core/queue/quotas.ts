@@ -4,9 +4,15 @@
  * A step needs a permit to start. Its item asks for one, and if the quota is used up, it gives up its slot and becomes
  * `ready` in a line of its own for that quota. The claims of that line count against the quota, so an item that
  * comes from there brings its permit with it. A backlog therefore costs nothing until the quota has room.
+ * In the line, accounts take turns and priorities apply, as they do for jobs.
  *
  * Invariants:
  *   each-step-attempt-has-a-permit: Each attempt of a step with a quota was counted less than a lease before it starts.
+ *   lines-precede-direct-permits: A running item gets only the room that the claims of lines have left unused for a
+ *     moment. Refusing it all room while others wait would waste the quota when a line lacks slots.
+ *   any-change-leaves-the-line: `quota_id` is set only while an item is ready and has nothing else to do. A trigger
+ *     clears it whenever a statement sets the item's status or wakes it, and a poll does so at its `timer_at`.
+ *   waiting-keeps-its-place: An item that has left a line without a permit returns to its place, which is `queued_at`.
  *   unused-permits-are-returned: A claim's permit that no step has used stops counting. Otherwise a backlog of runs
  *     that have passed their deadlines would use up the quota, and new runs would pass theirs behind it.
  *
@@ -25,24 +31,17 @@ import { type Limits, quotaScopeOf, rateScopeOf } from './limits.ts'
 import { selectOne } from './poll.ts'
 
 /**
- * Returns the priority of an item that waits for a quota. It is below every other, and the index of ready items keeps
- * each priority apart. It is stored, so it must never change.
+ * Returns the `quota_id` of an item that waits for a quota. It is stored, so it must never change. It is below every
+ * priority, because version 0.4 writes it to that column (`jobs/quota-lines.sql`).
  */
-export function waitingPriorityOf({ quota }: Quota): number {
+export function quotaIdOf({ quota }: Quota): number {
   return -PRIORITY_MAX - 1 - (fnv1aString(quota) >>> 2)
 }
 
 /** Returns the line in which the items with a name wait for a quota. It mirrors `hf.job_line`. */
 export function quotaLineOf(name: string, quota: Quota): string {
-  return `${name} ${waitingPriorityOf(quota)}`
+  return `${name} ${quotaIdOf(quota)}`
 }
-
-/** Returns the SQL that is true for a priority that stands for a quota. */
-export const isWaitingPrioritySql = (priority: string): string => `${priority} < -${PRIORITY_MAX}`
-
-/** Returns the SQL for the priority with which a run leaves the line of a quota, if it is in one. */
-export const leaveQuotaSql = (priority: string): string =>
-  `case when ${isWaitingPrioritySql(priority)} then 1 else ${priority} end`
 
 /** Returns the scopes in which one permit of an item is counted. */
 export function listPermitScopes(item: ClaimedItem, quota: Quota): readonly string[] {
@@ -58,12 +57,13 @@ export function takePermits(
   request: {
     readonly owner: string
     readonly leaseMs: number
+    readonly line: string
     readonly limits: Limits
     readonly perMs: number
     readonly wanted: number
   },
 ): Promise<{ readonly granted: number; readonly waitMs: number }> {
-  const { owner, leaseMs, limits, perMs, wanted } = request
+  const { owner, leaseMs, line, limits, perMs, wanted } = request
   const { quota, starts, startsPerKey } = limits
   return selectOne(
     database,
@@ -71,7 +71,13 @@ export function takePermits(
     from hf.${table}_take_permits($1::text, $2::float8, $3::text::json, $4::text, $5::int, $6::int)`,
     owner,
     leaseMs,
-    JSON.stringify({ quota, rate_max: starts, rate_max_per_key: startsPerKey, rate_per_ms: perMs }),
+    JSON.stringify({
+      line,
+      quota,
+      rate_max: starts,
+      rate_max_per_key: startsPerKey,
+      rate_per_ms: perMs,
+    }),
     rateScopeOf(item.name, quota, item),
     item.bucket,
     wanted,
@@ -87,13 +93,17 @@ export async function returnPermits(
 ): Promise<void> {
   // $1 is the owner, and $2 the scopes.
   const text = `
-    -- The largest row of each scope, and how many of its starts remain.
+    -- The largest row of each scope, and how many of its starts remain. One that "setRate" has locked stays as it is.
     with returned as materialized (
-      select distinct on (scope) ctid as address, count - cardinality(array_positions($2::text[], scope)) as remaining
-      from hf.${table}_start
-      where owner = $1
-        and scope = any($2::text[])
-        and ${isHeldSql()}
+      select distinct on (scope) address, count - cardinality(array_positions($2::text[], scope)) as remaining
+      from (
+        select ctid as address, scope, count
+        from hf.${table}_start
+        where owner = $1
+          and scope = any($2::text[])
+          and ${isHeldSql()}
+        for update skip locked
+      ) as own
       order by scope, count desc
     ),
     reduced as (

@@ -15,14 +15,16 @@ import { uuid } from '../base/world/random.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { Claimer } from './claimer.ts'
+import { type Claimed, Claimer } from './claimer.ts'
 import { LeaseKeeper } from './heartbeat.ts'
 import type { ClaimedItem, Outcome, Permits, QuotaUsedUp, WorkAttempt, WorkKind } from './kind.ts'
 import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
 import type { Line, Polled } from './line.ts'
 import { LostClaims } from './lost-claims.ts'
-import { BATCH_ROWS, type Poll, poll, purge, selectNextWork, sweepIntervalMs } from './poll.ts'
+import { LostTurns } from './lost-turns.ts'
+import { BATCH_ROWS, type Poll, poll, purge, selectNextWork } from './poll.ts'
 import { confirmStarts } from './rates.ts'
+import { SweepPace } from './sweep-pace.ts'
 import { RENEWAL_MS_MAX } from './transitions.ts'
 import type { Quota } from '../model/work-queue.ts'
 import { listPermitScopes, quotaLineOf, returnPermits, takePermits } from './quotas.ts'
@@ -54,6 +56,8 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   readonly #loop: BackgroundLoop
   readonly #leases: LeaseKeeper
   readonly #lostClaims: LostClaims
+  readonly #lostTurns: LostTurns
+  readonly #sweepPace = new SweepPace()
   /**
    * The monotonic times at which each task is next due. `takeover` is the time from which polls may
    * end other workers' expired leases. It is `Infinity` until a poll has looked for late leases. If
@@ -69,7 +73,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   }
   #id = ''
   /** What the last successful poll has found. */
-  #polled: Polled = { timersFromMs: -Infinity, heldAccounts: [] }
+  #polled: Polled = { timersFromMs: -Infinity, overdue: null, heldAccounts: [] }
   /** The monotonic time at which that poll began. */
   #polledMs = Infinity
   /** The monotonic time at which a poll has last failed. */
@@ -89,17 +93,23 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     this.#kind = kind
     this.#leases = new LeaseKeeper(context, kind)
     this.#lostClaims = new LostClaims(context, kind)
+    this.#lostTurns = new LostTurns(context, kind)
     this.#loop = new BackgroundLoop(context, {
       name: `${kind.table} worker`,
       step: (previous) => this.#step(previous),
-      idle: { dueAt: (bind) => selectNextWork(kind.table, kind.queues, bind) },
+      idle: {
+        dueAt: (bind) => `least(
+          ${selectNextWork(kind, kind.queues, bind)},
+          ${this.#lostTurns.selectDueAt(bind)}
+        )`,
+      },
     })
     this.#claimer = new Claimer(context, kind, {
       id: () => this.#id,
       polled: () => (this.isAwaitingTakeover || this.#isDraining ? undefined : this.#polled),
       lostClaims: this.#lostClaims,
       spawn: (task) => this.#loop.spawn(task),
-      run: (items, claimedMs) => this.#runAll(items, claimedMs),
+      run: (claimed) => this.#runAll(claimed),
     })
     this.#loop.signal.addEventListener('abort', () => {
       for (const attempt of this.#leases.attempts) attempt.interrupt('handover')
@@ -114,6 +124,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     // their leases. A new worker cannot know that, so it delays the takeover.
     if (!database.exclusive) this.#dueMs.takeover = Infinity
     this.#unlisten = database.listen?.(this.#kind.channel, (name) => this.#onNotification(name))
+    this.#lostTurns.start()
     this.#leases.start()
     this.#claimer.start()
     this.#loop.start()
@@ -210,7 +221,8 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       this.#guessAll()
     }
     if (due.purge <= this.#nowMs) await this.#purge()
-    return Math.min(due.poll, due.purge, due.look) - this.#nowMs
+    if (this.#lostTurns.dueMs <= this.#nowMs) await this.#checkTurns()
+    return Math.min(due.poll, due.purge, due.look, this.#lostTurns.dueMs) - this.#nowMs
   }
 
   async #poll(hasSlept: boolean): Promise<void> {
@@ -232,6 +244,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       const found = await poll(this.#context.database, this.#kind, {
         queues: this.#kind.queues,
         fromMs: isSweep ? -Infinity : this.#polled.timersFromMs,
+        overdue: isSweep ? null : this.#polled.overdue,
         worker: this.#id,
         running: this.#leases.attempts.map(({ lease }) => lease.id),
         mayTakeOver: due.takeover <= startedMs,
@@ -254,9 +267,11 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       throw error
     } finally {
       this.#isPolling = false
-      const nextSweepMs = startedMs + sweepIntervalMs(this.#nowMs - startedMs)
-      // `lookForWork` may have asked for another sweep meanwhile.
-      if (isSweep) due.sweep = Math.min(due.sweep, nextSweepMs)
+      if (isSweep) {
+        const nextSweepMs = startedMs + this.#sweepPace.intervalAfter(this.#nowMs - startedMs)
+        // `lookForWork` may have asked for another sweep meanwhile.
+        due.sweep = Math.min(due.sweep, nextSweepMs)
+      }
     }
   }
 
@@ -273,6 +288,13 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     this.#look(this.#claimer.lines.filter(({ queue }) => wokenNames.includes(queue.name)))
   }
 
+  async #checkTurns(): Promise<void> {
+    const error = await this.#lostTurns.check()
+    if (error === undefined) return
+    this.#loop.report(error)
+    this.lookForWork()
+  }
+
   async #purge(): Promise<void> {
     this.#dueMs.purge = this.#nowMs + PURGE_MS
     const nextMs = await purge(this.#context.database, this.#kind, this.#purgeFromMs)
@@ -283,7 +305,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   }
 
   /** Runs the items of one claim. Resolves when all their attempts have ended. */
-  async #runAll(items: ReadonlyMap<Line, readonly Item[]>, claimedMs: number): Promise<void> {
+  async #runAll({ items, later, sentMs: claimedMs }: Claimed<Item>): Promise<void> {
     const { database } = this.#context
     const quotas = new Map(Array.from(items.keys(), (line) => [line, line.requestedQuota]))
     // On Citus, an item can be visible before the other rows of the transaction that enqueued it.
@@ -297,26 +319,27 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     const runs: Promise<void>[] = []
     const rated: WorkAttempt[] = []
     const unused: UnusedPermit[] = []
-    for (const [line, own] of items)
-      for (const item of own) {
-        const quota = quotas.get(line)
-        const attempt = this.#kind.createAttempt(item, {
-          claimedMs,
-          shouldYield: () =>
-            line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
-          complete: (json) => this.#complete(line, item, json),
-          permits: quota && {
-            quota,
-            count: 1,
-            untilMs: claimedMs + leaseMsOf(this.#context),
-            settle: (used) => used === 0 && unused.push({ line, item, quota }),
-          },
-          takePermits: (wanted, count) => this.#takePermits(item, wanted, count),
-        })
-        if (this.#isDraining || !mayRun) attempt.interrupt('handover')
-        if ((quota ?? line.queue.rate) !== undefined) rated.push(attempt)
-        runs.push(this.#run(line, item, attempt, claimedMs))
-      }
+    const start = (line: Line, item: Item): void => {
+      const quota = quotas.get(line)
+      const attempt = this.#kind.createAttempt(item, {
+        claimedMs,
+        shouldYield: () =>
+          line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
+        complete: (json) => this.#complete(line, item, json),
+        permits: quota && {
+          quota,
+          count: 1,
+          untilMs: claimedMs + leaseMsOf(this.#context),
+          settle: (used) => used === 0 && unused.push({ line, item, quota }),
+        },
+        takePermits: (wanted, count) => this.#takePermits(item, wanted, count),
+      })
+      if (this.#isDraining || !mayRun) attempt.interrupt('handover')
+      if ((quota ?? line.queue.rate) !== undefined) rated.push(attempt)
+      runs.push(this.#run(line, item, attempt, claimedMs))
+    }
+    for (const [line, own] of items) for (const item of own) start(line, item)
+    if (later !== undefined) for await (const [line, item] of later) start(line, item)
     if (rated[0] !== undefined) {
       const { owner } = rated[0].lease
       const started = Promise.all(rated.map((attempt) => attempt.started))
@@ -332,7 +355,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     const owner = `${this.#id}/permits-${(this.#permitRequests += 1)}`
     const leaseMs = leaseMsOf(this.#context)
     const untilMs = this.#nowMs + leaseMs
-    const request = { owner, leaseMs, limits, perMs: quota.perMs, wanted }
+    const request = { owner, leaseMs, line: line.name, limits, perMs: quota.perMs, wanted }
     const { database } = this.#context
     const { granted, waitMs } = await takePermits(database, this.#kind.table, item, request)
     if (granted === 0) return { waitMs }

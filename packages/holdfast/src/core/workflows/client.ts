@@ -183,7 +183,7 @@ const INSERT_MANY = `${insertSql(MANY_RUNS)} do nothing returning id::text`
  * Like `insertSql` for `MANY_RUNS`, with the options of a start. A delayed run has its start in its checkpoint,
  * because an event wakes it earlier.
  *
- * - $9: the priority.
+ * - $9: the priority. The context keeps it, because saves raise the column while the run is in progress.
  * - $10, $11: the delay in milliseconds, or else the time at which it ends. Both are null without a delay.
  */
 const INSERT_WITH_OPTIONS = `
@@ -194,7 +194,9 @@ const INSERT_WITH_OPTIONS = `
   )
   insert into hf.job as job (name, tenant, id, run_id, ${STARTED_COLUMNS}, priority)
   select ${sqlTag('independent-write')}
-    $1::text, $2::text, id, run_id, $3::int, context::jsonb, $4::text::jsonb, $5::float8, $6::text,
+    $1::text, $2::text, id, run_id, $3::int,
+    context::jsonb || jsonb_strip_nulls(jsonb_build_object('priority', nullif($9::int, 0))),
+    $4::text::jsonb, $5::float8, $6::text,
     ($7::text::jsonb || jsonb_build_object('startedAtMs', floor(extract(epoch from due) * 1000)))::json,
     key, input::json, case when due > moment then 'scheduled' else 'ready' end, due, moment, $9::int
   from start, (${MANY_RUNS}) as given(id, run_id, key, input, context, position)

@@ -56,8 +56,13 @@ export type Next =
   | { readonly kind: 'continue' | 'suspend'; readonly wakeAtMs: number }
   /** The run has work that is due, but returns to the queue first. */
   | { readonly kind: 'yield' }
-  /** The run waits in the line of a quota. `sinceMs` is its place there. */
-  | { readonly kind: 'queue'; readonly quota: Quota; readonly sinceMs: number }
+  /** The run waits in the line of a quota. `sinceMs` is its place there, and it leaves the line at `wakeAtMs`. */
+  | {
+      readonly kind: 'queue'
+      readonly quota: Quota
+      readonly sinceMs: number
+      readonly wakeAtMs: number
+    }
   /** The run cannot continue. Unless it needs an operator, workers try it again, because a deploy can repair it. */
   | {
       readonly kind: 'park'

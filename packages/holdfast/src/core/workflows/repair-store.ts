@@ -11,7 +11,6 @@
  *     for it and is not canceled.
  */
 import { epochMs } from '../db/sql-times.ts'
-import { leaveQuotaSql } from '../queue/quotas.ts'
 import { RETRY_SQL } from '../queue/transitions.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
@@ -127,7 +126,8 @@ const REVIVE = `
   update hf.job as job
   set (status, wake_at, expires_at, is_canceled, cancel_reason) = ('ready', clock_timestamp(), null, false, null),
     (result, error, error_code, final_error) = (null, null, null, null),
-    (failures, crashes, retried_ms, retrying_since, priority) = (0, 0, 0, null, 0),
+    (failures, crashes, retried_ms, retrying_since, queued_at) = (0, 0, 0, null, null),
+    priority = coalesce((context ->> 'priority')::int, 0),
     context = ${RETRIED_CONTEXT_SQL} - 'repair',
     checkpoint = coalesce(given.checkpoint::json, job.checkpoint),
     input = case when given.version is null then job.input else given.input::json end,
@@ -138,8 +138,7 @@ const REVIVE = `
 /** Makes an unfinished run due now, with the checkpoint $4. It may no longer need the quota that it waits for. */
 const CONTINUE = `
   update hf.job
-  set checkpoint = $4::text::json, error = null, context = ${RETRIED_CONTEXT_SQL}, ${RETRY_SQL},
-    priority = ${leaveQuotaSql('priority')}
+  set checkpoint = $4::text::json, error = null, context = ${RETRIED_CONTEXT_SQL}, ${RETRY_SQL}
   where ${HAS_KEY}`
 
 /**

@@ -10,7 +10,8 @@ import type { Permits, Slot } from '../queue/kind.ts'
 import type { Action } from './outcomes.ts'
 import { countUnder, type Next, type Plan } from './plan.ts'
 
-const RECHECK_MS_MIN = 5_000
+/** A run that needs several quotas asks the others again after this share of its wait so far, but at least `msMin`. */
+const RECHECK = { ratio: 0.5, msMin: 1_000 }
 
 /** Call `settle` after each plan that was accepted, and when the attempt ends. */
 export class RunPermits {
@@ -56,15 +57,17 @@ export class RunPermits {
 
   /** Returns what becomes of a run whose plan lacks permits. `sinceMs` is its place if it has to wait in a line. */
   decideNext({ next, wanted }: Plan, sinceMs: number, nowMs: number): Next {
-    const [first] = wanted.toSorted((one, other) => this.#untilMs(one) - this.#untilMs(other))
+    const sorted = wanted.toSorted((one, other) => this.#untilMs(one) - this.#untilMs(other))
+    const [first] = sorted
     if (first === undefined || (next.kind !== 'suspend' && next.kind !== 'continue')) return next
     const untilMs = this.#untilMs(first)
     if (next.kind === 'continue' || untilMs === 0)
       return { kind: 'continue', wakeAtMs: Math.min(next.wakeAtMs, untilMs) }
-    if (next.wakeAtMs > untilMs) return { kind: 'queue', quota: first, sinceMs }
-    // No timer runs in a line, so the run waits for its own. It asks again halfway, because the quota may be raised.
-    const recheckAtMs = nowMs + Math.max(RECHECK_MS_MIN, Math.ceil((next.wakeAtMs - nowMs) / 2))
-    return { kind: 'suspend', wakeAtMs: Math.min(next.wakeAtMs, recheckAtMs) }
+    // A run is in only one line, whose backlog must not keep it from another quota that has room.
+    const other = sorted.find(({ quota }) => quota !== first.quota)
+    const recheckMs = Math.max(RECHECK.msMin, Math.ceil(RECHECK.ratio * (nowMs - sinceMs)))
+    const recheckAtMs = other ? Math.max(this.#untilMs(other), nowMs + recheckMs) : Infinity
+    return { kind: 'queue', quota: first, sinceMs, wakeAtMs: Math.min(next.wakeAtMs, recheckAtMs) }
   }
 
   /** Returns 0 for a quota that has not refused the run. */

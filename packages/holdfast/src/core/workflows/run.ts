@@ -419,7 +419,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const parkMs = planned.next.kind === 'park' ? this.#parkMs(planned.replay, retryingMs) : 0
     // A run keeps its place for its next step. Otherwise a backlog would spend the quota on the first steps of all its
     // runs, and finish none.
-    const placeMs = claimed.nowMs - claimed.waitedMs
+    const placeMs = claimed.queuedAtMs ?? claimed.nowMs - claimed.waitedMs
     const next =
       planned.next.kind === 'park'
         ? { ...planned.next, reason: describeParking(planned.next.reason, retryingMs) }
@@ -432,6 +432,7 @@ export class WorkflowAttempt implements WorkAttempt {
       lease: { ...this.lease, progress: this.#progress.toSave },
       commits: this.#commits,
       job,
+      priority: claimed.context.priority ?? 0,
       inbox: this.#inbox,
       timeoutMs: workflow.timeoutMs,
       nowMs: now.earliestMs,

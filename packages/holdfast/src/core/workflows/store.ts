@@ -26,7 +26,8 @@ import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
 import { toSavedBy } from './starts.ts'
 import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
-import { leaveQuotaSql, waitingPriorityOf } from '../queue/quotas.ts'
+import { PRIORITY_MAX } from '../db/tables/work.ts'
+import { quotaIdOf } from '../queue/quotas.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 
 /** The recent entries are archived when the checkpoint would be longer than this. */
@@ -46,6 +47,9 @@ interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
   readonly next_status: 'running' | 'ready' | 'scheduled' | 'parked' | 'completed'
   readonly wake_ms: number | undefined
   readonly priority: number
+  /** Set if the run enters the line of a quota, with its place there. It leaves that line at `wake_ms`. */
+  readonly quota_id?: number
+  readonly queued_ms?: number
   /** JSON text. Without it, the stored progress is kept. */
   readonly progress: string | undefined
   /** True if a step or a compensation has completed, which resets the count of crashes. */
@@ -75,6 +79,8 @@ const TYPES: Readonly<Record<keyof Row, string>> = {
   next_status: 'text',
   wake_ms: 'float8',
   priority: 'int',
+  quota_id: 'int',
+  queued_ms: 'float8',
   progress: 'text',
   has_advanced: 'boolean',
   error: 'text',
@@ -103,6 +109,8 @@ export interface SaveOptions {
   /** The start of this process, if its code fits the run. */
   readonly startId?: string | undefined
   readonly job: Job
+  /** The priority with which the run was started. */
+  readonly priority: number
   readonly inbox: Inbox
   readonly next: Next
   readonly dependsOnEvents: boolean
@@ -206,18 +214,19 @@ function describeSave({ next, startId, commits, inbox, traceparent }: SaveOption
 }
 
 /**
- * Returns the columns of a save that the work queue reads. A run in progress gets priority 1, so that it
- * continues before its account's new runs start. A run with a failing step, or with a new cycle, gets no such
- * priority.
+ * Returns the columns of a save that the work queue reads. The priority of a run in progress is raised by 1, so that it
+ * continues before its account's new runs start. That does not apply to a new cycle. Nor does it to a failing step,
+ * except in the line of a quota, where the step would never get past the others.
  */
-function queueColumns(journal: Journal, { next, parked, job, lease }: SaveOptions) {
+function queueColumns(journal: Journal, { next, parked, job, lease, priority }: SaveOptions) {
   const hasEnded = next.kind === 'finish' || next.kind === 'again'
   const [failing] = hasEnded
     ? []
     : journal.failing.toSorted((one, other) => one.setback.sinceMs - other.setback.sinceMs)
+  const isRaised = next.kind === 'queue' || (failing === undefined && next.kind !== 'again')
   const columns = {
     wake_ms: 'wakeAtMs' in next && next.wakeAtMs < Infinity ? next.wakeAtMs : undefined,
-    priority: failing === undefined && next.kind !== 'again' ? 1 : 0,
+    priority: Math.min(priority + Number(isRaised), PRIORITY_MAX),
     progress: lease.progress ?? undefined,
     has_advanced: journal.notices.some(({ change }) =>
       ['step-completed', 'step-compensated'].includes(change),
@@ -254,7 +263,7 @@ function queueColumns(journal: Journal, { next, parked, job, lease }: SaveOption
     } as const
   }
   if (next.kind === 'queue') {
-    const place = { priority: waitingPriorityOf(next.quota), wake_ms: next.sinceMs }
+    const place = { quota_id: quotaIdOf(next.quota), queued_ms: next.sinceMs }
     return { ...columns, ...place, next_status: 'ready' } as const
   }
   const statuses = {
@@ -278,9 +287,11 @@ function columnsByStatus(
 ): Record<Row['next_status'], Readonly<Record<string, string>>> {
   const crashes = `case when ${given('has_advanced')} then 0 else job.crashes end`
   const isWoken = `job.wakes <> ${given('seen_wakes')}`
+  const unlessWoken = (value: string): string => `case when not ${isWoken} then ${value} end`
   const released = { owner: 'null', priority: given('priority'), crashes }
   const waiting = (status: string): Record<string, string> => ({
     ...released,
+    queued_at: 'null',
     status: `case when ${isWoken} then 'ready' else '${status}' end`,
     wake_at: `case
       when ${isWoken} then clock_timestamp()
@@ -288,13 +299,14 @@ function columnsByStatus(
     end`,
   })
   return {
-    // After a crash, the run may need no permit.
-    running: { crashes, priority: leaveQuotaSql('job.priority') },
+    running: { crashes },
     ready: {
       ...released,
       status: `'ready'`,
-      priority: `case when ${isWoken} then ${leaveQuotaSql(given('priority'))} else ${given('priority')} end`,
-      wake_at: `coalesce(${atMs(given('wake_ms'))}, clock_timestamp())`,
+      queued_at: atMs(given('queued_ms')),
+      quota_id: unlessWoken(given('quota_id')),
+      timer_at: unlessWoken(atMs(given('wake_ms'))),
+      wake_at: `coalesce(${unlessWoken(atMs(given('queued_ms')))}, clock_timestamp())`,
     },
     parked: { ...waiting('parked'), error_code: given('error_code') },
     scheduled: {

@@ -588,6 +588,14 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
       'Find out why the process has ended or lost its database. ' +
       'If its code blocks the event loop, raise the option `lease` of `startWorker` or `serve`.',
   },
+  HF_TURN_LOST: {
+    effect: 'none',
+    status: 500,
+    title: 'ready work had lost its place in the queue',
+    fix:
+      "The work starts now. Unless something has changed Holdfast's tables or disabled their triggers, " +
+      'report this as a bug.',
+  },
   HF_OUTCOME_UNKNOWN: {
     effect: 'unknown',
     status: 500,

@@ -1,11 +1,11 @@
--- Gives turns to the items that were ready before the triggers of `claim.sql` existed. A duplicate is harmless, so
--- this needs no lock.
+-- Gives turns to all ready items, because earlier versions had other turns or could lose them. A duplicate is
+-- harmless, so this needs no lock.
 --
 -- This file is a migration, so it must not change once it is released.
 with lane as materialized (
   select min(wake_at) as first_at, hf.rank_of(crashes, priority) as rank, version,
-    hf.KIND_line(name, key, priority) as line, account, case when key <> '' then tenant else '' end as tenant, key
-  from hf.KIND
+    hf.KIND_line(item) as line, account, case when key <> '' then tenant else '' end as tenant, key
+  from hf.KIND as item
   where status = 'ready'
   group by 2, 3, 4, 5, 6, 7
 )

@@ -1,24 +1,32 @@
 -- How a worker claims items. `docs/design/work-queue.md` defines the terms and has an example. Read this file from
--- its last function upward: a claim serves lines, a line serves accounts, and an account serves its keys.
+-- its last function upward: a claim serves lines, a line serves accounts, and an account serves its keys. `lane.sql`
+-- then takes the items of each.
 --
 -- KIND stands for the table of one kind of work, such as "job". Each kind supplies these functions:
---   hf.KIND_line(name, key, priority)  Returns the line of an item.
---   hf.KIND_is_blocked(item)           True while an item has to wait for another one.
---   hf.KIND_complete(completions)      Completes items. Only a kind that sends completions with its claims needs it.
+--   hf.KIND_line(item)            Returns the line of an item.
+--   hf.KIND_must_wait(item)       True while an item has to wait for another one.
+--   hf.KIND_payload_bytes(item)   The size of the columns that a claim returns, and that can be large.
+--   hf.KIND_take_lane(...)        The function of `lane.sql`.
+--   hf.KIND_complete(completions) Completes items. Only a kind that sends completions with its claims needs it.
 --
 -- Invariants:
---   ready-items-are-reachable: The lane of each ready item has a turn whose from_at is at most the item's wake_at. If
---     that is the turn of a key, its account has a turn whose from_at is at most its turn_at. A claim that deletes
---     turns adds one for what remains. An item that commits later has its own turns, which that claim has not seen.
+--   ready-items-are-reachable: The lane of each ready item has a turn whose from_at and until_at include the item's
+--     wake_at. If that is the turn of a key, its account has a turn whose from_at is at most its turn_at. A claim that
+--     deletes turns adds turns for what remains. An item that commits later has its own turns, which that claim has
+--     not seen.
+--   new-turns-are-not-in-the-past: The turn of a key never has a time before the moment at which it is inserted. The
+--     scan that gives its account the next turn can begin at any moment up to then.
 --   first-turn-counts: The place of an account or a key is that of its first turn. Further turns give it nothing.
 --   scans-have-lower-bounds: Every scan begins at a from_at or at the worker's cursor. It therefore skips the index
---     entries of finished work, which vacuum cannot remove while a long transaction has an old snapshot.
+--     entries of finished work, which vacuum cannot remove while a long transaction has an old snapshot. An item that
+--     stays locked gets a turn of its own, which has an until_at, so that the lower bound of its lane moves past it.
 --   claims-skip-locks: A claim waits for no row. It prefers turns that no other claim has locked, and then also takes
 --     items through the locked ones. So a slow commit does not make the workers of one lane wait for each other.
 --   limits-are-counted-under-a-lock: The claims of a name with shared limits hold an advisory lock, and then that of
 --     its quota. A claim waits for them only if it serves a single line, so claims cannot deadlock or hold up other
---     lines.
---   lanes-are-served-once: A claim visits each account and each key once, so it never chooses an item twice.
+--     lines. No transaction of the application takes these locks.
+--   claim-responses-are-small: The server sends the result before it commits, and so holds its locks for as long as
+--     that write blocks. The result therefore has only the payloads that fit into the buffers of a socket.
 --   claims-commit-with-completions: A claim is one ordinary transaction. Nothing that it writes is visible before it
 --     is durable.
 --
@@ -64,12 +72,12 @@ declare
 begin
   if tg_level = 'ROW' then
     turn := row(null, moment, new.wake_at, hf.rank_of(new.crashes, new.priority), new.version, false,
-      hf.KIND_line(new.name, new.key, new.priority), new.account, new.tenant, new.key, null, null);
+      hf.KIND_line(new), new.account, new.tenant, new.key, null, null, null);
   else
-    select wake_at, hf.rank_of(crashes, priority), version, hf.KIND_line(name, key, priority), account, tenant, key,
+    select wake_at, hf.rank_of(crashes, priority), version, hf.KIND_line(item), account, tenant, key,
       not exists (select from inserted offset 1)
     into turn.from_at, turn.rank, turn.version, turn.line, turn.account, turn.tenant, turn.key, is_single
-    from inserted
+    from inserted as item
     where status = 'ready'
     limit 1;
   end if;
@@ -86,8 +94,8 @@ begin
   elsif found then
     with lane as materialized (
       select min(wake_at) as first_at, hf.rank_of(crashes, priority) as rank, version,
-        hf.KIND_line(name, key, priority) as line, account, case when key <> '' then tenant else '' end as tenant, key
-      from inserted
+        hf.KIND_line(item) as line, account, case when key <> '' then tenant else '' end as tenant, key
+      from inserted as item
       where status = 'ready'
       group by 2, 3, 4, 5, 6, 7
     )
@@ -107,17 +115,11 @@ begin
   return null;
 end $$;
 
-create or replace trigger work_inserted after insert on hf.KIND referencing new table as inserted
-  for each statement execute function hf.KIND_add_turns();
-create or replace trigger work_updated after update on hf.KIND
-  for each row when (new.status = 'ready') execute function hf.KIND_add_turns();
--- Each shard has its own turns. Logical replication, with which a bucket moves, fires only row triggers.
-create or replace trigger work_copied after insert on hf.KIND
-  for each row when (new.status = 'ready') execute function hf.KIND_add_turns();
-alter table hf.KIND enable always trigger work_updated, enable replica trigger work_copied;
 
 
+-- This also drops the functions that use the types. The two others have had fewer arguments in version 0.4.
 drop type if exists hf.KIND_request, hf.KIND_progress cascade;
+drop function if exists hf.KIND_claim, hf.KIND_rate_usage;
 
 -- What a worker asks for one line. A limit that is null does not apply.
 create type hf.KIND_request as (
@@ -139,7 +141,9 @@ create type hf.KIND_request as (
   rate_per_ms float8,
   breaker_failures int,
   breaker_cooldown_ms float8,
-  leases_from_ms float8, -- No running item's lease ends before this time.
+  leases_from_ms float8, -- No running item's lease ends before this time, except between the next two.
+  overdue_from_ms float8,
+  overdue_until_ms float8,
   ended json            -- The keys whose items have ended on the worker. See KIND_record_ends.
 );
 
@@ -161,13 +165,14 @@ create type hf.KIND_progress as (
 
 -- Returns the rate of a scope, its recent starts, and when the first of those stops counting. It is a sliding window
 -- log, because a token bucket would admit twice its size in one window. The application's own rate replaces the
--- declared one.
+-- declared one. Each start counts for "extra_ms" longer than its window.
 create or replace function hf.KIND_rate_usage(
-  wanted text, declared_max int, declared_ms float8,
+  wanted text, declared_max int, declared_ms float8, extra_ms float8 default 0,
   out max int, out per_ms float8, out starts int, out free_at timestamptz
 ) language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
-  moment timestamptz := clock_timestamp();
+  extra interval := extra_ms * interval '1 ms';
+  moment timestamptz := clock_timestamp() - extra;
 begin
   select coalesce(min(rate.max), declared_max), coalesce(min(rate.per_ms), declared_ms)
   into max, per_ms
@@ -175,7 +180,7 @@ begin
   where scope = wanted;
 
   -- An unconfirmed start has a later expiry, but can be confirmed at any moment.
-  select coalesce(sum(count), 0), min(least(expires_at, moment + window_ms * interval '1 ms') - excess)
+  select coalesce(sum(count), 0), min(least(expires_at + extra, moment + extra + window_ms * interval '1 ms') - excess)
   into starts, free_at
   from hf.KIND_start,
     -- The part of the window that no longer applies, because the period has been shortened.
@@ -280,7 +285,8 @@ begin
 end $$;
 
 -- Updates the circuit breakers of the keys whose items have ended, and wakes those keys. Each element of
--- "request.ended" has a scope, whether an attempt has succeeded, and the failures after the last success.
+-- "request.ended" has a scope, whether an attempt has succeeded, and the failures after the last success. A breaker
+-- that the application's transaction has locked stays as it is (claims-skip-locks).
 create or replace function hf.KIND_record_ends(request hf.KIND_request) returns void
 language plpgsql set search_path = pg_catalog, pg_temp as $$
 declare
@@ -288,16 +294,26 @@ declare
 begin
   if request.breaker_failures is not null then
     delete from hf.KIND_breaker
-    where scope = any(array(
-      select scope
-      from json_to_recordset(request.ended) as ended(scope text, has_succeeded boolean)
-      where has_succeeded
+    where ctid = any(array(
+      select ctid
+      from hf.KIND_breaker
+      where scope = any(array(
+        select scope
+        from json_to_recordset(request.ended) as ended(scope text, has_succeeded boolean)
+        where has_succeeded
+      ))
+      for update skip locked
     ));
 
     insert into hf.KIND_breaker as breaker (scope, failures, retry_at, expires_at)
     select scope, failures, cooled_at, cooled_at + interval '1 day'
     from json_to_recordset(request.ended) as ended(scope text, failures int)
     where failures > 0
+      -- The upsert would wait for a row that is locked.
+      and (
+        (select true from hf.KIND_breaker where scope = ended.scope) is null
+        or (select true from hf.KIND_breaker where scope = ended.scope for update skip locked)
+      )
     on conflict (scope) do update
     set failures = breaker.failures + excluded.failures,
       retry_at = excluded.retry_at,
@@ -307,120 +323,9 @@ begin
 end $$;
 
 
--- Chooses the oldest items of one lane, up to "share" and within the limits of its key. If this claim has deleted a
--- turn of the lane, "turn.id" is set, and the lane gets a new turn if any items remain.
-create or replace function hf.KIND_take_items(
-  inout claim hf.KIND_progress, request hf.KIND_request, turn hf.KIND_turn, share int
-) language plpgsql set search_path = pg_catalog, pg_temp as $$
-declare
-  key_scope text;
-  rate_scope text;
-  room int;
-  held_until timestamptz;
-  held_scope text;
-  is_open boolean;
-  per_ms float8;
-  addresses tid[];
-  ready_at timestamptz[];
-  buckets int[];
-  blocked tid[];
-  taken int;
-begin
-  if request.is_shared then
-    key_scope := hf.scope_of(request.name, turn.account, turn.tenant, turn.key);
-    rate_scope := hf.rate_scope_of(request.name, request.quota, turn.account, turn.tenant, turn.key);
-    select * into room, held_until, held_scope, is_open, per_ms
-    from hf.KIND_key_room(claim, request, key_scope, rate_scope);
-  end if;
-
-  select
-    coalesce(array_agg(ctid) filter (where not is_blocked), '{}'),
-    array_agg(wake_at) filter (where not is_blocked),
-    array_agg(bucket) filter (where not is_blocked),
-    array_agg(ctid) filter (where is_blocked),
-    count(*)
-  into addresses, ready_at, buckets, blocked, taken
-  from (
-    select ctid, wake_at, bucket, hf.KIND_is_blocked(item) as is_blocked
-    from hf.KIND as item
-    where status = 'ready'
-      and (name, account, hf.rank_of(crashes, priority), key) = (request.name, turn.account, turn.rank, turn.key)
-      and wake_at >= turn.from_at
-      and version = turn.version
-      and (turn.key = '' or tenant = turn.tenant)
-      -- A shard takes only the items of its own buckets, and keeps those from moving until the commit.
-      and case
-        when bucket < 0 then true
-        when (select state from hf.shard_bucket where bucket = item.bucket) = 'owned' then hf.try_hold_bucket(bucket)
-      end
-    order by wake_at, id
-    limit least(share, room)
-    for no key update skip locked
-  ) as oldest;
-
-  claim.chosen := claim.chosen || addresses;
-  claim.ready_at := claim.ready_at || ready_at;
-
-  if blocked is not null then
-    -- A poll makes it ready again after a tenth of its age, so there is no wakeup that could be lost.
-    update hf.KIND
-    set status = 'blocked',
-      wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
-    where ctid = any(blocked);
-  end if;
-
-  if request.is_shared and buckets is not null then
-    claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(addresses)]);
-    if per_ms is not null then
-      perform hf.KIND_count_starts(claim, rate_scope, per_ms, buckets,
-        first_position => cardinality(claim.chosen) - cardinality(addresses));
-    end if;
-    if is_open then
-      -- The attempt uses up the cooldown, however it ends.
-      update hf.KIND_breaker
-      set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
-      where scope = key_scope;
-    end if;
-    if cardinality(addresses) = room then
-      select remaining.held_until, remaining.held_by into held_until, held_scope
-      from hf.KIND_key_room(claim, request, key_scope, rate_scope) as remaining;
-    end if;
-  end if;
-  claim.has_more := claim.has_more or held_until is null and (taken = share or blocked is not null);
-
-  if turn.id is null then
-    return;
-  end if;
-  insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key, held_by)
-  select
-    case
-      -- Several accounts can wait for one key, and the hash keeps the same one from always being first.
-      when held_until is not null then held_until + (hashtext(turn.account || held_until) & 1023) * interval '1 us'
-      when taken > 0 or share = 0 then clock_timestamp()
-      -- The item is locked, usually by another claim. If it stays locked, or is on another shard, the wait is longer.
-      when id::text is distinct from turn.held_by then clock_timestamp() + interval '20 ms'
-      else clock_timestamp() + interval '1 second'
-    end,
-    wake_at, turn.rank, turn.version, false, turn.line, turn.account, turn.tenant, turn.key,
-    case
-      when held_until is not null then held_scope
-      -- Naming a skipped item lets the transactions that keep locking it give way.
-      when taken < least(share, room) or wake_at < ready_at[cardinality(ready_at)] then id::text
-    end
-  from hf.KIND
-  where status = 'ready'
-    and (name, account, hf.rank_of(crashes, priority), key) = (request.name, turn.account, turn.rank, turn.key)
-    and wake_at >= turn.from_at
-    and version = turn.version
-    and (turn.key = '' or tenant = turn.tenant)
-    and ctid <> all(addresses)
-  order by wake_at
-  limit 1;
-end $$;
-
 -- Removes the turns of the first "wanted" accounts or keys in a list, apart from the "visited" ones. It returns one
--- merged turn for each rank and version of each, in the order in which to serve them. A merged turn has no ID if other
--- claims have locked all its rows. Those claims then give it its next turn.
+-- merged turn for each rank, version and until_at of each, in the order in which to serve them. A merged turn has no ID
+-- if other claims have locked all its rows. Those claims then give it its next turn.
 create or replace function hf.KIND_pop_turns(
   request hf.KIND_request, list_name text, since timestamptz, wanted int,
   inout visited text[], inout turns_left int, out merged hf.KIND_turn[], out is_exhausted boolean
@@ -482,6 +387,7 @@ begin
             and turn_at >= since
             and (list = list_name) is true -- In this form, it cannot make the planner read the whole list.
             and version <= request.version
+            and (until_at = 'infinity' or turn_at <= until) -- Locked items are looked at only when that is due.
           order by turn_at
           offset 0 -- This keeps the subquery one index scan for each row, instead of a join.
         ) as later
@@ -497,7 +403,10 @@ begin
       ))
       returning id
     )
-    select merged || array_agg(turn order by place_at, place_id, (turn).rank, (turn).turn_at, first_id),
+    select
+      merged || array_agg(
+        turn order by place_at, place_id, (turn).rank, (turn).until_at, (turn).turn_at, first_id
+      ),
       visited || array_agg(distinct case (turn).key when '' then (turn).account else (turn).key end),
       turns_left - coalesce(sum(turns + 10), 0)
     into merged, visited, turns_left
@@ -505,10 +414,11 @@ begin
       select place_at, place_id, min(id) as first_id, count(*) as turns,
         row(
           min(id) filter (where id in (select id from deleted)),
-          min(turn_at), min(from_at), rank, version, has_keys, line, account, tenant, key, max(held_by), list_name
+          min(turn_at), min(from_at), rank, version, has_keys, line, account, tenant, key, max(held_by), list_name,
+          until_at
         )::hf.KIND_turn as turn
       from own
-      group by place_at, place_id, rank, version, has_keys, line, account, tenant, key
+      group by place_at, place_id, rank, version, has_keys, line, account, tenant, key, until_at
     ) as grouped;
 
     wanted := goal - cardinality(visited);
@@ -537,7 +447,7 @@ begin
     for position in 1 .. cardinality(lanes) loop
       -- While the list may have further keys, none gets a second slot.
       others := case when is_exhausted then cardinality(lanes) - position else left_over end;
-      claim := hf.KIND_take_items(claim, request, lanes[position], hf.share_of(left_over, others));
+      claim := hf.KIND_take_lane(claim, request, lanes[position], hf.share_of(left_over, others));
       left_over := goal - cardinality(claim.chosen);
       turn.id := coalesce(turn.id, (lanes[position]).id);
     end loop;
@@ -583,14 +493,18 @@ begin
     if share > 0 and turn.has_keys then
       claim := hf.KIND_take_keys(claim, request, turn, share);
     elsif share > 0 then
-      claim := hf.KIND_take_items(claim, request, turn, share);
+      claim := hf.KIND_take_lane(claim, request, turn, share);
     elsif turn.id is not null then
       -- The turn of a paused account is postponed, so that claims do not keep reading it. Any other goes before the
       -- account's turns that have just been served. The next claim meets it again, so passing it is not progress.
       claim.turns_left := claim.turns_left + case when is_paused then 0 else 11 end;
-      insert into hf.KIND_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key)
-      values (claim.moment + is_paused::int * interval '1 second', turn.from_at, turn.rank, turn.version,
-        turn.has_keys, turn.line, turn.account, '', '');
+      insert into hf.KIND_turn (
+        turn_at, from_at, until_at, rank, version, has_keys, line, account, tenant, key, held_by
+      )
+      values (
+        claim.moment + is_paused::int * interval '1 second', turn.from_at, turn.until_at, turn.rank, turn.version,
+        turn.has_keys, turn.line, turn.account, '', '', turn.held_by
+      );
     end if;
 
     if is_suspect and cardinality(claim.chosen) > before then
@@ -686,11 +600,19 @@ begin
     into claim.scopes, shared_accounts
     from (
       select name, account, tenant, key, (select state from hf.shard_bucket where bucket = item.bucket)
-      from hf.KIND as item
-      where status = 'running'
-        and name = request.name
-        and wake_at >= to_timestamp(request.leases_from_ms / 1000)
-      order by wake_at
+      from
+        (
+          values (request.overdue_from_ms, request.overdue_until_ms), (request.leases_from_ms, 'infinity')
+        ) as span(from_ms, until_ms),
+        lateral (
+          select name, account, tenant, key, bucket
+          from hf.KIND
+          where status = 'running'
+            and name = request.name
+            and wake_at >= to_timestamp(from_ms / 1000)
+            and wake_at < to_timestamp(until_ms / 1000)
+          order by wake_at
+        ) as item
     ) as running;
     shared_room := request.max - cardinality(shared_accounts);
     room := shared_room;
@@ -747,7 +669,11 @@ begin
 end $$;
 
 -- Counts up to "wanted" further starts of a running item against a quota. "given" has the quota's fields of a
--- KIND_request. If fewer are granted, "wait_ms" is the time until the quota may have room again.
+-- KIND_request, and the line in which the item would wait. If fewer are granted, "wait_ms" is the time until the quota
+-- may have room again.
+--
+-- The items that wait in lines come first (lines-precede-direct-permits in core/queue/quotas.ts), so this grants only
+-- the room that their claims have left unused for "precedence_ms".
 create or replace function hf.KIND_take_permits(
   claim_owner text, lease_ms float8, given json, rate_scope text, bucket int, wanted int,
   out granted int, out wait_ms float8
@@ -755,15 +681,27 @@ create or replace function hf.KIND_take_permits(
 declare
   request hf.KIND_request := json_populate_record(null::hf.KIND_request, given);
   claim hf.KIND_progress;
+  precedence_ms float8 := least(request.rate_per_ms / 20, 100);
   total record;
   own record;
 begin
   claim.owner := claim_owner;
   claim.lease_ms := lease_ms;
   perform hf.KIND_lock_limits(request.quota, may_wait => true);
+  -- Claims renew the turns of a line at least once in each period.
+  perform
+  from hf.KIND_turn
+  where list = request.line
+    and turn_at > now() - (request.rate_per_ms + 60000) * interval '1 ms'
+  order by turn_at desc
+  limit 1;
+  if found then
+    precedence_ms := least(request.rate_per_ms, 1000);
+  end if;
+
   -- A limit that is null has no starts, and "least" ignores it.
-  total := hf.KIND_rate_usage(request.quota, request.rate_max, request.rate_per_ms);
-  own := hf.KIND_rate_usage(rate_scope, request.rate_max_per_key, request.rate_per_ms);
+  total := hf.KIND_rate_usage(request.quota, request.rate_max, request.rate_per_ms, precedence_ms);
+  own := hf.KIND_rate_usage(rate_scope, request.rate_max_per_key, request.rate_per_ms, precedence_ms);
   granted := greatest(0, least(wanted, total.max - total.starts, own.max - own.starts));
   wait_ms := 1 + 1000 * date_part('epoch', greatest(
     case when total.starts >= total.max then total.free_at end,
@@ -782,11 +720,14 @@ end $$;
 -- The statement of a worker. It applies "completions", and then leases up to "slots" items for "requests", a JSON
 -- array of KIND_request. The lines get equal shares, and what one leaves goes to those after it.
 --
--- "lines" has a LineReport (execution/work/claim.ts) for each request. "ready_at" has a time for each of the "items".
+-- "lines" has a LineReport (core/queue/claim.ts) for each request. "ready_at" has a time for each of the "items". Each
+-- item gets an equal part of "payload_bytes". A larger one is returned with a null status, and with only the columns
+-- that its slot needs (claim-responses-are-small).
 --
 -- The settings leave the planner only the intended index scans, whatever the statistics say.
 create or replace function hf.KIND_claim(
   claim_owner text, lease_ms float8, slots int, may_start_suspect boolean, requests json, completions json,
+  payload_bytes int default null,
   out completed int[], out lines json[], out items hf.KIND[], out ready_at timestamptz[]
 ) language plpgsql
 set search_path = pg_catalog, pg_temp
@@ -853,7 +794,16 @@ begin
         wake_at = clock_timestamp() + lease_ms * interval '1 ms'
       from unnest(claim.chosen) with ordinality as chosen(address, position)
       where item.ctid = address
-      returning item, position
+      returning position,
+        case
+          when hf.KIND_payload_bytes(item) > payload_bytes / cardinality(claim.chosen) then json_populate_record(
+            null::hf.KIND,
+            json_build_object(
+              'name', name, 'tenant', tenant, 'id', id, 'account', account, 'key', key, 'crashes', crashes
+            )
+          )
+          else item
+        end as item
     )
     select array_agg(item order by position) into items from leased;
     ready_at := claim.ready_at;

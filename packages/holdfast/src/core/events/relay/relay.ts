@@ -276,7 +276,7 @@ class EventRelay implements Relay {
       if (isFull) nextFullProbe = Deadline.in(clock, FULL_PROBE_MS)
       const queues = [...this.#dispatchers.keys()].map((name) => ({ name, version: 1 }))
       return `least(${selectNextDue(partitions, isFull ? noWatermark : this.#watermarkOf, bind)},
-        ${selectNextWork(WAITING_TABLE.table, queues, bind)})`
+        ${selectNextWork(WAITING_TABLE, queues, bind)})`
     }
     this.#isSleeping = true
     try {

@@ -69,7 +69,7 @@ const EVENT_JSON = `json_build_object(
 /** Describes `hf.waiting_event` to the work queue. */
 export const WAITING_TABLE: WorkTable = {
   table: 'waiting_event',
-  claimedSql: `error, ready_at[ordinality] as "readyAt", ${EVENT_JSON} as event`,
+  claimedColumns: { error: 'error', readyAt: 'ready_at', event: EVENT_JSON },
   isNeededSql: 'true',
 }
 
@@ -457,13 +457,13 @@ export async function countWaiting(database: Database, edge: string, max: number
 }
 
 /**
- * Selects more events for the request of a claimed event.
+ * Leases more events for the request of a claimed event. It returns no payloads, because it holds locks
+ * (claim-responses-are-small in `claim.sql`).
  *
  * - $1, $2, $3: the edge, the account and the type of the claimed event. The column `key` holds the type.
  * - $4: when the claimed event became ready.
  * - $5, $6: how many more events and bytes the request can carry.
  * - $7: the owner of the claim.
- * - $8, $9: the ordering key and the `seq` of the claimed event.
  */
 const TAKE_ALONG = `
   with ready as materialized (
@@ -480,18 +480,37 @@ const TAKE_ALONG = `
     order by wake_at, id
     limit $5
     for no key update skip locked
-  ),
-  taken as (
-    -- Lease as many of them as the limit on bytes allows.
-    update hf.waiting_event
-    set status = 'running', owner = $7, started_at = clock_timestamp(), wake_at = ${inMs(`${LEASE_MS_DEFAULT}`)}
-    where ctid = any(array(
-        select location
-        from (select *, sum(bytes) over (rows unbounded preceding) as total from ready) as each
-        where total <= $6
-      ))
-      and ${isHeldSql()}
-    returning *
+  )
+  -- Lease as many of them as the limit on bytes allows.
+  update hf.waiting_event
+  set status = 'running', owner = $7, started_at = clock_timestamp(), wake_at = ${inMs(`${LEASE_MS_DEFAULT}`)}
+  where ctid = any(array(
+      select location
+      from (select *, sum(bytes) over (rows unbounded preceding) as total from ready) as each
+      where total <= $6
+    ))
+    and ${isHeldSql()}
+  returning tenant, id`
+
+/**
+ * Selects the events that `TAKE_ALONG` has leased, and those that are blocked behind them or the claimed event.
+ *
+ * - $1, $2: the edge and the account of the claimed event.
+ * - $3, $4: its ordering key and its `seq`.
+ * - $5, $6, $7: as in `TAKE_ALONG`.
+ * - $8: the rows of `TAKE_ALONG`, as JSON.
+ */
+const READ_ALONG = `
+  with taken as materialized (
+    select event.*
+    from json_to_recordset($8::text::json) as given(tenant text, id uuid),
+      lateral (
+        select *
+        from hf.waiting_event
+        where (name, tenant, id) = ($1, given.tenant, given.id)
+          and owner = $7
+        ${OPTIMIZATION_FENCE}
+      ) as event
   ),
   room as materialized (
     -- What the request can still carry. The keys of the taken events and of the claimed one get equal shares.
@@ -514,7 +533,7 @@ const TAKE_ALONG = `
     from (
         select ordering_key, seq from taken
         union all
-        select $8::text, $9::bigint
+        select $3::text, $4::bigint
       ) as first(wanted, after_seq),
       lateral (
         -- Stop at the first event that belongs to a held account or to another shard.
@@ -555,8 +574,17 @@ export async function takeAlong(
   { name, account, key, readyAt, owner, event }: ClaimedEvent,
   room: { readonly events: number; readonly bytes: number },
 ): Promise<readonly WaitingEvent[]> {
-  const params = [name, account, key, readyAt, room.events, room.bytes, owner, event.key, event.seq]
-  const statement = { text: TAKE_ALONG, params, isPlannedOnce: true }
-  const { rows } = await queryByIndex<{ event: WaitingEvent }>(database, statement)
+  const shared = [room.events, room.bytes, owner]
+  const taken = await queryByIndex(database, {
+    text: TAKE_ALONG,
+    params: [name, account, key, readyAt, ...shared],
+    isPlannedOnce: true,
+  })
+  if (taken.rows.length === 0 && event.key === '') return []
+  const { rows } = await queryByIndex<{ event: WaitingEvent }>(database, {
+    text: READ_ALONG,
+    params: [name, account, event.key, event.seq, ...shared, JSON.stringify(taken.rows)],
+    isPlannedOnce: true,
+  })
   return rows.map((row) => row.event)
 }

@@ -1,0 +1,44 @@
+/**
+ * The form in which the database sends a claimed item: a JSON array, because the names would be most of an object.
+ */
+import { ATTEMPT_SQL } from './history.ts'
+import type { ClaimedItem, WorkTable } from './kind.ts'
+
+/** What all items of one claim have in common. */
+export type ClaimFacts = Pick<ClaimedItem, 'owner' | 'nowMs'>
+
+const COLUMNS: Readonly<Record<Exclude<keyof ClaimedItem, keyof ClaimFacts>, string>> = {
+  name: 'name',
+  tenant: 'tenant',
+  id: 'id',
+  account: 'account',
+  key: 'key',
+  bucket: 'bucket',
+  version: 'version',
+  failures: 'failures',
+  crashes: 'crashes',
+  errorCode: 'error_code',
+  attempt: ATTEMPT_SQL,
+  retriedMs: 'retried_ms',
+  waitedMs: `date_part('epoch', started_at - ready_at) * 1000`,
+  retryingMs: `date_part('epoch', started_at - retrying_since) * 1000`,
+}
+
+/** Returns the SQL for the array of a row. The column `ready_at` must say when its item became ready. */
+export function claimedItemSql({ claimedColumns }: WorkTable): string {
+  return `json_build_array(${Object.values({ ...COLUMNS, ...claimedColumns }).join(', ')})`
+}
+
+/** Converts the arrays of `claimedItemSql` to items. */
+export function createItemReader<Item extends ClaimedItem>(
+  { claimedColumns }: WorkTable,
+  { owner, nowMs }: ClaimFacts,
+): (values: readonly unknown[]) => Item {
+  const names = Object.keys({ ...COLUMNS, ...claimedColumns })
+  return (values) => {
+    const item: Record<string, unknown> = { owner, nowMs }
+    for (const [index, name] of names.entries()) item[name] = values[index]
+    // The columns of the kind determine its type of item.
+    return item as Item
+  }
+}
