@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { purge } from '../../../packages/holdfast/src/core/queue/poll.ts'
+import { purge } from '../../../packages/holdfast/src/core/queue/purge.ts'
 import { JOB_TABLE } from '../../../packages/holdfast/src/core/jobs/worker.ts'
 import { workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'

@@ -1,8 +1,8 @@
 /**
  * The worker for one kind of work, of one service instance on one database.
  *
- * Its loop makes due items ready and deletes old ones (`poll.ts`). It tells the claimer (`claimer.ts`) which lines may
- * have items, and runs the attempts of what that has claimed.
+ * Its loop makes due items ready (`poll.ts`) and deletes old ones (`purge.ts`). It tells the claimer (`claimer.ts`)
+ * which lines may have items, and runs the attempts of what that has claimed.
  *
  * Most scans begin where the previous one found work. They miss rows that appear with an earlier
  * time, as after a long transaction, a failover or the move of a bucket. A sweep scans from the
@@ -22,7 +22,8 @@ import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
 import type { Line, Polled } from './line.ts'
 import { LostClaims } from './lost-claims.ts'
 import { LostTurns } from './lost-turns.ts'
-import { BATCH_ROWS, type Poll, poll, purge, selectNextWork } from './poll.ts'
+import { BATCH_ROWS, type Poll, poll, selectNextWork } from './poll.ts'
+import { purge } from './purge.ts'
 import { confirmStarts } from './rates.ts'
 import { SweepPace } from './sweep-pace.ts'
 import { RENEWAL_MS_MAX } from './transitions.ts'
