@@ -105,7 +105,7 @@ function Remaining({ override }: { override: Override }) {
 }
 
 function ClearButton({
-  override: { service, target, tenant, caller, subject, part, limits },
+  override: { id, service, target, tenant, caller, subject, limits },
 }: {
   override: Override
 }) {
@@ -114,7 +114,7 @@ function ClearButton({
     <ConfirmButton
       label="Clear"
       title="Clear the override"
-      send={(reason) => request('POST /api/overrides/clear', { ...selector, only: part, reason })}
+      send={(reason) => request('POST /api/overrides/clear', { ...selector, id, reason })}
     >
       This ends the override of {subject}: <strong>{limits}</strong>. Work that has waited starts at
       full speed, unless another override applies.

@@ -37,8 +37,11 @@ export function addOverrideCommands(parent: Command): void {
       (await overrides()).runChange('set', target, folder, options),
     )
   addChange(parent, 'clear')
-    .description('end an override before it expires')
-    .option('--only <part>', "'pause' or 'limits'; required if the target has both")
+    .description('end the temporary overrides of a target, or else its lasting one')
+    .option(
+      '--only <part>',
+      "'pause', 'limits' or one limit, such as 'rate'; required if the target has a pause and limits",
+    )
     .option(...REASON_OPTION)
     .action(async (target, folder, options) =>
       (await overrides()).runChange('clear', target, folder, options),

@@ -14,10 +14,7 @@ export interface OverrideRoutes {
     OverrideRef & { pause: boolean; yes: boolean } & Change,
     ChangeResult
   >
-  'POST /api/overrides/clear': Route<
-    OverrideRef & { only?: Override['part'] } & Change,
-    ChangeResult
-  >
+  'POST /api/overrides/clear': Route<OverrideRef & { id?: string } & Change, ChangeResult>
 }
 
 /** Identifies an operator override. */
@@ -33,12 +30,10 @@ export interface Override extends Required<OverrideRef> {
   readonly id: string
   /** The target, tenant and caller as text. */
   readonly subject: string
-  /** A target can have one of each. */
-  readonly part: 'pause' | 'limits'
   readonly limits: string
   readonly actor: string
   readonly reason: string
-  /** Null for a pause that lasts until it is cleared. */
+  /** Null if it lasts until it is cleared. */
   readonly endsAtMs: number | null
   /** False while no instance has seen work that it applies to. */
   readonly hasMatched: boolean | null

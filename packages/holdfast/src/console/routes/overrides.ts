@@ -9,7 +9,6 @@ import {
   describeLimits,
   describeSelector,
   type OperatorOverride,
-  partOf,
 } from '../../core/runtime/active-overrides.ts'
 import type { OverrideRoutes, Override, OverrideTarget } from '../api/overrides.ts'
 import type { Gathered } from '../api/conventions.ts'
@@ -33,7 +32,6 @@ export const OVERRIDE_ROUTES: Handlers<OverrideRoutes> = {
         tenant: 'show',
         caller: 'show',
         subject: 'show',
-        part: 'show',
         limits: 'show',
         actor: 'show',
         reason: 'show',
@@ -66,7 +64,7 @@ export const OVERRIDE_ROUTES: Handlers<OverrideRoutes> = {
   },
   'POST /api/overrides/clear': {
     permission: 'change',
-    parameters: [...OVERRIDE, 'only'],
+    parameters: [...OVERRIDE, 'id'],
     withoutPayloads: { message: 'show' },
     run: async (context, given) => {
       const { notes } = await change(context, given, 'overrides.clear')
@@ -111,7 +109,6 @@ function describe(service: string, override: OperatorOverride): Override {
     tenant,
     caller,
     subject: describeSelector(override),
-    part: partOf(override.limits),
     limits: describeLimits(override),
     actor,
     reason,

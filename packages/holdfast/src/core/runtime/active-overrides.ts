@@ -26,7 +26,7 @@ export interface OverrideLimits {
   readonly deadlineMs?: number | undefined
 }
 
-/** The two overrides that a selector can have at a time. Each is set, cleared and expires without the other. */
+/** The two kinds of overrides. Each is set, cleared and expires without the other. */
 export const OVERRIDE_PARTS = ['pause', 'limits'] as const
 
 /** One of `OVERRIDE_PARTS`. */
@@ -42,11 +42,14 @@ export interface OverrideSelector {
   readonly caller: string
 }
 
-/** A temporary restriction that an operator has set. Times are in ms since the Unix epoch. */
+/** A restriction that an operator or the application has set. Times are in ms since the Unix epoch. */
 export interface OperatorOverride extends OverrideSelector {
   readonly id: string
-  /** What a stored change replaces. Without it, as in version 0.3, the change replaces both parts. */
-  readonly part?: OverridePart | null
+  /**
+   * What a stored change replaces. Further overrides of one part have numbers, as in `limits:2`. Without it, as in
+   * version 0.3, the change replaces `pause` and `limits`.
+   */
+  readonly part?: OverridePart | `${OverridePart}:${number}` | null
   readonly limits: OverrideLimits
   readonly actor: string
   readonly reason: string

@@ -136,7 +136,7 @@ export interface WaitOptions extends TenantOption {
 
 /**
  * Pauses or resumes a name, or limits each worker to a number of concurrent attempts or of starts per second. The two
- * are independent. New limits replace both earlier limits, so `{ concurrency: null, rate: null }` removes them.
+ * are independent. A limit that is left out stays as it is, and `null` removes one, as in `{ rate: null }`.
  */
 export type WorkOverride =
   | { readonly pause: boolean }

@@ -1,6 +1,7 @@
 /**
  * The operator actions that set, clear and list overrides.
  */
+import { hash } from 'node:crypto'
 import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import { type Duration, durationMs } from '../../base/time/duration.ts'
@@ -15,12 +16,23 @@ import {
   type OperatorOverride,
   OVERRIDE_PARTS,
   type OverrideLimits,
-  type OverridePart,
   type OverrideSelector,
   partOf,
 } from '../../runtime/active-overrides.ts'
 import { type AdminOperations, change, type OperationCall, read } from '../operation.ts'
 import { Parameters } from '../parameters.ts'
+import {
+  ALL_LIMITS,
+  filterByLimits,
+  isLasting,
+  type LimitName,
+  LIMITS_OF_PART,
+  namesOf,
+  type PartChange,
+  planLasting,
+  planOverride,
+  planRemoval,
+} from './plan.ts'
 import {
   appendStatement,
   mergeChanges,
@@ -56,6 +68,18 @@ const CHANGES_PER_DAY_MAX = 1_000
 
 const SELECTOR = ['target', 'tenant', 'caller']
 
+/** The limits that each value of the parameter `only` selects. */
+const LIMITS_BY_NAME: Readonly<Record<string, readonly LimitName[]>> = {
+  ...LIMITS_OF_PART,
+  concurrency: ['concurrency'],
+  rate: ['rate'],
+  attempts: ['attempts'],
+  deadline: ['deadlineMs'],
+}
+
+/** Keeps two calls of the application from each changing one limit of the same earlier override. */
+const LOCK_OVERRIDES = `select pg_advisory_xact_lock('hf.override'::regclass::oid::int, 0)::text as locked`
+
 /** The operations by name. */
 export const OVERRIDE_OPERATIONS: AdminOperations<OverrideResults> = {
   'overrides.list': read(['sinceMs'], async (call) => {
@@ -69,7 +93,7 @@ export const OVERRIDE_OPERATIONS: AdminOperations<OverrideResults> = {
     [...SELECTOR, 'for', 'pause', 'concurrency', 'rate', 'attempts', 'deadline', 'yes'],
     set,
   ),
-  'overrides.clear': change([...SELECTOR, 'only'], clear),
+  'overrides.clear': change([...SELECTOR, 'only', 'id'], clear),
 }
 
 /** Returns the targets that are paused for all accounts. */
@@ -110,20 +134,36 @@ async function set(call: OperationCall): Promise<OverrideChange> {
 
   const state = await readState(call)
   assertRoom(state)
-  const part = partOf(limits)
   const duration = forMs === Infinity ? 'until cleared' : `for ${parameters.text('for')}`
   const action = `${describeLimits({ ...selector, limits })} ${duration}`
-  const { override, notes } = await append(call, state, { selector, part, limits, forMs, action })
-  const others = findInForce(state, selector).map(
-    (each) =>
-      `It ${each.part === part ? 'replaces' : 'keeps'} '${describeLimits(each)}' by ${each.actor}.`,
-  )
+  const inForce = findInForce(state, selector)
+  const endsAtMs = Math.min(nextStartMs(state, selector) + forMs, NO_EXPIRY_MS)
+  const parts = planOverride(inForce, limits, endsAtMs)
+  const { override, notes } = await append(call, state, { selector, parts, action })
+  const others = describeOutcomes(inForce, parts, 'replaces')
+  if (partOf(limits) === 'limits' && filterByLimits(inForce, namesOf(limits)).some(isLasting))
+    others.push('The lowest value of a limit applies.')
   const effect =
     (limits.pause ?? limits.concurrency ?? limits.rate ?? limits.deadlineMs) === undefined
       ? []
       : [target.effect]
   const warning = exposure === undefined ? [] : [`Warning: ${exposure}.`]
   return { override, notes: [...effect, ...warning, ...others, ...notes] }
+}
+
+/** Says what a change does to each override that was in force. */
+function describeOutcomes(
+  inForce: readonly OperatorOverride[],
+  parts: readonly PartChange[],
+  verb: 'replaces' | 'clears',
+): string[] {
+  return inForce.map((each) => {
+    const continuation = parts.find(({ continued }) => continued === each)
+    const isEnded = continuation === undefined && parts.some(({ part }) => part === each.part)
+    const text = describeLimits({ ...each, ...continuation })
+    const until = isLasting(each) && !isEnded ? ', which lasts until it is cleared' : ''
+    return `It ${isEnded ? verb : 'keeps'} '${text}' by ${each.actor}${until}.`
+  })
 }
 
 function assertRoom({ changes, nowMs }: Log): void {
@@ -147,27 +187,35 @@ export async function setLastingOverride(
   operator: Operator,
 ): Promise<void> {
   const selector = { target: target.name, tenant, caller: '' }
-  const { part, limits } =
-    given === null ? { part: null, limits: undefined } : readLasting(given, target)
+  const { limits, removed } =
+    given === null ? { limits: undefined, removed: ALL_LIMITS } : readLasting(given, target)
+  await executor.query(LOCK_OVERRIDES)
   const stored = await readOverrideLog(executor)
   const log = { nowMs: stored.nowMs, changes: mergeChanges([stored]) }
-  const [previous] = findInForce(log, selector, part)
-  let next = clearing(selector, part)
-  if (limits !== undefined) {
-    const text = describeLimits({ ...selector, limits })
-    if (previous?.endsAtMs === NO_EXPIRY_MS && describeLimits(previous) === text) return
-    assertRoom(log)
-    next = { selector, part, limits, forMs: Infinity, action: `${text} until cleared` }
-  } else if (previous === undefined) return
-  for (const each of planChange(log, operator, next).statements)
+  const inForce = findInForce(log, selector)
+  const isNew =
+    limits !== undefined &&
+    !inForce.some(
+      (each) =>
+        isLasting(each) && namesOf(limits).every((name) => each.limits[name] === limits[name]),
+    )
+  if (isNew) assertRoom(log)
+  const parts = isNew ? planLasting(inForce, limits, removed) : planRemoval(inForce, removed)
+  if (parts.length === 0) return
+  const actions = [
+    isNew && `${describeLimits({ ...selector, limits })} until cleared`,
+    removed.length > 0 && (given === null ? 'clear' : `clear ${removed.join(' and ')}`),
+  ]
+  const action = actions.filter((each) => each !== false).join(', ')
+  for (const each of planChange(log, operator, { selector, parts, action }).statements)
     await executor.query(each.text, each.params)
 }
 
-/** Returns the part that a `WorkOverride` changes, and its new limits unless it clears that part. */
+/** Returns the limits that a `WorkOverride` sets, if any, and those that it removes. */
 function readLasting(
   given: object,
   target: Target,
-): { readonly part: OverridePart; readonly limits?: OverrideLimits } {
+): { readonly limits?: OverrideLimits; readonly removed: readonly LimitName[] } {
   const parameters = new Parameters(given, ['pause', 'concurrency', 'rate'])
   const isPause = parameters.flag('pause') !== undefined
   const fields = Object.entries(given).filter(([, value]) => value !== undefined)
@@ -176,36 +224,51 @@ function readLasting(
       '`override` takes either `pause`, or any of `concurrency` and `rate`',
       'To change both, make two calls. Neither undoes the other.',
     )
-  const kept = fields.filter(([, value]) => value !== (isPause ? false : null))
-  const part = isPause ? 'pause' : 'limits'
-  if (kept.length === 0) return { part }
+  const none = isPause ? false : null
+  const removed = ALL_LIMITS.filter((name) => Reflect.get(given, name) === none)
+  const kept = fields.filter(([, value]) => value !== none)
+  if (kept.length === 0) return { removed }
   const changed = new Parameters(Object.fromEntries(kept), ['pause', 'concurrency', 'rate'])
-  return { part, limits: readLimits(changed, target) }
+  return { limits: readLimits(changed, target), removed }
 }
 
-function clearing(selector: OverrideSelector, part: OverridePart | null): NewChange {
-  return { selector, part, limits: {}, forMs: 0, action: part ? `clear ${part}` : 'clear' }
-}
-
-/** The target need not be declared, because another release may have set the override. */
+/**
+ * Clears the temporary overrides that match, or else the lasting one. The end of an incident thus keeps the settings
+ * from before it. The target need not be declared, because another release may have set the override.
+ */
 async function clear(call: OperationCall): Promise<OverrideChange> {
   const selector = readSelector(call.parameters)
+  const only = call.parameters.oneOf('only', Object.keys(LIMITS_BY_NAME))
+  const id = call.parameters.optionalText('id')
   const state = await readState(call)
-  const only = call.parameters.oneOf('only', OVERRIDE_PARTS) ?? null
-  const [override, second] = findInForce(state, selector, only)
-  if (second !== undefined)
+  const names = LIMITS_BY_NAME[only ?? ''] ?? ALL_LIMITS
+  const inForce = findInForce(state, selector)
+  const matches = filterByLimits(inForce, names).filter((each) => (id ?? each.id) === each.id)
+  if (new Set(matches.map(({ limits }) => partOf(limits))).size > 1)
     throw usage(
       `${describeSelector(selector)} has both a pause and limits. Choose one with \`--only pause\` or \`--only limits\``,
     )
-  // A shard that is down may be the only one that has the override.
-  if (override === undefined && state.databases.length === call.databases.length) {
-    const others = selectInForce(state.changes, state.nowMs).map(describeSelector)
-    throw usage(
-      `${describeSelector(selector)} has no ${only ?? 'override'}. The tenant and the caller must match too. In force: ${others.join('; ') || 'none'}`,
-    )
+  const cleared = matches.every(isLasting) ? matches : matches.filter((each) => !isLasting(each))
+  const action = only === undefined ? 'clear' : `clear ${only}`
+  const [override] = cleared
+  if (override !== undefined) {
+    const parts = planRemoval(cleared, names)
+    const { notes } = await append(call, state, { selector, parts, action })
+    const hasOthers = inForce.length > 1 || parts.some(({ continued }) => continued !== undefined)
+    const outcomes = hasOthers ? describeOutcomes(inForce, parts, 'clears') : []
+    return { override, notes: [...outcomes, ...notes] }
   }
-  const cleared = await append(call, state, clearing(selector, only))
-  return { ...cleared, override: override ?? cleared.override }
+  // A shard that is down may be the only one that has the override. Only whole parts can be cleared without seeing it.
+  const part = only === undefined ? null : OVERRIDE_PARTS.find((each) => each === only)
+  const mayBeHidden = state.databases.length < call.databases.length && id === undefined
+  if (mayBeHidden && part !== undefined)
+    return append(call, state, { selector, parts: [{ part, limits: {}, endsAtMs: 0 }], action })
+  if (id !== undefined)
+    throw usage(`this override of ${describeSelector(selector)} has already ended or changed`)
+  const others = selectInForce(state.changes, state.nowMs).map(describeSelector)
+  throw usage(
+    `${describeSelector(selector)} has no ${only ?? 'override'}. The tenant and the caller must match too. In force: ${others.join('; ') || 'none'}`,
+  )
 }
 
 interface Log {
@@ -233,11 +296,8 @@ async function readState({ databases }: OperationCall, sinceMs?: number): Promis
 function findInForce(
   { changes, nowMs }: Log,
   selector: OverrideSelector,
-  part: OverridePart | null = null,
 ): readonly OperatorOverride[] {
-  return selectInForce(changes, nowMs).filter(
-    (each) => hasSelector(each, selector) && (part === null || each.part === part),
-  )
+  return selectInForce(changes, nowMs).filter((each) => hasSelector(each, selector))
 }
 
 function hasSelector(
@@ -249,38 +309,52 @@ function hasSelector(
 
 interface NewChange {
   readonly selector: OverrideSelector
-  readonly part: OverridePart | null
-  readonly limits: OverrideLimits
-  readonly forMs: number
+  readonly parts: readonly PartChange[]
   readonly action: string
 }
 
-function planChange(
-  { changes, nowMs }: Log,
-  operator: Operator,
-  { selector, part, limits, forMs, action }: NewChange,
-): { readonly override: OperatorOverride; readonly statements: readonly Statement[] } {
-  const { entryId: id, actor, reason = '' } = operator
-  assert(id !== undefined, 'the registry gives each action an ID')
-  // The change must come last even if a clock has moved backward.
+/** A change must come last even if a clock has moved backward. */
+function nextStartMs({ changes, nowMs }: Log, selector: OverrideSelector): number {
   const previous = changes.findLast((each) => hasSelector(each, selector))
-  const startsAtMs = Math.max(nowMs, (previous?.startsAtMs ?? 0) + 1)
-  const override = {
-    id,
-    ...selector,
-    part,
-    limits,
-    actor,
-    reason,
-    startsAtMs,
-    endsAtMs: Math.min(startsAtMs + forMs, NO_EXPIRY_MS),
-  }
+  return Math.max(nowMs, (previous?.startsAtMs ?? 0) + 1)
+}
+
+/** Returns a UUID for a further row of one action. */
+function deriveId(actionId: string, index: number): string {
+  const digits = hash('sha256', `${actionId} ${index}`)
+  return digits.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, '$1-$2-$3-$4-$5')
+}
+
+/** Returns the statements of a change, and the override in its first part. */
+function planChange(
+  log: Log,
+  operator: Operator,
+  { selector, parts, action }: NewChange,
+): { readonly override: OperatorOverride; readonly statements: readonly Statement[] } {
+  const { entryId } = operator
+  assert(entryId !== undefined, 'the registry gives each action an ID')
+  const startsAtMs = nextStartMs(log, selector)
+  const rows = parts.map(({ part, limits, endsAtMs, continued }, index) => {
+    const { actor, reason = '' } = continued ?? operator
+    return {
+      id: index === 0 ? entryId : deriveId(entryId, index),
+      ...selector,
+      part,
+      limits,
+      actor,
+      reason,
+      startsAtMs,
+      endsAtMs: Math.max(startsAtMs, endsAtMs),
+    }
+  })
+  const [override] = rows
+  assert(override !== undefined, 'a change has a part')
   const audit = auditStatement(operator, {
     kind: 'override',
     name: describeSelector(selector),
     action,
   })
-  return { override, statements: [appendStatement(override), audit] }
+  return { override, statements: [...rows.map(appendStatement), audit] }
 }
 
 async function append(call: OperationCall, state: State, next: NewChange): Promise<OverrideChange> {

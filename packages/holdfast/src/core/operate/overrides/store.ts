@@ -2,8 +2,8 @@
  * Stores operator overrides as a log of changes.
  *
  * A change is written to every shard that can be reached, and readers merge what all shards have. For
- * the pause and for the limits of each selector, the latest change wins. Overrides therefore work while
- * any one shard is up. Instances copy a change to a shard that missed it.
+ * each selector and `part`, the latest change wins. Overrides therefore work while any one shard is up.
+ * Instances copy a change to a shard that missed it. `plan.ts` chooses the parts.
  *
  * A change's `part` is stored in the column `limits`, so that an instance of version 0.3 copies it too.
  *
@@ -48,8 +48,11 @@ const SELECT = `
           select distinct on (target, tenant, caller, limits->>'part') id from hf.override where not ${IS_RECENT}
           order by target, tenant, caller, limits->>'part', starts_at desc, id desc)) as change`
 
-/** True if the change `later` has no part, or the part that `old` sets. */
-const REPLACES_PART = `coalesce((later.limits->>'part' = 'pause') = (old.limits->>'pause' is not null), true)`
+/** The part that the change `old` sets. */
+const OLD_PART = `coalesce(old.limits->>'part', case when old.limits->>'pause' is null then 'limits' else 'pause' end)`
+
+/** True if the change `later` replaces what `old` sets. */
+const REPLACES_PART = `coalesce(later.limits->>'part' = ${OLD_PART}, ${OLD_PART} in ('pause', 'limits'))`
 
 // A change is deleted with those that it has replaced, or a pause without an expiry would apply again.
 const INSERT = `
