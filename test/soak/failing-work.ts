@@ -22,6 +22,8 @@ const mail = job({
   run({ input }) {
     throw new Error(`The mail ${input} has bounced.`)
   },
+  // A failure that nothing handles is never deleted.
+  onFailed() {},
 })
 
 const upload = workflow({

@@ -349,7 +349,12 @@ test('a dismissal only marks its job or run, clears its schedule, and ends with 
   const problems = ['send failed 1', 'send schedules 1', 'workflow:claim failed 1']
   assert.deepEqual(await rig.problems(), problems)
   const readRows = () =>
-    rig.sql(`select to_jsonb(job) - 'dismissed_until' as job from hf.job order by id`)
+    rig.sql(`
+      select to_jsonb(job) - '{dismissed_until,expires_at,retention_ms,context}'::text[] as job,
+        context - 'retentionMs' as context,
+        (expires_at - retention_ms * interval '1 millisecond')::text as ended_at
+      from hf.job
+      order by id`)
   const rows = await readRows()
   const sent = { service: 'worker', name: 'send', id, tenant: 'acme' }
   const run = { service: 'worker', name: 'claim', id: 'a' }

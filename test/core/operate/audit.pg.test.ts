@@ -16,7 +16,8 @@ const CHANGING = OPERATIONS.flatMap(([name, { isChange }]) => (isChange ? name :
 
 test('every changing operation has a case', () => {
   // `kafka.resume` needs a broker, so test/chaos/kafka-topics.system.test.ts checks its entry.
-  // Dismissals and the repairs of groups have no command, so test/console/overview checks theirs.
+  // Dismissals and the repairs of groups need failed work, so test/core/jobs/retention.pg.test.ts and
+  // test/console/overview check theirs.
   assert.deepEqual(
     new Set([
       ...CHANGES.map(({ operation }) => operation),
@@ -24,6 +25,7 @@ test('every changing operation has a case', () => {
       'jobs.retryGroup',
       'jobs.dismiss',
       'jobs.dismissGroup',
+      'workflows.dismiss',
       'workflows.retryGroup',
     ]),
     new Set(CHANGING),

@@ -21,8 +21,8 @@ export function DismissButton({ work }: { work: Work }) {
       isReasonRequired
       send={(reason) => request('POST /api/failure/dismiss', { ...target, reason })}
     >
-      The failure no longer counts as a problem, and raises no alert. Nothing is deleted, and you
-      can still retry the work. If it fails again, it counts again.
+      The failure no longer counts as a problem, and raises no alert. The work's retention begins
+      now, and you can retry it until that ends. If it fails again, it counts again.
     </ConfirmButton>
   )
 }

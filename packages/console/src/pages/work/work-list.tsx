@@ -39,7 +39,7 @@ export function FilteredList<Item>(props: {
       props.empty
     ) : (
       <EmptyState icon="search" title={hasMore ? 'No match so far' : 'Nothing matches'}>
-        Finished work is deleted when its retention ends.{' '}
+        Finished work is deleted when its retention ends. A failure stays until it is dealt with.{' '}
         <a href={pageUrl(page)}>Clear the filters</a>
       </EmptyState>
     )

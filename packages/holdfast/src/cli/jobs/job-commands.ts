@@ -50,9 +50,16 @@ export function addJobCommands(parent: Command): void {
     )
     .option('--result <json>', 'with --assume succeeded, what the job returns')
   addChange(parent, 'cancel', UNFINISHED).description('cancel unfinished jobs for good')
+  addChange(parent, 'dismiss', ['failed']).description(
+    'give up on failed jobs, which begins their retention; needs --reason',
+  )
 }
 
-function addChange(parent: Command, action: 'retry' | 'cancel', statuses: string[]): Command {
+function addChange(
+  parent: Command,
+  action: 'retry' | 'cancel' | 'dismiss',
+  statuses: string[],
+): Command {
   return addSelection(parent.command(action), statuses)
     .argument(...NAME_ARGUMENT)
     .argument('[id]')

@@ -96,9 +96,11 @@ export async function runShow(
   for (const line of [...formatWaits(job.waitsFor), ...formatHistory(job.history)]) print(line)
 }
 
-/** Retries or cancels one job, or all that match a filter. */
+const PAST_TENSES = { retry: 'retried', cancel: 'canceled', dismiss: 'dismissed' }
+
+/** Retries, cancels or dismisses one job, or all that match a filter. */
 export async function runChange(
-  action: 'retry' | 'cancel',
+  action: 'retry' | 'cancel' | 'dismiss',
   given: string,
   operands: readonly string[],
   options: ChangeOptions,
@@ -126,7 +128,7 @@ export async function runChange(
   const change = assume ? `record ${jobs} as ${assume}` : `${action} ${jobs}`
   if (dryRun) print(`Nothing was changed. Pass --yes to ${change}.`)
   else if (assume) print(`${jobs} recorded as ${assume}`)
-  else print(`${jobs} ${action === 'retry' ? 'retried' : 'canceled'}`)
+  else print(`${jobs} ${PAST_TENSES[action]}`)
   if (assume === 'succeeded') print('The writes of `complete` are left to you.')
   if (assume === 'failed')
     print('`onFailed` then runs, also if it has run after an earlier failure.')

@@ -24,7 +24,7 @@ import { loadOrReadSystem } from '../project/read-system.ts'
 import { formatTitle } from './format-workflow.ts'
 
 /** The name of a command that changes runs. */
-export type RunAction = 'retry' | 'restart' | 'cancel' | 'abandon'
+export type RunAction = 'retry' | 'restart' | 'cancel' | 'abandon' | 'dismiss'
 
 interface ChangeOptions extends SelectionOptions {
   readonly assume?: string
@@ -179,6 +179,10 @@ async function apply(change: Change, id: string): Promise<Outcome> {
     const fields = await run('workflows.retry', parameters)
     const outcome = isDryRun ? 'would continue' : 'continues'
     return { outcome, lines: describeRepair(fields), fields }
+  }
+  if (action === 'dismiss') {
+    await run('workflows.dismiss', { ...target, dryRun: isDryRun })
+    return { outcome: isDryRun ? 'would be dismissed' : 'dismissed' }
   }
   if (isDryRun) return { outcome: 'matches. Any children are included.' }
   if (action === 'cancel') {

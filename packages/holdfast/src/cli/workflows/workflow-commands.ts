@@ -64,6 +64,9 @@ export function addWorkflowCommands(parent: Command): void {
   addChange(parent, 'abandon', UNFINISHED).description(
     'end a run and its children for good, without running or undoing any more steps; needs --reason',
   )
+  addChange(parent, 'dismiss', ['failed', 'compensated']).description(
+    'give up on a run that has failed, which begins its retention; needs --reason',
+  )
   parent
     .command('check')
     .description(

@@ -1,6 +1,7 @@
 /**
  * The console's routes for its first page, its charts and its groups of errors.
  */
+import { WORKFLOW_JOB_PREFIX } from '../../core/model/jobs/job.ts'
 import { isSubscriptionName } from '../../core/jobs/overview/subscriptions.ts'
 import type { WorkResults } from '../../core/worker/operations.ts'
 import type { InService } from '../api/conventions.ts'
@@ -111,8 +112,15 @@ export const OVERVIEW_ROUTES: Handlers<OverviewRoutes> = {
     parameters: [...QUEUE, 'id', 'tenant', 'reason'],
     withoutPayloads: { message: 'show' },
     async run({ change }, given) {
-      const { name: queue, ...rest } = given.all()
-      await change(given.text('service'), 'jobs.dismiss', { ...rest, queue })
+      const [service, name] = [given.text('service'), given.text('name')]
+      // The ID of a run includes its tenant.
+      const { tenant: _, ...run } = given.all()
+      if (name.startsWith(WORKFLOW_JOB_PREFIX))
+        await change(service, 'workflows.dismiss', {
+          ...run,
+          name: name.slice(WORKFLOW_JOB_PREFIX.length),
+        })
+      else await change(service, 'jobs.dismiss', given.all())
       return { message: 'The failure was dismissed.' }
     },
   },

@@ -36,7 +36,7 @@ import {
   REFUSALS,
 } from './changes.ts'
 import { isJobId } from './filter.ts'
-import { type Dismissal, readDismissal } from './overview/dismissal.ts'
+import { assertDismissalReason, type Dismissal, readDismissal } from './overview/dismissal.ts'
 import { countUnresolved } from './overview/error-count.ts'
 import { HAS_CHANGED, readSetRevision, REVISION_SQL, unchangedSince } from './revisions.ts'
 import { readAllowed } from './risks.ts'
@@ -58,7 +58,7 @@ import { readWaitReasons } from './wait-facts.ts'
 import type { WaitReason } from './wait-reasons.ts'
 import { toIdArguments } from '../runtime/tenant-id.ts'
 
-type Verb = 'retry' | 'cancel'
+type Verb = 'retry' | 'cancel' | 'dismiss'
 
 /** The result of each operation. */
 export interface JobResults {
@@ -77,6 +77,7 @@ export interface JobResults {
     }
   'jobs.retry': ChangedJobs
   'jobs.cancel': ChangedJobs
+  'jobs.dismiss': ChangedJobs
 }
 
 /** The result of a change, or of its dry run. */
@@ -95,6 +96,7 @@ const CHANGE = [...FILTER, 'all', 'dryRun', 'revision']
 const CHANGEABLE: Readonly<Record<Verb, readonly string[]>> = {
   retry: ['scheduled', 'ready', 'retrying', 'parked', 'failed'],
   cancel: ['scheduled', 'ready', 'running', 'retrying', 'blocked', 'parked'],
+  dismiss: ['failed'],
 }
 
 const MOVING =
@@ -136,6 +138,10 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   }),
   'jobs.retry': change([...CHANGE, 'allow', 'assume', 'result'], (call) => apply(call, 'retry')),
   'jobs.cancel': change(CHANGE, (call) => apply(call, 'cancel')),
+  'jobs.dismiss': change(CHANGE, async (call) => {
+    if (call.parameters.flag('dryRun') !== true) assertDismissalReason(call)
+    return apply(call, 'dismiss')
+  }),
 }
 
 async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
@@ -256,6 +262,7 @@ function explainRefusal(
 ): HoldfastError {
   const subject = `the job '${name}' with the ID ${id}`
   if ((seenRevision ?? revision) !== revision) return usage(`${subject} ${HAS_CHANGED}`)
+  if (reason === REFUSALS.resolved) return usage(`${subject} has no failure to dismiss`, reason)
   const workflow = parent?.name.slice(WORKFLOW_JOB_PREFIX.length)
   const isLeftToRun = reason === REFUSALS.child
   const run = isLeftToRun

@@ -1,5 +1,5 @@
 /**
- * Cancels, retries, advances, erases and deletes the jobs of a `Selection`, for code and for operators.
+ * Cancels, retries, advances, dismisses, erases and deletes the jobs of a `Selection`, for code and for operators.
  *
  * Invariants:
  *   change-visits-each-job-once: A change visits each job once, and leaves out jobs that were enqueued after it began.
@@ -15,7 +15,6 @@
  */
 import type { Executor } from '../db/connection.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
-import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import {
   CANCEL_SQL,
   IS_OUTCOME_UNKNOWN_SQL,
@@ -26,6 +25,13 @@ import { cooldownEndSql } from '../queue/measure.ts'
 import { SCOPE_SQL } from '../queue/limits.ts'
 import type { ChangeReport, RepairOptions } from '../model/jobs/work-filter.ts'
 import { eraseKeysSql } from './erase-keys.ts'
+import {
+  BEGIN_RETENTION_SQL,
+  DISMISS_SQL,
+  RESTORE_RETENTION_SQL,
+  RETAIN_CANCELED_SQL,
+} from './expiry.ts'
+import { CAN_DISMISS_SQL } from './failures.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
 import {
   describeRisks,
@@ -45,7 +51,8 @@ import {
 } from './selection.ts'
 import { IS_ERASED_SQL } from './snapshots.ts'
 import { ChangeTally, type Store, type StoreTransaction } from './store.ts'
-import { hasHashSql, UNIQUE_KEY_SQL } from './unique-keys.ts'
+import { IS_SUPERSEDED_SQL } from './superseded.ts'
+import { UNIQUE_KEY_SQL } from './unique-keys.ts'
 
 /** Why a job is left as it is. */
 export const REFUSALS = {
@@ -63,19 +70,10 @@ export const REFUSALS = {
   unstarted: 'It has never started. Name it by its ID, or use `runNow`.',
   unknown: 'Its only attempt may have taken effect, so only an operator can cancel it.',
   known: 'It is not parked with an unknown outcome.',
+  resolved: 'It has not failed, or was already dismissed, canceled or erased.',
 } as const
 
 type Refusal = keyof typeof REFUSALS | 'risk'
-
-/** True if a later job has the same unique key. A retry could overlap that job, or undo its work. */
-const IS_SUPERSEDED = `exists (
-  select
-  from hf.job as later
-  where ${hasHashSql('unique_key', UNIQUE_KEY_SQL)}
-    and enqueued_at > job.enqueued_at
-    and status <> 'canceled'
-  ${OPTIMIZATION_FENCE}
-)`
 
 /** Returns the condition for a job that an open circuit breaker holds back. */
 export const isBreakerOpenSql = (thresholds: string): string =>
@@ -86,7 +84,8 @@ export const isBreakerOpenSql = (thresholds: string): string =>
  * would confirm a guess. A run keeps the part of its journal on which its status and its count of failures depend.
  * Without `parent`, the row looks to a parent as if it had expired (erased-jobs-never-run).
  */
-export const ERASE_SQL = `(input, result, progress, parent, key, unique_key) = (null, null, null, null, '', null),
+export const ERASE_SQL: string = `${BEGIN_RETENTION_SQL},
+  (input, result, progress, parent, key, unique_key) = (null, null, null, null, '', null),
   (attempt_history, final_error, error_pattern) = (null, null, null),
   error = case when error is not null then 'erased' end,
   cancel_reason = case when cancel_reason is not null then 'erased' end,
@@ -150,7 +149,7 @@ function retryRefusalSql(bind: Bind, selection: Selection, { allow }: ChangeOpti
     when status = 'failed' or ${IS_OUTCOME_UNKNOWN_SQL} then case
       when ${IS_ERASED_SQL} then 'erased'
       when status = 'failed' and parent is not null then 'child'
-      when ${IS_SUPERSEDED} then 'superseded'
+      when ${IS_SUPERSEDED_SQL} then 'superseded'
       when ${hasUnnamedRiskSql(allow)} then 'risk'
     end
     ${HAS_ENDED}
@@ -178,6 +177,7 @@ export type JobAction =
   | 'assumeSucceeded'
   | 'assumeFailed'
   | 'runNow'
+  | 'dismiss'
   | 'erase'
   | 'delete'
 
@@ -203,6 +203,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     refusalSql: retryRefusalSql,
     // A job that has only its `onFailed` left does not need its key.
     assignmentsSql: () => `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL}, cancel_reason = null,
+      ${RESTORE_RETENTION_SQL},
       unique_key = case when final_error is null then ${UNIQUE_KEY_SQL} else unique_key end`,
     tells: 'enqueued',
   },
@@ -228,6 +229,14 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     end`,
     assignmentsSql: () => `status = 'ready', wake_at = clock_timestamp()`,
     tells: 'enqueued',
+  },
+  dismiss: {
+    statuses: ['failed'],
+    refusalSql: () => `case
+      when expires_at is null then 'unfinished'
+      when ${CAN_DISMISS_SQL} is not true then 'resolved'
+    end`,
+    assignmentsSql: () => DISMISS_SQL,
   },
   erase: { refusalSql: removalRefusalSql, assignmentsSql: () => ERASE_SQL },
   delete: { refusalSql: removalRefusalSql },
@@ -300,7 +309,7 @@ function changeSql(
     noted as (
       -- A cancellation that comes too late keeps later retries away.
       update hf.job
-      set ${NOTE_CANCELLATION_SQL}
+      set ${NOTE_CANCELLATION_SQL}${action === 'withdraw' ? `, ${RETAIN_CANCELED_SQL}` : ''}
       from batch
       where ${action === 'withdraw'}
         and (name, tenant, id) = (job_name, job_tenant, job_id)

@@ -115,6 +115,7 @@ export function createJobWriter(
         return changeJobs(call.store, 'retry', toChangeSelection(call, target, rest), allowed)
       }),
     runNow: change('runNow'),
+    dismiss: change('dismiss'),
     erase: change('erase'),
     delete: change('delete'),
     schedule: (job, id, options) => withJob(job, (access) => scheduleJob(access, id, options)),

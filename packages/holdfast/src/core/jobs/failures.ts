@@ -65,24 +65,44 @@ end)`
 /** True for unfinished work whose latest attempt has failed. The index `job_error` finds these rows. */
 export const IS_RETRYING_SQL: string = `(${ERROR_STATE_SQL} = 'retrying' and ${IN_ERROR_INDEX})`
 
-/**
- * True for a row in the index that still needs attention. A failure no longer does when it has expired, was erased or
- * canceled, or when the repair of its parent is about to run it again.
- */
-export const IS_UNRESOLVED_SQL: string = `(case
-  when expires_at is null then not is_canceled
-  else expires_at > now()
-    and cancel_reason is null
+/** True for a failure that nobody has canceled or erased, and that no repair of its parent is about to run again. */
+const IS_OPEN_FAILURE = `cancel_reason is null
     and context->'isErased' is null
     and context->'repair' is null
-    and ${HAS_FAILED_SQL}
-end)`
+    and ${HAS_FAILED_SQL}`
 
 /**
- * Selects the rows with the latest errors from the index. The arguments are SQL expressions. Apply `IS_UNRESOLVED_SQL`
- * to the result, so that `limit` bounds the rows that are read.
+ * True for a failure that nobody has dealt with, so that its retention has not begun (`expiry.ts`). The failure of a
+ * child is left to its parent. `hf.is_job_needed` has the same condition for runs.
  */
-export const selectErrors = (
+export const AWAITS_DECISION_SQL: string = `(case
+  when expires_at is null or parent is not null or not ${IN_ERROR_INDEX} then false
+  else context->'isHandled' is null and ${IS_OPEN_FAILURE}
+end)`
+
+/** True for a finished row that must stay although its `expires_at` has passed. */
+export const IS_NEEDED_SQL: string = `(${AWAITS_DECISION_SQL} or hf.is_job_needed(parent) is true)`
+
+/** True for a row that is no longer retained, even if no purge has deleted it yet. */
+export const IS_EXPIRED_SQL: string = `(case when expires_at <= now() then not ${IS_NEEDED_SQL} else false end)`
+
+/** True for a row in the index that still needs attention. */
+export const IS_UNRESOLVED_SQL: string = `(case
+  when expires_at is null then not is_canceled
+  else not ${IS_EXPIRED_SQL} and ${IS_OPEN_FAILURE}
+end)`
+
+/** True for work that has ended with a failure that still needs attention. */
+export const CAN_DISMISS_SQL: string = `(expires_at is not null and ${IN_ERROR_INDEX} and ${IS_UNRESOLVED_SQL})`
+
+/** How far the purge postpones the expiry of a failure that awaits a decision: 100 years. */
+export const POSTPONEMENT_MS: number = 36_500 * 86_400_000
+
+/** Only a postponed expiry is later than this, because no retention is longer than a year. */
+const POSTPONED_FROM = `now() + interval '50 years'`
+
+/** Selects rows with errors in the order of the index. The arguments are SQL expressions. */
+export const scanErrors = (
   name: string,
   state: string,
   limit: string | number,
@@ -96,3 +116,23 @@ export const selectErrors = (
     and ${condition}
   order by ${ERROR_ORDER_SQL} ${order}, id ${order}
   limit ${limit}`
+
+/**
+ * Selects the rows with the latest errors, or with `asc` the oldest. The arguments are SQL expressions. Apply
+ * `IS_UNRESOLVED_SQL` to the result, so that `limit` bounds the rows that are read.
+ *
+ * Postponed failures are the oldest, but come last in the index, so they have their own scan.
+ */
+export function selectErrors(
+  name: string,
+  state: string,
+  limit: string | number,
+  { order = 'desc' }: { order?: 'asc' | 'desc' } = {},
+): string {
+  const scan = (comparison: '<' | '>='): string => {
+    const condition = `${ERROR_ORDER_SQL} ${comparison} ${POSTPONED_FROM}`
+    return `(${scanErrors(name, state, limit, { order, condition })})`
+  }
+  const scans = order === 'desc' ? [scan('<'), scan('>=')] : [scan('>='), scan('<')]
+  return `${scans.join(' union all ')} limit ${limit}`
+}

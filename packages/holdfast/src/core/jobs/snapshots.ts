@@ -7,7 +7,7 @@ import type { Job } from '../model/jobs/job.ts'
 import type { JobSnapshot, JobStatus } from '../model/jobs/job-client.ts'
 import { readStoredJson } from '../model/serialization/stored-json.ts'
 import { toSchemaInput } from '../model/serialization/validate.ts'
-import { IS_RETRYING_SQL } from './failures.ts'
+import { IS_EXPIRED_SQL, IS_RETRYING_SQL } from './failures.ts'
 import { passReceiptsOn, RECEIPTS_SQL } from './receipts.ts'
 import {
   ENDED_AT_SQL,
@@ -41,7 +41,7 @@ export const JOBS: WorkKind = {
     finished: { stored: STORED_STATUSES.finished },
   },
   stored: STORED_JOB_STATUSES,
-  isRetainedSql: '(expires_at <= now()) is not true',
+  isRetainedSql: `not ${IS_EXPIRED_SQL}`,
   errorCodeSql: '(case when error is not null then error_code end)',
   hasIdSql: (ids, target) =>
     `job.name = ${target}.name and job.tenant = ${target}.tenant and job.id = any(${ids}::uuid[])`,

@@ -16,8 +16,11 @@ import type { Calls } from '../runtime/calls.ts'
 import { reportError } from '../telemetry/report-error.ts'
 import { Attempt, type AttemptOptions, type ClaimedJob, describeWork } from './attempt.ts'
 import { implementSchedule } from './declared-schedules.ts'
+import { KEEP_SQL } from './expiry.ts'
+import { IS_NEEDED_SQL } from './failures.ts'
 import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
 import type { StatisticsRecorder } from './overview/recorder.ts'
+import { markSupersededSql } from './superseded.ts'
 import { JOBS_CHANNEL, type JobEngine } from './engine.ts'
 
 const SELECT_PARENT = `
@@ -45,8 +48,10 @@ export const JOB_TABLE: WorkTable = {
     enqueuedAtMs: epochMs('enqueued_at'),
     queuedAtMs: epochMs('queued_at'),
   },
-  isNeededSql: 'hf.is_job_needed(parent)',
+  isNeededSql: IS_NEEDED_SQL,
+  keepSql: KEEP_SQL,
   onDeletedSql: 'case when run_id is not null then hf.delete_run(id) end',
+  onPurgeSql: markSupersededSql,
   wakesSql: 'wakes',
   hasRenewals: true,
   hasQuotaLines: true,

@@ -12,8 +12,12 @@ export interface WorkTable {
   readonly claimedColumns: Readonly<Record<string, string>>
   /** True while a finished item must be kept although its retention has ended. */
   readonly isNeededSql: string
+  /** The assignments that postpone the expiry of such an item. @defaultValue by a day */
+  readonly keepSql?: string
   /** Deletes what belongs to an item whose retention has ended. @defaultValue nothing */
   readonly onDeletedSql?: string
+  /** Returns a statement that runs with each purge. `addresses` selects the `ctid` of the items that it deletes. */
+  readonly onPurgeSql?: (addresses: string) => string
   /** Counts the wakeups that have been sent to an item, for `WorkAttempt.onWakes`. @defaultValue 0 */
   readonly wakesSql?: string
   /** True if it has a table for the leases of locked items (`renewals.ts`). @defaultValue false */

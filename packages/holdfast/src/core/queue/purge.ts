@@ -29,10 +29,14 @@ const isAmongSql = (rows: string): string =>
 const endOfFullBatchSql = (batch: string): string =>
   `(select max(expires_at) from ${batch} having count(*) = ${BATCH_ROWS})`
 
+/** The expiry minus the retention remains the end of the item. */
+const KEEP_FOR_A_DAY = `expires_at = now() + interval '1 day',
+  retention_ms = retention_ms + extract(epoch from now() + interval '1 day' - expires_at) * 1000`
+
 /** `$1` is the time at which the scans begin, in milliseconds since the Unix epoch. */
 const purgeSql = (
   kind: WorkTable,
-  { table, isNeededSql, onDeletedSql = 'null' } = kind,
+  { table, isNeededSql, keepSql = KEEP_FOR_A_DAY, onDeletedSql = 'null', onPurgeSql } = kind,
 ): string => `
   -- Lock finished items whose retention has ended.
   with items as (${expiredSql(table, IS_OWNED, `ctid, expires_at, ${isNeededSql} as is_needed`)}),
@@ -51,11 +55,10 @@ const purgeSql = (
   -- Remove the renewals that have expired.
   renewals as (${purgeRenewalsSql(kind, BATCH_ROWS)}),
 
-  -- Keep the items that are still needed for another day. The expiry minus the retention remains their end.
+  -- Postpone the expiry of the items that are still needed, so that the next purge does not read them.
   kept as (
     update hf.${table}
-    set expires_at = now() + interval '1 day',
-      retention_ms = retention_ms + extract(epoch from now() + interval '1 day' - expires_at) * 1000
+    set ${keepSql}
     where ${isAmongSql('items where is_needed')}
   ),
 
@@ -65,6 +68,9 @@ const purgeSql = (
     where ${isAmongSql('items where is_needed is not true')}
     returning ${onDeletedSql}
   ),
+
+  -- Note in the remaining items what they need to know about the removed ones.
+  noted as (${onPurgeSql?.('select ctid from items where is_needed is not true') ?? 'select'}),
 
   -- Remove the locked starts.
   deleted_starts as (

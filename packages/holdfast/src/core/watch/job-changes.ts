@@ -2,6 +2,7 @@
  * Follows the states of one job. A reader starts with the current state, so it needs no position.
  */
 
+import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { SNAPSHOT_COLUMNS, type SnapshotRow } from '../jobs/snapshots.ts'
 import type { Lookup, Watcher, WaitRequest } from './watcher.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
@@ -25,7 +26,7 @@ export const IS_WANTED_SQL = `(name, tenant, id) = (wanted.name, wanted.tenant, 
 export const digestSql = (values: string): string =>
   `hashtextextended(row(${values})::text, 0)::text`
 
-const IS_RETAINED = `${IS_WANTED_SQL} and (expires_at <= now()) is not true`
+const IS_RETAINED = `${IS_WANTED_SQL} and not ${IS_EXPIRED_SQL}`
 
 const DIGEST = digestSql(`status, progress, failures, is_canceled, started_at, receipts,
   case when status in ('scheduled', 'ready') then wake_at end`)

@@ -16,7 +16,7 @@ import type { JobProgress } from '../model/jobs/work-filter.ts'
 import type { Schema } from '../model/schema.ts'
 import { END_POSITION, START_POSITION, type WatchEvent } from '../model/watch.ts'
 import type { WorkflowStatus } from '../model/workflows/workflow-client.ts'
-import { IS_EXPIRED } from '../workflows/client.ts'
+import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { FAN_OUT_PROGRESS_SQL, RUN_PROGRESS_SQL } from '../workflows/fan-out-progress.ts'
 import { decodeResult, workflowValues } from '../workflows/values.ts'
 import { digestSql, IS_WANTED_SQL, type WatchedRow } from './job-changes.ts'
@@ -55,7 +55,7 @@ const SEEN_NUMBER = `split_part(wanted.seen, '.', 1)::int`
 
 const IS_FOUND = `${IS_WANTED_SQL}
   and status <> 'unmatched'
-  and not ${IS_EXPIRED}
+  and not ${IS_EXPIRED_SQL}
   and wanted.started in ('', ${STARTED_SQL})`
 
 /** A save changes `commits` and a repair `status`, so this changes whenever the epoch does. */

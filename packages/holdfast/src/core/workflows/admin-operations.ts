@@ -16,7 +16,7 @@ import {
   withoutKey,
 } from '../operate/operation.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
-import { type Dismissal, readDismissal } from '../jobs/overview/dismissal.ts'
+import { assertDismissalReason, type Dismissal, readDismissal } from '../jobs/overview/dismissal.ts'
 import { findOperation } from '../jobs/text-search.ts'
 import type { Found } from '../jobs/search.ts'
 import { GROUP_PARAMETERS, type GroupRepair } from '../jobs/overview/group-repair.ts'
@@ -37,6 +37,7 @@ import {
   abandonRun,
   type AbandonedRun,
   cancelSelectedRun,
+  dismissRun,
   listRuns,
   type OperatorCancelResult,
   retryRun,
@@ -74,6 +75,7 @@ export interface WorkflowResults {
   'workflows.retryGroup': GroupRepair
   'workflows.cancel': OperatorCancelResult
   'workflows.abandon': AbandonedRun
+  'workflows.dismiss': { readonly count: number }
 }
 
 /** Names one run. With `bulk`, a filter has selected the run, and `status` and `error` are checked again. */
@@ -141,6 +143,13 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
   'workflows.cancel': change(TARGET, async (call) =>
     cancelSelectedRun(operatorStore(await findOwner(call)), targetOf(call), call.operator),
   ),
+  'workflows.dismiss': change([...TARGET, 'dryRun'], async (call) => {
+    const isDryRun = call.parameters.flag('dryRun') === true
+    if (!isDryRun) assertDismissalReason(call)
+    const store = operatorStore(await findOwner(call))
+    await dismissRun(store, { ...targetOf(call), isDryRun }, call.operator)
+    return { count: 1 }
+  }),
   'workflows.abandon': change(TARGET, async (call) => {
     assertReason(
       call,

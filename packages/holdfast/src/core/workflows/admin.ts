@@ -32,12 +32,14 @@ import {
 import { CURSOR_SQL, findPage, type Found } from '../jobs/search.ts'
 import { ERASE_SQL } from '../jobs/changes.ts'
 import { eraseKeysSql } from '../jobs/erase-keys.ts'
+import { DISMISS_SQL } from '../jobs/expiry.ts'
+import { CAN_DISMISS_SQL, IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
 import { HAS_CHANGED } from '../jobs/revisions.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
 import { operatorStore, type Store, type StoreTransaction, withJsonRows } from '../jobs/store.ts'
 import { readChildren, type StepChildren } from './child-summaries.ts'
-import { cancelRun, IS_EXPIRED } from './client.ts'
+import { cancelRun } from './client.ts'
 import type { PendingEvent } from './pending-events.ts'
 import { revisionOf } from './repair-preview.ts'
 import type { RepairReport } from './repair-report.ts'
@@ -235,6 +237,7 @@ interface SelectedRun extends StoredRow {
   readonly shownStatus: WorkflowStatus
   readonly isErased: boolean
   readonly isNeeded: boolean
+  readonly canDismiss: boolean
   readonly eventTypes: readonly string[]
 }
 
@@ -245,12 +248,13 @@ const selectRunSql = (bind: Bind, { name, id, filter }: RunTarget): string => `
     array(select distinct type from hf.workflow_event where run = job.id) as "eventTypes",
     ${RUN_STATUS_SQL} as "shownStatus",
     ${IS_ERASED_SQL} as "isErased",
+    ${CAN_DISMISS_SQL} is true as "canDismiss",
     hf.is_job_needed(parent) is true as "isNeeded"
   from hf.job as job
   where name = ${bind(WORKFLOW_JOB_PREFIX + name)}
     and run_id = ${bind(id)}
     and status <> 'unmatched'
-    and not ${IS_EXPIRED}`
+    and not ${IS_EXPIRED_SQL}`
 
 interface Change<T> {
   /** Locks the descendants that the change needs, which precede the run (children-are-locked-first in `tree.ts`). */
@@ -368,6 +372,29 @@ export function abandonRun(
         .filter(mayHaveEffect)
         .toSorted((one, other) => one.position - other.position)
       return [{ steps: remaining.map(({ name }) => name), children }, 'abandon']
+    },
+  })
+}
+
+/** Dismisses the failure of a run, which begins its retention. @throws HF_USAGE if it has none that counts. */
+export function dismissRun(
+  store: Store,
+  run: RunTarget & { readonly isDryRun?: boolean },
+  operator?: Operator,
+): Promise<void> {
+  return changeRun<void>(store, run, operator, {
+    lockChildren: async () => {},
+    async apply(query, row) {
+      if (!hasRunEnded(row)) throw refuse(run, 'has not ended', 'Repair it or cancel it.')
+      if (!row.canDismiss)
+        throw refuse(
+          run,
+          'has no failure to dismiss',
+          'It has not failed, or was already dismissed, canceled or erased.',
+        )
+      if (run.isDryRun === true) return [undefined, undefined]
+      await query(`update hf.job set ${DISMISS_SQL} where ${HAS_NAME}`, [run.name, run.id])
+      return [undefined, 'dismiss']
     },
   })
 }

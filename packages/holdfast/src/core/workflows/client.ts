@@ -32,6 +32,8 @@ import { accountNameOf, currentContext } from '../telemetry/context.ts'
 import { formatTraceparent } from '../telemetry/trace-context.ts'
 import type { WorkflowChange } from '../telemetry/events.ts'
 import { checkStart, type JobAccess, type JobParent } from '../jobs/enqueue.ts'
+import { RETAIN_CANCELED_SQL } from '../jobs/expiry.ts'
+import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
 import { storedPrincipalOf } from '../jobs/actor.ts'
@@ -87,9 +89,7 @@ export function keyOf(
   return [name, principal?.tenant ?? '', deriveKey(name, qualifyId(principal?.tenant, id))]
 }
 
-/** The SQL condition for a row `job` that is no longer retained. */
-export const IS_EXPIRED = `coalesce(job.expires_at <= now() and hf.is_job_needed(job.parent) is not true, false)`
-const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED}`
+const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED_SQL}`
 
 /** Matches the run whose `RunKey` is in $1, $2 and $3. */
 const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::text::uuid)'
@@ -240,7 +240,7 @@ const DELETE_EXPIRED = `
   where name = $1
     and tenant = $2
     and id in (select json_array_elements_text($3::text::json)::uuid)
-    and ${IS_EXPIRED}
+    and ${IS_EXPIRED_SQL}
   returning hf.delete_run(id)::text`
 
 /** Starts runs, and returns those whose IDs are in use. */
@@ -375,10 +375,10 @@ export async function cancelRun(
   if (run === undefined) return 'not-found'
   if (run.status === 'completed' || run.status === 'abandoned') return 'too-late'
   // A run that has already failed records the cancellation too, so that a bulk repair does not bring it back.
-  await query(`update hf.job as job set ${cancelSql('$4')} where ${HAS_KEY}`, [
-    ...key,
-    toStoredText(reason),
-  ])
+  await query(
+    `update hf.job as job set ${cancelSql('$4')}, ${RETAIN_CANCELED_SQL} where ${HAS_KEY}`,
+    [...key, toStoredText(reason)],
+  )
   if (run.status !== 'running') return 'canceled'
   if (run.pivot === 'passed' || known.pivot === 'passed') return 'too-late'
   if (run.pivot === 'sent' || known.pivot === 'sent' || isLeftToWorker) return 'pending'
@@ -430,7 +430,7 @@ const LOCK_FOR_EVENT = `
       else job.expires_at
     end
   returning json_build_object(
-    'status', ${PHASE_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED},
+    'status', ${PHASE_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED_SQL},
     'isErased', ${IS_ERASED_SQL}
   )::text as run`
 

@@ -16,6 +16,7 @@ import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { JOB_RISKS_SQL } from '../jobs/risks.ts'
 import type { JobParent } from '../jobs/enqueue.ts'
+import { RESTORE_RETENTION_SQL } from '../jobs/expiry.ts'
 import { RETRIED_CONTEXT_SQL, REVISION_SQL } from '../jobs/revisions.ts'
 import { PHASE_SQL } from './status.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
@@ -129,6 +130,7 @@ const REVIVE = `
     (failures, crashes, retried_ms, retrying_since, queued_at) = (0, 0, 0, null, null),
     priority = coalesce((context ->> 'priority')::int, 0),
     context = ${RETRIED_CONTEXT_SQL} - 'repair',
+    ${RESTORE_RETENTION_SQL},
     checkpoint = coalesce(given.checkpoint::json, job.checkpoint),
     input = case when given.version is null then job.input else given.input::json end,
     version = coalesce(given.version, job.version)

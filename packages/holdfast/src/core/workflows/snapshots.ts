@@ -15,7 +15,7 @@ import {
   type WorkKind,
 } from '../jobs/selection.ts'
 import { passReceiptsOn, RECEIPTS_SQL } from '../jobs/receipts.ts'
-import { IS_EXPIRED } from './client.ts'
+import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { RUN_STATUS_SQL } from './status.ts'
 import type { Checkpoint } from './stored-journal.ts'
 import { decodeResult } from './values.ts'
@@ -46,7 +46,7 @@ export const RUNS: WorkKind = {
     finished: { stored: finished },
   },
   stored: STORED_JOB_STATUSES,
-  isRetainedSql: `not ${IS_EXPIRED}`,
+  isRetainedSql: `not ${IS_EXPIRED_SQL}`,
   errorCodeSql: `coalesce(checkpoint->'failure'->>'code', case when error is not null then error_code end)`,
   hasIdSql: (ids, target) => `job.name = ${target}.name and job.run_id = any(array(
     select ${qualifiedIdSql(target, 'given')}

@@ -102,10 +102,36 @@ begin
 end $$;
 `
 
+const KEPT_FAILURES = `
+-- True while a parent can still read, compensate or repair its children.
+-- A parent that has ended with an error can be repaired for as long as it is retained.
+create or replace function hf.is_job_needed(given jsonb) returns boolean
+language plpgsql stable strict set enable_seqscan = off as $$
+begin
+  return exists (
+    select
+    from hf.job
+    where (name, tenant, id) = (given->>'name', given->>'tenant', (given->>'id')::uuid)
+      and checkpoint->>'cycle' = given->>'cycle'
+      and case
+        when expires_at is null or error is not null and expires_at > now() then true
+        when parent is not null then hf.is_job_needed(parent)
+        -- The retention of a failure begins only when someone has dealt with it.
+        else status = 'completed'
+          and error is not null
+          and coalesce(checkpoint->'failure'->>'reason' in ('failed', 'timeout'), true)
+          and dismissed_until is distinct from expires_at
+          and cancel_reason is null
+          and context->'isErased' is null
+      end);
+end $$;
+`
+
 /** See `Feature.migrations` for the rules. */
 export const WORKFLOW_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'workflows', sql: INITIAL },
   { number: 2, name: 'retained_children', sql: RETAINED_CHILDREN },
   { number: 3, name: 'starts', sql: STARTS },
   { number: 4, name: 'event_keys', sql: EVENT_KEYS },
+  { number: 5, name: 'kept_failures', sql: KEPT_FAILURES },
 ]

@@ -46,6 +46,7 @@ import { type RowKey, type WaitContext, waitFor } from '../jobs/waits.ts'
 import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
 import {
   cancelSelectedRun,
+  dismissRun,
   eraseEarlyEvents,
   eraseRun,
   isRefusal,
@@ -176,6 +177,7 @@ export function createWorkflowWriter(
         const [allowed, rest] = splitAllowed(call, options)
         return changeRuns(call, retryAction(allowed), target, rest)
       }),
+    dismiss: change(DISMISS),
     erase: change(ERASE),
   }
 }
@@ -262,6 +264,14 @@ const retryAction = (allowed: RepairOptions): Action => ({
     return undefined
   },
 })
+
+const DISMISS: Action = {
+  narrow: () => ({ statuses: ['failed', 'compensated'] }),
+  async apply({ store }, run) {
+    await dismissRun(store, run)
+    return undefined
+  },
+}
 
 const ERASE: Action = {
   kind: RUNS_AND_UNMATCHED,

@@ -23,7 +23,7 @@ import {
   ERROR_STATES,
   IN_ERROR_INDEX,
   IS_UNRESOLVED_SQL,
-  selectErrors,
+  scanErrors,
 } from '../failures.ts'
 import { microsSql, readSetRevision, timeSql, unchangedSince } from '../revisions.ts'
 import { describeRisks, findUnnamed, readAllowed } from '../risks.ts'
@@ -132,7 +132,7 @@ export async function readBatch(call: OperationCall): Promise<GroupBatch> {
         ${decisionSql(bind, 'retry', selection, { allow: readAllowed(parameters) })},
         ${isMember(bind)} as "isMember",
         ${microsSql(ERROR_ORDER_SQL)} || '_' || id as position
-      from (${selectErrors(bind(name), `'${ERROR_STATES[Number(lane)]}'`, BATCH.rows, { condition })}) as job
+      from (${scanErrors(bind(name), `'${ERROR_STATES[Number(lane)]}'`, BATCH.rows, { condition })}) as job
       order by ${ERROR_ORDER_SQL} desc, id desc`
     },
   )

@@ -22,7 +22,7 @@ import { JOB_ORPHANS } from '../orphans.ts'
 import { storedTargetOf } from '../wait-facts.ts'
 import { addCounts, type BoundedCount } from './bounded-reads.ts'
 import { type Backlog, type ChartPoint, readStatistics, toBacklog, toPoints } from './charts.ts'
-import { dismissGroup, dismissOne } from './dismissal.ts'
+import { dismissGroup } from './dismissal.ts'
 import { countErrors, type ErrorGroup, findErrorGroups, mergeErrorGroups } from './error-groups.ts'
 import { readSalt } from './group-id.ts'
 import { countFailingSchedules } from './failing-schedules.ts'
@@ -79,8 +79,6 @@ export interface OverviewResults {
   'jobs.errorGroups': readonly ErrorGroup[]
   'jobs.retryGroup': GroupRepair
   'jobs.dismissGroup': GroupRepair
-  /** Dismisses the failure of one job or run. */
-  'jobs.dismiss': { readonly count: number }
 }
 
 /** The operations by name. */
@@ -97,7 +95,6 @@ export const OVERVIEW_OPERATIONS: AdminOperations<OverviewResults> = {
   }),
   'jobs.retryGroup': change([...GROUP_PARAMETERS, 'allow'], (call) => repairGroup(call)),
   'jobs.dismissGroup': change(GROUP_PARAMETERS, dismissGroup),
-  'jobs.dismiss': change(['queue', 'id', 'tenant'], dismissOne),
 }
 
 const MEASURE_MS = 15_000

@@ -304,6 +304,11 @@ export interface JobWriter extends JobReader {
   /** Ends the delay or the backoff of jobs. They keep their count of failures. */
   readonly runNow: JobChange
   /**
+   * Gives up on failed jobs, which are otherwise kept until someone deals with them. Their retention begins now, and
+   * they no longer count as problems. They can be retried until it ends.
+   */
+  readonly dismiss: JobChange
+  /**
    * Removes the input, result, checkpoint, progress, key and error texts of finished jobs, which then cannot be retried.
    * It skips unfinished jobs, and those that a run still needs.
    */

@@ -92,7 +92,12 @@ export interface JobOptions<
    * @defaultValue 'ignore'
    */
   readonly onDuplicate?: Job['onDuplicate']
-  /** How long a finished job is kept. @defaultValue '7d' */
+  /**
+   * How long a finished job is kept. For a failed job, this time begins when it is dismissed, canceled or erased, or
+   * when its `onFailed` has committed.
+   *
+   * @defaultValue '7d'
+   */
   readonly retention?: Duration
   /** The version of the input's schema. Older releases do not run a newer one. @defaultValue 1 */
   readonly version?: number

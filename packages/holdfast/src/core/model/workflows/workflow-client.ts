@@ -277,6 +277,11 @@ export interface WorkflowWriter extends WorkflowReader {
    */
   readonly retry: WorkflowChange<RepairOptions>
   /**
+   * Gives up on runs that have failed, which are otherwise kept until someone deals with them. Their retention begins
+   * now, and they no longer count as problems. They can be retried until it ends.
+   */
+  readonly dismiss: WorkflowChange
+  /**
    * Removes the input, result, journal, events, output, progress, key and error texts of ended runs, and of the children
    * of their last cycle. An erased run keeps its status and its ID until its retention ends, and cannot be repaired. It
    * skips a run that is unfinished, has an unfinished descendant, or that its parent still needs. It also deletes the

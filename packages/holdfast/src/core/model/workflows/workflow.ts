@@ -139,7 +139,12 @@ export interface WorkflowOptions<
   readonly deadline?: Duration
   /** Groups a tenant's runs, as the `key` of a job does. @defaultValue each account is one group */
   readonly key?: (input: StoredOutput<I>) => string
-  /** How long a finished run keeps its ID, and how long an event waits for its run to start. @defaultValue '30d' */
+  /**
+   * How long a finished run keeps its ID, and how long an event waits for its run to start. For a run that has failed,
+   * this time begins when it is dismissed, canceled or erased.
+   *
+   * @defaultValue '30d'
+   */
   readonly retention?: Duration
   /** The version of the input's schema. Older releases do not run a newer one. @defaultValue 1 */
   readonly version?: number

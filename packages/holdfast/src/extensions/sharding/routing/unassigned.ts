@@ -25,6 +25,7 @@ import type { ShardKeyContext } from '../declarations/sharding.ts'
 import type { ShardKeyFunction } from '../../../core/model/shard-key.ts'
 import { WORKFLOW_JOB_PREFIX } from '../../../core/model/jobs/job.ts'
 import type { OutboxHeaders } from '../../../core/transaction/outbox/stored-event.ts'
+import { IS_EXPIRED_SQL } from '../../../core/jobs/failures.ts'
 import { decodeValue } from '../../../core/jobs/values.ts'
 import { validate } from '../../../core/model/serialization/validate.ts'
 import { bucketOf } from './bucket.ts'
@@ -137,7 +138,7 @@ const SELECT_JOBS = `
     (select to_json(found) from (select ${JOB_COLUMNS}, context->'principal' as principal from hf.job as run
       where (name, tenant, id) = (job.parent->>'name', job.parent->>'tenant', (job.parent->>'id')::uuid)
         and hf.is_job_needed(job.parent)) as found) as parent,
-    expires_at is not null as "isFinished", expires_at <= now() as "isExpired"
+    expires_at is not null as "isFinished", ${IS_EXPIRED_SQL} as "isExpired"
   from hf.job as job where ${IS_UNASSIGNED} and (name, tenant, id) > ($1, $2, $3::uuid)
   order by name, tenant, id limit ${PAGE_ROWS}`
 
@@ -270,7 +271,10 @@ async function bucketOfJob(service: Service, row: JobRow, table: typeof JOBS): P
     // A finished run must keep its ID from being started again.
     if (row.isFinished && (workflow === undefined || row.isExpired)) return UNASSIGNED_BUCKET
     const [what, remedy] = workflow
-      ? [`a run of '${workflow.name}'`, 'wait until the run is no longer retained']
+      ? [
+          `a run of '${workflow.name}'`,
+          'wait until the run is no longer retained. If it has failed, dismiss it first',
+        ]
       : [`${table.what} '${row.name}'`, table.remedy]
     const fix = row.event
       ? 'It has events but has not started. Start it, or wait until they are no longer retained.'
