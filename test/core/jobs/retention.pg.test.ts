@@ -83,8 +83,11 @@ test('the retention of an old failure begins with the decision about it', async 
 
   vendor.isDown = false
   for (const each of decisions) {
-    await jobs[each](invoice, { input: `${each} job` })
-    await workflows[each](order, { id: each })
+    // The overloads of `cancel` keep TypeScript from combining its type with the others.
+    const changeJobs: (job: typeof invoice, filter: { input: string }) => unknown = jobs[each]
+    const changeRun: (workflow: typeof order, id: string) => unknown = workflows[each]
+    await changeJobs(invoice, { input: `${each} job` })
+    await changeRun(order, each)
   }
   await worker.settle()
 
