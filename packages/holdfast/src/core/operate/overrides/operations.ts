@@ -267,7 +267,8 @@ async function clear(call: OperationCall): Promise<OverrideChange> {
     throw usage(`this override of ${describeSelector(selector)} has already ended or changed`)
   const others = selectInForce(state.changes, state.nowMs).map(describeSelector)
   throw usage(
-    `${describeSelector(selector)} has no ${only ?? 'override'}. The tenant and the caller must match too. In force: ${others.join('; ') || 'none'}`,
+    `${describeSelector(selector)} has no ${only ?? 'override'}. The tenant and the caller must match too. ` +
+      `In force: ${others.join('; ') || 'none'}`,
   )
 }
 

@@ -10,8 +10,8 @@
  *     limit that outlasts it, unless it raises that limit.
  *   lasting-overrides-keep-temporary-ones: A lasting override changes only the earlier lasting one, so a restart of the
  *     application does not end what an operator has set during an incident.
- *   lasting-parts-have-no-number: Version 0.4 can clear only `pause` and `limits`, so a lasting override is stored there,
- *     and so is a temporary one if that part is free.
+ *   lasting-parts-have-no-number: Version 0.4 can clear only `pause` and `limits`, so a lasting override is stored
+ *     there, and so is a temporary one if that part is free.
  */
 import {
   type OperatorOverride,
