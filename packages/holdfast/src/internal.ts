@@ -284,6 +284,7 @@ export {
   type SettleOptions,
   type SettleResult,
 } from './core/jobs/settle.ts'
+export { slotsOfStored } from './core/jobs/replaced-timing.ts'
 export { describeRepair } from './core/workflows/repair-report.ts'
 export { timelineOf, type TimelineStep } from './core/workflows/timeline.ts'
 export { ON_COMPENSATED } from './core/workflows/journal.ts'

@@ -83,7 +83,7 @@ function describeEvent(event: TelemetryEvent): string | undefined {
     case 'event.delivery_failed':
       return describeDeliveryFailure(event)
     case 'schedule.skipped':
-      return `@ ${event.schedule.padEnd(30)} ${paint('yellow', 'skipped')}  missed occurrences from ${event.from}, resumes at ${event.resumesAt}`
+      return `@ ${event.schedule.padEnd(30)} ${paint('yellow', event.isKept ? 'kept as failed work' : 'skipped')}  missed occurrences from ${event.from}, resumes at ${event.resumesAt}`
     case 'error':
       return `✗ ${event.operation.padEnd(30)} ${paint('red', 'failed')}${formatCode(event.code)}  ${formatError(event.error)}${formatTraceId(event.traceId)}`
     case 'access.denied':

@@ -52,6 +52,7 @@ import type { JobParent } from './enqueue.ts'
 import { commitFenced, toWriteError, TRANSACTION_MS } from './fenced-commit.ts'
 import { fence, type FencedChange, type JobLease, toCompletion } from './lease.ts'
 import { withShortLockWaits } from './lock-waits.ts'
+import type { MissedSlots } from './missed-slots.ts'
 import type { StatisticsRecorder } from './overview/recorder.ts'
 import { decodeValue, encodeProgress, encodeValue, fillInput, jobValues } from './values.ts'
 import { correctRetention } from './retention.ts'
@@ -73,6 +74,10 @@ export interface ClaimedJob extends ClaimedItem {
     readonly traceparent?: string
     readonly principal?: Principal
     readonly slotMs?: number
+    /** Set while the job stands for the missed slots of a schedule. */
+    readonly missed?: MissedSlots
+    /** The ID of the job that has taken over the later ones (`catch-up.ts`). */
+    readonly follower?: string
     /** True if the SQL function `hf.enqueue` has stored the input. */
     readonly isUnparsed?: boolean
     /** The `priority` with which a run was started, unless that is 0. */

@@ -4,7 +4,7 @@
 import type { TableSet } from '../runtime/table-set.ts'
 import { JOB_MIGRATIONS } from './tables.ts'
 import { JOB_DUE_WORK } from './simulator-sql.ts'
-import { JOB_SCHEDULE_DUE_WORK } from './schedule-store.ts'
+import { JOB_SCHEDULE_DUE_WORK } from './schedule-due-work.ts'
 
 /** The tables of jobs. Runs of workflows are rows in them too. */
 export const JOB_TABLES: TableSet = {

@@ -15,6 +15,7 @@ import { type Job, jobOperation, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.t
 import type { Calls } from '../runtime/calls.ts'
 import { reportError } from '../telemetry/report-error.ts'
 import { Attempt, type AttemptOptions, type ClaimedJob, describeWork } from './attempt.ts'
+import { CatchUpAttempt, wakeFollower } from './catch-up.ts'
 import { implementSchedule } from './declared-schedules.ts'
 import { KEEP_SQL } from './expiry.ts'
 import { IS_NEEDED_SQL } from './failures.ts'
@@ -99,11 +100,16 @@ export function createJobWorker(
       // until every job has one, so the transactions of such a job need no fence against a move.
       const runtime = bucket >= 0 ? placement.runtimeFor(keyless, { bucket }) : keyless
       const options = { runtime, calls, job, claimed, claimedMs: slot.claimedMs, statistics }
+      const { missed } = claimed.context
+      if (missed !== undefined && !claimed.isUnwanted) return new CatchUpAttempt(options, missed)
       if (job.workflow === undefined) return new Attempt(options, slot.complete)
       statistics?.countStart(claimed, claimed.attempt === 1 && claimed.commits === 0)
       return createRunAttempt(options, slot)
     },
-    onEnded({ name, parent }, { status }) {
+    onEnded(claimed, { status }) {
+      const { name, parent } = claimed
+      if (claimed.context.follower !== undefined && status !== 'ready' && status !== 'scheduled')
+        void wakeFollower(context, claimed).then(() => engine.announce(name))
       if (status === 'ready') engine.announce(name)
       else if (status !== 'scheduled' && parent !== null) engine.announce(parent.name)
     },

@@ -243,12 +243,14 @@ export type TelemetryEvent =
       readonly traceId: string | undefined
     }
   | {
-      /** The slots from `from` until before `resumesAt` were missed and will not run. */
+      /** The slots from `from` until before `resumesAt` were missed, and do not run by themselves. */
       readonly type: 'schedule.skipped'
       readonly service: string
       readonly schedule: string
       readonly from: string
       readonly resumesAt: string
+      /** True if they remain as failed work, and false if the option `missed` has dropped them. */
+      readonly isKept: boolean
     }
   | {
       /**

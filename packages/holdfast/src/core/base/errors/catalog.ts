@@ -622,6 +622,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'a function has not returned how its attempt ends',
     fix: 'Add `return` before the call, deploy, and retry the work.',
   },
+  HF_SCHEDULE_MISSED: {
+    effect: 'none',
+    status: 500,
+    title: 'a schedule has missed more occurrences than its `maxCatchUp`',
+    fix: "Retry this job or run to run them in order, or dismiss it. If only the latest one matters, set `missed: 'latest'`.",
+  },
   HF_WORKFLOW_INVALID: {
     effect: 'none',
     status: 500,

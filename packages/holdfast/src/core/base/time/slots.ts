@@ -21,7 +21,12 @@ export abstract class Slots {
    * most recent ones.
    */
   oldestOfLast(count: number, firstMs: number, untilMs: number): number {
-    if (!this.#hasSlots(count, firstMs, untilMs)) return firstMs
+    // A backlog is usually short, or only just too long. Listing it is then cheaper than a search.
+    const listed = [firstMs]
+    for (let slotMs = firstMs; listed.length <= 2 * count; listed.push(slotMs)) {
+      slotMs = this.nextAfter(slotMs)
+      if (slotMs > untilMs) return listed.at(-count) ?? firstMs
+    }
     // There are at least `count` slots after `lowMs` and fewer after `highMs`. Slots are at least
     // a second apart.
     let [lowMs, highMs] = [firstMs, untilMs]

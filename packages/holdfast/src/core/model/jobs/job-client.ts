@@ -324,7 +324,7 @@ export interface JobWriter extends JobReader {
   setRate(job: JobReference, key: string, rate: KeyRate | null): Promise<void>
   /**
    * Creates or replaces a schedule. Each occurrence enqueues the job once, for the current principal. An occurrence
-   * waits for the previous job, or replaces it if it is failing. `missed` says which late occurrences run.
+   * waits for the previous job. `missed` says which late occurrences run.
    *
    * @param id - 1 to 255 characters. Each job and tenant has its own IDs.
    * @throws HF_JOB_INVALID (effect none) if the ID, an option or the input is invalid.

@@ -29,6 +29,7 @@ export interface DueWork<Declared = Pick<Work, 'name' | 'jobs'>> {
    * - `account` (text): the account whose overrides apply to the work.
    * - `is_endless` (boolean): the work may repeat forever by design, so a run can end while it waits.
    * - `parent` (text): the `name` of the work from which it inherits `is_endless`.
+   * - `schedule` (jsonb): the `name`, `cron` and `timeZone` of a schedule, and `mayDrop` if it drops missed slots.
    *
    * The result is cached until the next commit, so the query must not read the clock. `declared` is
    * the work of the latest release.
