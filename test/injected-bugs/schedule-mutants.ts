@@ -17,9 +17,7 @@ export const scheduleMutants: readonly Mutant[] = [
   {
     number: 'M60',
     description: 'a slot does not wait for the previous job',
-    patches: [
-      patch('slots.ts', "(missed === 'all' || !unfinished.isRetrying)", "missed === 'all'"),
-    ],
+    patches: [patch('slots.ts', '!(unfinished.isRetrying && mayReplace)', '!mayReplace')],
     killedBy: {
       file: SLOTS,
       test: 'a slot waits for the previous job, but replaces a failing one unless every slot must run',

@@ -16,7 +16,7 @@ import { operate } from './schedules/operate.ts'
 import { database, defaults, JobRig, log, media, YEAR } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
-const yearly = { cron: '@yearly', input: 'a' }
+const yearly = { cron: '@yearly', missed: 'latest', input: 'a' } as const
 
 const remind = job(media, database, {
   ...defaults,

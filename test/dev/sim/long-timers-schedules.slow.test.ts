@@ -25,6 +25,7 @@ async function countRuns(
       schedule({
         name: 'tick',
         cron,
+        missed: 'latest',
         run: async ({ tx, scheduledAt, emit }) => {
           await tx.query(`insert into log (id, what) values ($1, 'ran')`, [
             scheduledAt.toISOString(),

@@ -114,7 +114,10 @@ for (const engine of engines) {
     })
 
     test('a slot that replaces a failing job keeps the time of the first failure', async () => {
-      await using rig = await JobRig.open(engine, release({ retry: ['1h'], run: assert.fail }))
+      await using rig = await JobRig.open(
+        engine,
+        release({ missed: 'latest', retry: ['1h'], run: assert.fail }),
+      )
       await miss(rig)
       await untilCount(rig, 'retrying')
 

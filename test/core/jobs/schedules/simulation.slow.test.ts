@@ -217,18 +217,25 @@ async function minutesOf(
 
 test('a failing slot does not delay the next one until its retry', async () => {
   let attempts = 0
-  const failingOnce = release('only', { cron: '* * * * *', retry: ['1h'] }, () => {
-    if ((attempts += 1) === 1) throw new RangeError('no such month')
-  })
+  const failingOnce = release(
+    'only',
+    { cron: '* * * * *', missed: 'latest', retry: ['1h'] },
+    () => {
+      if ((attempts += 1) === 1) throw new RangeError('no such month')
+    },
+  )
 
   assert.deepEqual(await minutesOf(failingOnce, (world) => world.sleep('190s')), [2, 3])
 })
 
 test('the slots of a pause count as missed', async () => {
-  const minutes = await minutesOf(release('only', { cron: '* * * * *' }), async (world) => {
-    await world.override('jobs@tick', { pause: true, for: '130s' })
-    await world.sleep('10s')
-  })
+  const minutes = await minutesOf(
+    release('only', { cron: '* * * * *', missed: 'latest' }),
+    async (world) => {
+      await world.override('jobs@tick', { pause: true, for: '130s' })
+      await world.sleep('10s')
+    },
+  )
 
   assert.deepEqual(minutes, [2])
 })

@@ -15,7 +15,7 @@ import {
 } from '../operate/operation.ts'
 import { listOverridesInForce, listPausedTargets } from '../operate/overrides/operations.ts'
 import { jobOperation } from '../model/jobs/job.ts'
-import { parseTiming, slotsOf } from '../model/schedules/timing.ts'
+import { omitDefaults, parseTiming, slotsOf } from '../model/schedules/timing.ts'
 import { scheduleJobName } from '../model/schedules/schedule-job.ts'
 import type { Work } from '../runtime/work.ts'
 import { deriveKey } from './idempotency-key.ts'
@@ -191,7 +191,7 @@ function describe(work: Work, stored: StoredSchedule, paused: readonly string[])
     tenant,
     id,
     status: job ? statusOf(stored, paused.includes(jobOperation(work.name, job))) : 'undeclared',
-    cron,
+    cron: omitDefaults(cron),
     timeZone,
     declared: isInEffect ? null : { cron: own.cron, timeZone: own.timeZone },
     nextAt: formatTimestamp(stored.slotMs),
@@ -245,7 +245,7 @@ async function enqueue(
         )
       const slots = selectSlots(stored)
       const jobs = slots.map((slotMs) => toSlotJob(world, target, stored, slotMs))
-      const count = await enqueueSlots(tx, target, jobs)
+      const { length: count } = await enqueueSlots(tx, target, jobs)
       tx.beforeCommit(
         auditStatement({ ...operator, entryId }, { kind: 'schedule', name, item, action }),
       )

@@ -2,17 +2,17 @@
  * The statements that turn the slots of schedules into jobs. A run of a workflow is a job too.
  */
 import { atMs, epochMs } from '../db/sql-times.ts'
-import { CURRENT_BUCKET, SERVICE_BUCKET } from '../db/tables/buckets.ts'
+import { CURRENT_BUCKET } from '../db/tables/buckets.ts'
 import type { Database, Transaction } from '../db/database.ts'
 import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { sqlTag } from '../db/statement-tags.ts'
-import type { DueWork } from '../runtime/background/stored-work.ts'
 import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
 import type { Job } from '../model/jobs/job.ts'
 import { IN_ERROR_INDEX, IS_UNRESOLVED_SQL } from './failures.ts'
-import type { ReplacedTiming } from './replaced-timing.ts'
+import type { MissedSlots } from './missed-slots.ts'
+import { HAS_REPLACED_SLOT_SQL, type ReplacedTiming } from './replaced-timing.ts'
 
 const BATCH_ROWS = 500
 
@@ -34,6 +34,8 @@ export interface StoredSchedule {
   readonly bucket: number
   readonly cron: string
   readonly timeZone: string
+  /** True if it was created at run time with `missed: 'latest'`. */
+  readonly keepsOnlyLatest: boolean
   /** The previous times, while one of their slots is due. */
   readonly replaced: ReplacedTiming | null
   /** The oldest slot that has been neither enqueued nor skipped. */
@@ -46,8 +48,9 @@ export interface StoredSchedule {
     readonly id: string
     readonly ageMs: number
     readonly isRetrying: boolean
+    readonly hasCheckpoint: boolean
   } | null
-  /** Why the expression cannot be evaluated, or else why the last slot's job is failing or has failed. */
+  /** Why the expression cannot be evaluated, why the last slot's job is failing, or which slots were missed. */
   readonly error: string | null
   readonly nowMs: number
 }
@@ -59,16 +62,29 @@ export interface StoredSchedule {
 export const LAST_JOB = `hf.job where (job.name, job.tenant, job.id) =
   (coalesce(stored.context->>'lastName', stored.name), stored.tenant, last_job)`
 
+/** Like `LAST_JOB`, but finds the job that stands for its missed slots (`missed-slots.ts`). */
+export const MISSED_JOB = `hf.job where (job.name, job.tenant, job.id) =
+  (stored.context->'missedJob'->>'name', stored.tenant, (stored.context->'missedJob'->>'id')::uuid)`
+
+/** The time until which a parked job holds up its schedule. */
+export const PARKED_UNTIL = `enqueued_at + interval '24 hours'`
+
 /**
  * True for a job that the next slot has to wait for. A job that is parked with an unknown outcome no longer runs,
- * and one deploy must not stop its schedule until an operator has looked at it.
+ * and one deploy must not stop its schedule until an operator has looked at it. Any other parked job gives the
+ * operator a day to keep the slots in order.
  */
-const HOLDS_UP_SCHEDULE = `expires_at is null and not ${IS_OUTCOME_UNKNOWN_SQL}`
+export const HOLDS_UP_SCHEDULE: string = `expires_at is null
+  and not ${IS_OUTCOME_UNKNOWN_SQL}
+  and (status <> 'parked' or ${PARKED_UNTIL} > now())`
 
 /** Why the schedule `stored` is failing, or null. A run that was rejected has not failed. */
 export const SCHEDULE_ERROR_SQL: string = `coalesce(error, (
   select case when ${IN_ERROR_INDEX} and ${IS_UNRESOLVED_SQL} then job.error end
   from ${LAST_JOB}
+), (
+  select case when ${IN_ERROR_INDEX} and ${IS_UNRESOLVED_SQL} then job.error end
+  from ${MISSED_JOB}
 ))`
 
 /** Selects the `StoredSchedule`s that this shard owns. */
@@ -79,14 +95,14 @@ export const SELECT_SCHEDULES: string = `
     ${epochMs('last_slot_at')} as "lastSlotMs",
     ${epochMs('now()')} as "nowMs",
     ${SCHEDULE_ERROR_SQL} as error,
-    case when ${epochMs('slot_at')} <= (context->'replaced'->>'untilMs')::float8
-      then context->'replaced'
-    end as replaced,
+    context->'keepsOnlyLatest' is not null as "keepsOnlyLatest",
+    case when ${HAS_REPLACED_SLOT_SQL} then context->'replaced' end as replaced,
     (
       select case when ${HOLDS_UP_SCHEDULE} then json_build_object(
         'id', job.id,
         'ageMs', ${epochMs('now()')} - ${epochMs('enqueued_at')},
-        'isRetrying', status = 'scheduled' and job.error is not null and run_id is null
+        'isRetrying', status = 'scheduled' and job.error is not null and run_id is null,
+        'hasCheckpoint', checkpoint is not null
       ) end
       from ${LAST_JOB}
     ) as unfinished
@@ -252,12 +268,20 @@ const STARTED_COLUMNS =
   'status, checkpoint, version, key, input, context, wake_at, retention_ms, account, enqueued_at, expires_at'
 
 /**
+ * Ends an insert into `hf.job as job`. A slot whose run exists starts nothing. A row that only holds early events
+ * becomes the run (early-events-create-the-row of workflows).
+ */
+export const ON_EXISTING_RUN_SQL: string = `on conflict (name, tenant, id) do update
+  set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')})
+  where job.status = 'unmatched'`
+
+/**
  * Inserts the jobs of some slots.
  *
  * - $1: a JSON array of `SlotJob`.
  * - $2, $3, $4: their retention in milliseconds, their name, and the checkpoint of a run.
  * - $5, $6, $7: the version, the key and the input of a `template`, or null to use those of the schedule's row.
- * - $8: further fields of their context.
+ * - $8, $9: further fields of their context, and their status.
  *
  * Each `wake_at` is a microsecond after the previous one, so that the jobs of a backfill start in order.
  */
@@ -270,9 +294,9 @@ const ENQUEUE = `
     account,
     error, error_pattern, error_code, retrying_since, setback_at
   )
-  select $3::text, tenant, given.id, 'ready', "runId", $4::text::json,
+  select $3::text, tenant, given.id, $9::text, "runId", $4::text::json,
     coalesce($5::int, version), coalesce($6::text, key), coalesce($7::text::json, input),
-    (context - 'lastName' - 'replaced') || $8::text::jsonb
+    (context - 'lastName' - 'replaced' - 'missedJob' - 'keepsOnlyLatest') || $8::text::jsonb
       || jsonb_build_object('slotMs', "slotMs", 'idempotencyKey', "idempotencyKey"),
     now() + ordinality * interval '1 microsecond', $2::float8,
     case when name = $3::text then bucket else ${CURRENT_BUCKET} end,
@@ -290,27 +314,24 @@ const ENQUEUE = `
         and replaces is not null
       ${OPTIMIZATION_FENCE}
     ) as replaced on true
-  -- A slot whose run exists starts nothing. A row that only holds early events becomes the run
-  -- (early-events-create-the-row of workflows).
-  on conflict (name, tenant, id) do update
-  set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')})
-  where job.status = 'unmatched'
+  ${ON_EXISTING_RUN_SQL}
   returning id::text`
 
-/** Enqueues jobs with the input, the principal and the bucket of their schedules. Returns how many are new. */
+/** Enqueues jobs with the input, the principal and the bucket of their schedules. Returns the IDs of the new ones. */
 export async function enqueueSlots(
   tx: Transaction,
   { job, checkpoint, template }: SlotTarget,
   jobs: readonly SlotJob[],
-): Promise<number> {
+  status: 'ready' | 'scheduled' = 'ready',
+): Promise<string[]> {
   const { version = null, key = null, input = null } = template ?? {}
   // The worker corrects the retention that a declaration without `run` has assumed (`retention.ts`).
   const context = JSON.stringify(
     job.run === undefined ? { assumedRetentionMs: job.retentionMs } : {},
   )
   const shared = [job.retentionMs, job.name, checkpoint ?? null, version, key, input, context]
-  const statement = { text: ENQUEUE, params: [JSON.stringify(jobs), ...shared] }
-  return (await queryByIndex(tx, statement)).rows.length
+  const statement = { text: ENQUEUE, params: [JSON.stringify(jobs), ...shared, status] }
+  return (await queryByIndex<{ id: string }>(tx, statement)).rows.map(({ id }) => id)
 }
 
 /** The next state of a locked schedule. */
@@ -320,6 +341,9 @@ export interface ScheduleStep {
   readonly nextMs: number
   readonly previousSlotMs: number
   readonly job?: SlotJob | undefined
+  readonly missed?: MissedSlots | undefined
+  /** The ID of the job that stands for `missed`, once that is stored. */
+  readonly missedJob?: string | undefined
   readonly error?: string
 }
 
@@ -333,16 +357,19 @@ const ADVANCE = `
       when job is null then context
       when name = $2::text then context - 'lastName'
       else context || jsonb_build_object('lastName', $2::text)
+    end || case
+      when "missedJob" is null then '{}'
+      else jsonb_build_object('missedJob', jsonb_build_object('name', $2::text, 'id', "missedJob"))
     end,
     last_job = coalesce((job->>'id')::uuid, last_job),
     last_slot_at = coalesce(${atMs(`(job->>'slotMs')`)}, last_slot_at)
-  from json_to_recordset($1::text::json) as given(location tid, "slotMs" float8, "nextMs" float8, job json, error text)
+  from json_to_recordset($1::text::json)
+    as given(location tid, "slotMs" float8, "nextMs" float8, job json, "missedJob" text, error text)
   where stored.ctid = location`
 
-/** Enqueues the jobs of the steps, and advances their schedules. Returns the steps that it has taken. */
-export async function saveSteps(
+/** Cancels the jobs that the steps replace, and returns the steps that can be taken. */
+export async function cancelReplaced(
   tx: Transaction,
-  target: SlotTarget,
   planned: readonly ScheduleStep[],
 ): Promise<readonly ScheduleStep[]> {
   const replacing = planned.flatMap((each) => (each.job?.replaces ? each.location : []))
@@ -351,48 +378,19 @@ export async function saveSteps(
   // Drop each step whose failing job could not be canceled, for example because its retry has become ready in
   // the meantime. That schedule stays due, and is planned again.
   const replaceable = new Set([undefined, ...canceled.map(({ id }) => id)])
-  const steps = planned.filter((each) => replaceable.has(each.job?.replaces))
+  return planned.filter((each) => replaceable.has(each.job?.replaces))
+}
+
+/** Enqueues the jobs of the steps, and advances their schedules. */
+export async function saveSteps(
+  tx: Transaction,
+  target: SlotTarget,
+  steps: readonly ScheduleStep[],
+): Promise<void> {
   await enqueueSlots(
     tx,
     target,
     steps.flatMap((each) => each.job ?? []),
   )
   await queryByIndex(tx, { text: ADVANCE, params: [JSON.stringify(steps), target.job.name] })
-  return steps
-}
-
-/** The number of retries of a declared schedule's job for which the simulator stops when it skips idle time. */
-const SIMULATED_FAILURES_MAX = 8
-
-/**
- * Tells the simulator when the schedules are due, unless they wait for a job. The schedules of a job that
- * have the same expression and zone are reported as one row.
- */
-export const JOB_SCHEDULE_DUE_WORK: DueWork = {
-  table: 'hf.job_schedule',
-  query: () => `
-    select concat_ws(' ', 'schedules of job', name, cron, time_zone) as name, min(least(slot_at, next_at)) as due_at,
-      count(*) as timers, null as detail, min(slot_at) as slot_at
-    from hf.job_schedule as stored
-    where next_at is not null
-      and error is null
-      and ${isOwnedSql()}
-      and (next_at <= slot_at or not exists (select from ${LAST_JOB} and ${HOLDS_UP_SCHEDULE}))
-    group by 1
-    union all
-    -- A slot whose wait has ended is overdue, but starts only when the scheduler next looks at it.
-    select concat('waiting slots of job ', name), min(next_at), count(*), null, min(slot_at)
-    from hf.job_schedule as stored
-    where next_at > slot_at
-      and error is null
-      and ${isOwnedSql()}
-      and not exists (select from ${LAST_JOB} and ${HOLDS_UP_SCHEDULE})
-    group by 1
-    union all
-    select concat('retry of ', name), wake_at, 1, null, enqueued_at
-    from hf.job
-    where bucket = ${SERVICE_BUCKET}
-      and status = 'scheduled'
-      and failures <= ${SIMULATED_FAILURES_MAX}`,
-  recurring: { stop: 'update hf.job_schedule set next_at = null' },
 }

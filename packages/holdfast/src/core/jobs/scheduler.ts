@@ -5,6 +5,8 @@
  * Invariants:
  *   slot-is-enqueued-once: A slot's job commits together with the advance of its locked schedule, and only if the slot
  *     is later than the last one. No slot is therefore enqueued twice.
+ *   no-slot-is-dropped-by-default: With `missed: 'all'`, a schedule advances past a slot only in the transaction that
+ *     enqueues the slot or stores it as failed work (`missed-slots.ts`).
  *   one-unfinished-job-per-schedule: A schedule has at most one unfinished job, apart from those that an operator has
  *     requested or must resolve.
  *   every-step-advances-the-schedule: Every step moves a schedule into the future, even if it fails. A schedule that is
@@ -13,18 +15,22 @@
  *     `queue/poll.ts`.
  */
 import { formatTimestamp } from '../base/world/timestamp.ts'
+import type { Transaction } from '../db/database.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { type Job, jobOperation } from '../model/jobs/job.ts'
-import { parseTiming, slotsOf } from '../model/schedules/timing.ts'
+import { parseTiming } from '../model/schedules/timing.ts'
 import { selectUnsettled, storeDeclared } from './declared-schedules.ts'
 import { SweepPace } from '../queue/sweep-pace.ts'
-import { JoinedSlots } from './replaced-timing.ts'
+import { joinRanges } from './missed-slots.ts'
+import { saveGaps } from './missed-store.ts'
+import { JoinedSlots, type SlotRange } from './replaced-timing.ts'
 import type { JobEngine } from './engine.ts'
 import {
   advanceCursors,
+  cancelReplaced,
   lockDue,
   saveSteps,
   type ScheduleCursor,
@@ -33,7 +39,7 @@ import {
   type SlotTarget,
   type StoredSchedule,
 } from './schedule-store.ts'
-import { findTarget, toSlotJob } from './slot-target.ts'
+import { findTarget, toSlotJob, toSlotSource } from './slot-target.ts'
 import { decideSlot, type SlotDecision } from './slots.ts'
 import { jobValues } from './values.ts'
 
@@ -46,7 +52,14 @@ const PLAN_MS_MAX = 20
 /** The delay for a schedule that this process cannot evaluate. Another process may know its time zone. */
 const RETRY_MS = 60_000
 
-type Decision = SlotDecision & { readonly error?: string }
+/** Slots that remain as failed work are logged at most this often for each job. */
+const MISSED_LOG_MS = 60_000
+
+interface Decision extends Omit<SlotDecision, 'gap'> {
+  /** The slots that become failed work. */
+  readonly ranges?: readonly SlotRange[]
+  readonly error?: string
+}
 
 /** Runs the schedules of the given jobs on one database. */
 export class JobScheduler implements BackgroundWorker {
@@ -60,6 +73,8 @@ export class JobScheduler implements BackgroundWorker {
   #sweepDueMs = -Infinity
   /** The monotonic times of the last `lookForWork`, and of the start of the last step that has left no slot due. */
   readonly #lookMs = { asked: -Infinity, finished: -Infinity }
+  /** The monotonic time at which missed slots of each job were last logged. */
+  readonly #loggedMs = new Map<string, number>()
 
   constructor(context: Runtime, engine: JobEngine, jobs: readonly Job[]) {
     this.#context = context
@@ -136,11 +151,25 @@ export class JobScheduler implements BackgroundWorker {
     const target = await findTarget(this.#context.work, job)
     const steps = await this.#context.database.transaction(TIMEOUT, async (tx) => {
       const planned = this.#plan(target, await lockDue(tx, cursor))
-      return planned.length > 0 ? saveSteps(tx, target, planned) : []
+      return planned.length > 0 ? this.#save(tx, target, planned) : []
     })
     if (steps.some((each) => each.job !== undefined)) this.#engine.announce(target.job.name)
     this.#report(target, steps)
     return steps.length > 0
+  }
+
+  /** Returns the steps that it has taken. */
+  async #save(
+    tx: Transaction,
+    target: SlotTarget,
+    planned: readonly ScheduleStep[],
+  ): Promise<readonly ScheduleStep[]> {
+    const possible = await cancelReplaced(tx, planned)
+    const gaps = possible.flatMap(({ location, missed }) => (missed ? { location, missed } : []))
+    const failed = await saveGaps(this.#context.world, tx, target, gaps)
+    const steps = possible.map((step) => ({ ...step, missedJob: failed.get(step.location) }))
+    await saveSteps(tx, target, steps)
+    return steps
   }
 
   #plan(target: SlotTarget, due: readonly StoredSchedule[]): ScheduleStep[] {
@@ -153,13 +182,17 @@ export class JobScheduler implements BackgroundWorker {
       const key = JSON.stringify([
         cron,
         timeZone,
+        stored.keepsOnlyLatest,
         stored.replaced,
         slotMs,
         lastSlotMs,
         unfinished?.isRetrying,
+        unfinished?.hasCheckpoint,
       ])
+      // Only a new decision takes time, so one slow expression does not split its schedules into many batches.
+      if (steps.length > 0 && !decisions.has(key) && this.#nowMs > untilMs) break
       const decision = decisions.getOrInsertComputed(key, () => decide(target, stored))
-      const { enqueueMs, ...next } = decision
+      const { enqueueMs, ranges = [], ...next } = decision
       const added =
         enqueueMs === undefined
           ? undefined
@@ -167,8 +200,9 @@ export class JobScheduler implements BackgroundWorker {
               ...toSlotJob(this.#context.world, target, stored, enqueueMs),
               replaces: unfinished?.id,
             }
-      steps.push({ ...next, location, previousSlotMs: slotMs, job: added })
-      if (this.#nowMs > untilMs) break
+      const missed =
+        ranges.length > 0 ? { source: toSlotSource(target, stored), ranges } : undefined
+      steps.push({ ...next, location, previousSlotMs: slotMs, job: added, missed })
     }
     return steps
   }
@@ -198,6 +232,11 @@ export class JobScheduler implements BackgroundWorker {
     if (problem !== undefined) this.#loop.report(jobValues.invalidValue(problem))
     const skipped = steps.find((each) => (each.job ?? each).slotMs !== each.previousSlotMs)
     if (skipped === undefined) return
+    const isKept = skipped.missedJob !== undefined
+    if (isKept) {
+      if (this.#nowMs - (this.#loggedMs.get(owner.name) ?? -Infinity) < MISSED_LOG_MS) return
+      this.#loggedMs.set(owner.name, this.#nowMs)
+    }
     const from = formatTimestamp(skipped.previousSlotMs)
     const resumesAt = formatTimestamp((skipped.job ?? skipped).slotMs)
     onTelemetry({
@@ -206,6 +245,7 @@ export class JobScheduler implements BackgroundWorker {
       schedule: owner.schedule?.name ?? name,
       from,
       resumesAt,
+      isKept,
     })
   }
 }
@@ -217,12 +257,16 @@ function decide({ owner, canReplace }: SlotTarget, stored: StoredSchedule): Deci
       ...stored.unfinished,
       isRetrying: canReplace && stored.unfinished.isRetrying,
     }
-    const slots = slotsOf({ ...timing, name: owner.name })
-    return decideSlot(
-      stored.replaced ? new JoinedSlots(owner.name, stored.replaced, slots) : slots,
-      { ...stored, unfinished },
-      owner.schedule ?? timing,
-    )
+    const slots = new JoinedSlots(owner.name, stored)
+    const policy = owner.schedule ?? timing
+    const { gap, ...decision } = decideSlot(slots, { ...stored, unfinished }, policy)
+    if (gap === undefined) return decision
+    const ranges = slots.toRanges(gap.fromMs, gap.beforeMs)
+    const { cron, timeZone, lastSlotMs } = stored
+    if (unfinished === null || decision.enqueueMs === undefined || lastSlotMs === null)
+      return { ...decision, ranges }
+    const replaced = { cron, timeZone, fromMs: lastSlotMs, untilMs: lastSlotMs }
+    return { ...decision, ranges: joinRanges(owner.name, [replaced], ranges) }
   } catch (error) {
     return { slotMs: stored.slotMs, nextMs: stored.nowMs + RETRY_MS, error: describeError(error) }
   }

@@ -68,7 +68,9 @@ const UPSERT = `
   )
   on conflict (name, tenant, id, bucket) do update
   set cron = $4, time_zone = $5, key = $6, version = $7,
-    input = excluded.input, context = excluded.context || ${REPLACED_TIMING_SQL}, error = null,
+    input = excluded.input, error = null,
+    context = excluded.context || ${REPLACED_TIMING_SQL}
+      || jsonb_strip_nulls(jsonb_build_object('missedJob', stored.context->'missedJob')),
     slot_at = ${KEPT_OR_NEW_SLOT},
     next_at = ${KEPT_OR_NEW_SLOT}`
 
@@ -97,7 +99,10 @@ export async function scheduleJob(
     key,
     job.version,
     input,
-    JSON.stringify({ principal: storedPrincipalOf(principal) }),
+    JSON.stringify({
+      principal: storedPrincipalOf(principal),
+      ...(timing.missed === 'latest' && { keepsOnlyLatest: true }),
+    }),
   ]
   const slotMs = slotsOf({ ...timing, name: job.name }).nextAfter(Number(time.ms))
   await executor.query(UPSERT, [

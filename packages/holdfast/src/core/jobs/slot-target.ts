@@ -34,18 +34,42 @@ export async function findTarget({ jobs, workflows }: Work, owner: Job): Promise
   }
 }
 
-/** Returns a new job or run for a slot. Its idempotency key, and the ID of a run, depend only on the slot. */
-export function toSlotJob(
-  { random, clock }: Pick<World, 'random' | 'clock'>,
+/** What the idempotency keys of a schedule's slots, and the IDs of their runs, are derived from. */
+export interface SlotSource extends Pick<StoredSchedule, 'name' | 'tenant' | 'id' | 'bucket'> {
+  readonly service: string | undefined
+  /** Set if the slots start a workflow. `name` is that of its job. */
+  readonly run: { readonly name: string; readonly idPrefix: string } | undefined
+}
+
+/** Returns the source of a schedule's slots. */
+export function toSlotSource(
   { owner, job }: SlotTarget,
-  { location, tenant, id, bucket }: StoredSchedule,
+  { tenant, id, bucket }: StoredSchedule,
+): SlotSource {
+  // The separators differ, so that the name of one schedule can be the ID of another.
+  const idPrefix = owner.schedule === undefined ? `${id}@` : `${owner.schedule.name}:`
+  const run = job.workflow === undefined ? undefined : { name: job.name, idPrefix }
+  return { service: owner.service, name: owner.name, tenant, id, bucket, run }
+}
+
+/** Identifies a new job or run for a slot. Its idempotency key, and the ID of a run, depend only on the slot. */
+export function identifySlot(
+  { random, clock }: Pick<World, 'random' | 'clock'>,
+  { service, name, tenant, id, bucket, run }: SlotSource,
+  slotMs: number,
+): Omit<SlotJob, 'location'> {
+  const slot = { slotMs, idempotencyKey: deriveKey(service, name, tenant, id, bucket, slotMs) }
+  if (run === undefined) return { ...slot, id: uuid(random, clock.wallMs()) }
+  const runId = qualifyId(tenant || undefined, run.idPrefix + formatTimestamp(slotMs))
+  return { ...slot, id: deriveKey(run.name, runId), runId }
+}
+
+/** Returns a new job or run for a slot of a locked schedule. */
+export function toSlotJob(
+  world: Pick<World, 'random' | 'clock'>,
+  target: SlotTarget,
+  stored: StoredSchedule,
   slotMs: number,
 ): SlotJob {
-  const idempotencyKey = deriveKey(owner.service, owner.name, tenant, id, bucket, slotMs)
-  const slot = { location, slotMs, idempotencyKey }
-  if (job.workflow === undefined) return { ...slot, id: uuid(random, clock.wallMs()) }
-  // The separators differ, so that the name of one schedule can be the ID of another.
-  const prefix = owner.schedule === undefined ? `${id}@` : `${owner.schedule.name}:`
-  const runId = qualifyId(tenant || undefined, prefix + formatTimestamp(slotMs))
-  return { ...slot, id: deriveKey(job.name, runId), runId }
+  return { ...identifySlot(world, toSlotSource(target, stored), slotMs), location: stored.location }
 }

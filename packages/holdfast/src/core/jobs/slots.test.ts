@@ -30,11 +30,29 @@ function run(options: Partial<ScheduleOptions>, minutes: readonly number[]): num
 }
 
 test('after an outage, the policy decides which slots run', () => {
-  assert.deepEqual(run({}, [10, 55, 60]), [10, 50, 60])
+  assert.deepEqual(run({ missed: 'latest' }, [10, 55, 60]), [10, 50, 60])
   assert.deepEqual(run({ missed: 'skip' }, [10, 55, 60, 90.5]), [10, 60, 90])
   assert.deepEqual(run({ missed: 'all' }, [10, 55]), [10, 20, 30, 40, 50])
   assert.deepEqual(run({ missed: 'all', maxCatchUp: 2 }, [10, 55]), [10, 40, 50])
+  assert.deepEqual(run({}, [10, 55]), [10, 20, 30, 40, 50])
+  assert.equal(run({}, [1_000_000]).length, 10)
   assert.equal(run({ missed: 'all' }, [1_000_000]).length, 100)
+})
+
+test('no-slot-is-dropped-by-default: the slots beyond maxCatchUp become failed work, also behind a job', () => {
+  const declared = declare({ maxCatchUp: 2 })
+  const state = { slotMs: 20 * MINUTE, nowMs: 55 * MINUTE, lastSlotMs: 10 * MINUTE }
+  const decide = (job?: { isRetrying: boolean; hasCheckpoint: boolean }) => {
+    const unfinished = job === undefined ? null : { id: 'a', ageMs: 0, ...job }
+    const { gap, enqueueMs } = decideSlot(slotsOf(declared), { ...state, unfinished }, declared)
+    assert.deepEqual(gap, { fromMs: 20 * MINUTE, beforeMs: 40 * MINUTE })
+    return enqueueMs
+  }
+
+  assert.equal(decide(), 40 * MINUTE)
+  assert.equal(decide({ isRetrying: true, hasCheckpoint: false }), 40 * MINUTE)
+  assert.equal(decide({ isRetrying: true, hasCheckpoint: true }), undefined)
+  assert.equal(decide({ isRetrying: false, hasCheckpoint: false }), undefined)
 })
 
 test('no slot runs again after the clock jumps back', () => {
@@ -47,7 +65,7 @@ test('a slot waits for the previous job, but replaces a failing one unless every
   const decide = (isRetrying: boolean) =>
     POLICIES.map((missed) => {
       const declared = declare({ missed })
-      const unfinished = { id: 'a', ageMs: 10 * MINUTE, isRetrying }
+      const unfinished = { id: 'a', ageMs: 10 * MINUTE, isRetrying, hasCheckpoint: false }
       return decideSlot(
         slotsOf(declared),
         { slotMs: nowMs, nowMs, lastSlotMs: 0, unfinished },

@@ -31,7 +31,7 @@ const INVALID: readonly (readonly [object, RegExp])[] = [
   [{ timeZone: 'Europe/Berln' }, /unknown time zone 'Europe\/Berln'/],
   [{ timezone: 'UTC' }, /unknown option 'timezone'/],
   [{ missed: 'none' }, /Valid values: latest, all, skip/],
-  [{ maxCatchUp: 5 }, /requires missed: 'all'/],
+  [{ missed: 'latest', maxCatchUp: 5 }, /requires missed: 'all'/],
   [{ missed: 'all', maxCatchUp: 0 }, /integer from 1 to 1000/],
   [{ timeout: '2h' }, /the limit is '1h'/],
 ]

@@ -10,7 +10,8 @@ test('a stored timing reads back', () => {
       const timing = resolveTiming('test', { ...clock, missed })
       const cron = formatTiming(timing)
 
-      assert.deepEqual(parseTiming({ cron, timeZone: 'UTC' }), timing)
+      const keepsOnlyLatest = missed === 'latest'
+      assert.deepEqual(parseTiming({ cron, timeZone: 'UTC', keepsOnlyLatest }), timing)
       if ('cron' in clock && missed === 'latest') assert.equal(cron, clock.cron)
     }
 })

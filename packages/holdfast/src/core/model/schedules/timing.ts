@@ -2,6 +2,7 @@
  * When a schedule is due, and the text in which that is stored (ADR 0125).
  *
  * The text is a cron expression or `every: 90m`, which `; missed: all; maxCatchUp: 100` can follow.
+ * Version 0.4 rejects any other suffix, so `missed: 'latest'` is stored in the row's context instead.
  */
 import { CronSlots } from '../../base/time/cron.ts'
 import { type Duration, toDurationText } from '../../base/time/duration.ts'
@@ -30,18 +31,20 @@ export interface TimingOptions {
   /**
    * What happens to occurrences that pass during an outage, a pause or a long run.
    *
-   * - `'latest'` runs only the most recent one.
-   * - `'all'` runs each in order, up to `maxCatchUp`. Later occurrences wait for the retries of a failing
-   *   one. With the other two values, the next occurrence replaces it, unless it is a workflow or has `onFailed`.
-   * - `'skip'` runs the most recent one only if it is at most a minute old.
+   * - `'all'` runs each in order, up to `maxCatchUp`, and keeps the older ones as failed work. Later occurrences
+   *   wait for the retries of a failing one.
+   * - `'latest'` runs only the most recent one, and drops the others. The next occurrence also replaces a failing
+   *   one, unless that is a workflow or has `onFailed`.
+   * - `'skip'` is like `'latest'`, but also drops the most recent one if it is over a minute old.
    *
-   * @defaultValue 'latest'
+   * @defaultValue 'all'
    */
   readonly missed?: Timing['missed'] | undefined
   /**
-   * With `missed: 'all'`, the number of most recent occurrences that are kept, from 1 to 1,000.
+   * How many of the most recent missed occurrences run by themselves, from 1 to 1,000. The older ones become one
+   * failed job or run, and a retry of that runs them. It is not allowed with `'latest'` or `'skip'`.
    *
-   * @defaultValue 100
+   * @defaultValue 10, or 100 if you set `missed: 'all'`
    */
   readonly maxCatchUp?: number | undefined
 }
@@ -52,7 +55,7 @@ export interface Timing {
   readonly cron: string
   readonly timeZone: string
   readonly missed: 'latest' | 'all' | 'skip'
-  /** The number of due occurrences that are kept. It is 1 unless `missed` is `'all'`. */
+  /** The number of due occurrences that run by themselves. It is 1 unless `missed` is `'all'`. */
   readonly maxCatchUp: number
 }
 
@@ -66,12 +69,13 @@ export const TIMING_OPTIONS: readonly string[] = [
 ]
 
 const EVERY = 'every: '
-const CATCH_UP_DEFAULT = 100
+/** The default is low because it applies to each schedule, and a database can have one for each tenant. */
+const CATCH_UP = { byDefault: 10, forAll: 100 }
 const CATCH_UP_MAX = 1_000
 
 /** Checks the options, and applies the defaults. @throws HF_DECLARATION_INVALID */
 export function resolveTiming(where: string, options: TimingOptions): Timing {
-  const { cron, every, timeZone = 'UTC', missed = 'latest' } = options
+  const { cron, every, timeZone = 'UTC', missed = 'all' } = options
   assertOneOf(where, 'missed', missed, ['latest', 'all', 'skip'])
   if ((cron === undefined) === (every === undefined))
     throw invalidDeclaration(where, 'set either `cron` or `every`')
@@ -106,10 +110,25 @@ export function formatTiming({ cron, missed, maxCatchUp }: Timing): string {
   return `${cron}; missed: ${missed}${missed === 'all' ? `; maxCatchUp: ${maxCatchUp}` : ''}`
 }
 
-/** Reverses `formatTiming`. An unknown suffix stays in `cron`, so that `slotsOf` rejects it. */
-export function parseTiming({ cron: text, timeZone }: Pick<Timing, 'cron' | 'timeZone'>): Timing {
+/** Returns a stored text as an operator sees it, which is without the suffix of the default options. */
+export function omitDefaults(text: string): string {
+  return text.replace(new RegExp(`; missed: all; maxCatchUp: ${CATCH_UP.byDefault}$`), '')
+}
+
+/**
+ * Reverses `formatTiming`. An unknown suffix stays in `cron`, so that `slotsOf` rejects it.
+ *
+ * Version 0.4 has stored no suffix for `'latest'`, whether or not the application had chosen that. Without
+ * `keepsOnlyLatest`, such a schedule therefore still runs only the latest occurrence, but drops none.
+ */
+export function parseTiming({
+  cron: text,
+  timeZone,
+  keepsOnlyLatest = false,
+}: Pick<Timing, 'cron' | 'timeZone'> & { readonly keepsOnlyLatest?: boolean }): Timing {
   const [, cron, count] = /^(.*); missed: (?:skip|all; maxCatchUp: (\d+))$/s.exec(text) ?? []
-  if (cron === undefined) return { cron: text, timeZone, missed: 'latest', maxCatchUp: 1 }
+  if (cron === undefined)
+    return { cron: text, timeZone, missed: keepsOnlyLatest ? 'latest' : 'all', maxCatchUp: 1 }
   return { cron, timeZone, missed: count ? 'all' : 'skip', maxCatchUp: Number(count ?? 1) }
 }
 
@@ -124,8 +143,11 @@ function parseInterval(where: string, every: Duration): Slots {
 }
 
 function resolveCatchUp(where: string, { missed, maxCatchUp }: TimingOptions): number {
-  if (maxCatchUp === undefined) return missed === 'all' ? CATCH_UP_DEFAULT : 1
-  if (missed !== 'all') throw invalidDeclaration(where, "maxCatchUp requires missed: 'all'")
+  if (missed === 'latest' || missed === 'skip') {
+    if (maxCatchUp === undefined) return 1
+    throw invalidDeclaration(where, "maxCatchUp requires missed: 'all'")
+  }
+  if (maxCatchUp === undefined) return missed === 'all' ? CATCH_UP.forAll : CATCH_UP.byDefault
   if (Number.isInteger(maxCatchUp) && maxCatchUp >= 1 && maxCatchUp <= CATCH_UP_MAX)
     return maxCatchUp
   throw invalidDeclaration(

@@ -1,0 +1,67 @@
+/**
+ * Describes the slots that a schedule has missed and may not drop (ADR 0150). It does no I/O.
+ *
+ * One failed job or run stands for all of them. It is that of the first slot, and its context lists the others.
+ * `missed-store.ts` stores it, and `catch-up.ts` runs the slots after a retry.
+ */
+import { formatTimestamp } from '../base/world/timestamp.ts'
+import { type SlotRange, slotsOfStored } from './replaced-timing.ts'
+import type { SlotSource } from './slot-target.ts'
+
+/** The field `missed` of a job's context. */
+export interface MissedSlots {
+  readonly source: SlotSource
+  /** In order, and never empty. The first slot is that of the job itself. */
+  readonly ranges: readonly SlotRange[]
+  /** The ID of the job of the previous slot, while the job waits for it. */
+  readonly after?: string | undefined
+}
+
+/** Bounds the size of a context. A schedule whose work always outlasts its period leaves a gap after every run. */
+export const RANGES_MAX = 200
+
+/** Joins two lists of ranges, and merges those that have no other slot between them. */
+export function joinRanges(
+  name: string,
+  earlier: readonly SlotRange[],
+  later: readonly SlotRange[],
+): SlotRange[] {
+  const ranges = [...earlier]
+  for (const range of later) {
+    const last = ranges.at(-1)
+    const isAdjacent =
+      last?.cron === range.cron &&
+      last.timeZone === range.timeZone &&
+      slotsOfStored(name, last).nextAfter(last.untilMs) === range.fromMs
+    if (isAdjacent) ranges.splice(-1, 1, { ...last, untilMs: range.untilMs })
+    else ranges.push(range)
+  }
+  return ranges
+}
+
+/** Returns the slots after the first one, if there are any. @throws HF_DECLARATION_INVALID */
+export function withoutFirst({ source, ranges }: MissedSlots): MissedSlots | undefined {
+  const [first, ...others] = ranges
+  if (first === undefined) return undefined
+  const fromMs = slotsOfStored(source.name, first).nextAfter(first.fromMs)
+  const rest = fromMs <= first.untilMs ? [{ ...first, fromMs }, ...others] : others
+  return rest.length === 0 ? undefined : { source, ranges: rest }
+}
+
+/** Returns the slot of the job that stands for the missed ones. */
+export function firstSlotOf({ ranges }: MissedSlots): number {
+  return ranges[0]?.fromMs ?? 0
+}
+
+/** Returns the error of the job that stands for the missed slots. */
+export function describeMissed(missed: MissedSlots): string {
+  const from = formatTimestamp(firstSlotOf(missed))
+  const until = formatTimestamp(missed.ranges.at(-1)?.untilMs ?? 0)
+  if (from === until)
+    return `The schedule has missed the occurrence of ${from}. Retry this to run it, or dismiss it`
+  const exception = missed.ranges.length > 1 ? ', apart from any that have run' : ''
+  return (
+    `The schedule has missed the occurrences from ${from} to ${until}${exception}. ` +
+    'Retry this to run them in order, or dismiss it'
+  )
+}
