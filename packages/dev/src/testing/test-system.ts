@@ -137,10 +137,11 @@ export interface TestSystem extends AsyncDisposable, Holdfast {
   settle(options?: SettleOptions): Promise<SettleResult>
   /**
    * Moves every clock forward by a duration or to a point in time, including `Date` in handlers and `now()` in
-   * SQL. Delayed events, jobs, workflow timers and up to 100 runs of each schedule run in order, each at
+   * SQL. Delayed events, jobs, workflow timers and the occurrences of schedules run in order, each at
    * its time. Work that is running at the end gets up to 12 more seconds.
    *
-   * @throws if the time is in the past.
+   * @throws if the time is in the past, or if a schedule is due more than 1,500 times on the way. With
+   *   `missed: 'latest'` or `'skip'`, such a schedule instead misses the occurrences after its first 100.
    */
   advance(by: Duration | PointInTime): Promise<void>
   /** Returns the virtual time. It starts on Monday, January 5, 2026, at 00:00 UTC. */

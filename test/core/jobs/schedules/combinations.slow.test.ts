@@ -133,7 +133,7 @@ test('a slot neither replaces a failing run nor starts beside it, and keeps an e
   const idAt = (hours: number): string =>
     `acme@${new Date((firstHour + hours) * hourMs).toISOString()}`
   const firstHour = Math.floor(app.now().getTime() / hourMs)
-  await app.workflows.schedule(flow, 'acme', { every: '1h' })
+  await app.workflows.schedule(flow, 'acme', { every: '1h', missed: 'latest' })
   await app.workflows.send(flow, idAt(1), 'go', 'early')
 
   await app.advance('220m')
@@ -206,11 +206,28 @@ test('the next slot of a declared schedule replaces a failing job, unless that h
       },
     }),
   )
-  const schedules = jobs.map((each) => schedule({ name: each.name, every: '1h', job: each }))
+  const schedules = jobs.map((each) =>
+    schedule({ name: each.name, every: '1h', missed: 'latest', job: each }),
+  )
   const errors = jobs.map(({ name }) => ({ operation: `worker#${name}`, error: /no such month/ }))
   await using app = await startTestSystem(workerSystem({ jobs, schedules }), { allow: { errors } })
 
   await app.advance('2h')
 
   assert.deepEqual([slots.plain.size, slots.guarded.size], [2, 1])
+})
+
+test('advance-drops-no-slot-by-default: it runs every occurrence on time, or refuses', async () => {
+  const lateMs: number[] = []
+  const run = ({ scheduledAt }: { scheduledAt: Date }): void =>
+    void lateMs.push(Date.now() - scheduledAt.getTime())
+  await using app = await startTestSystem(
+    workerSystem({ schedules: [schedule({ name: 'hourly', every: '1h', run })] }),
+  )
+
+  await app.advance('110h')
+
+  assert.equal(lateMs.length, 110)
+  assert.ok(Math.max(...lateMs) < MINUTE)
+  await assert.rejects(app.advance('100d'), /'@hourly' is due more than 1500 times/)
 })

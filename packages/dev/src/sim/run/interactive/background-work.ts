@@ -7,7 +7,7 @@
  * Invariants:
  *   skips-never-pass-background-work: A skip never passes a delayed event, a retry, a timer of a workflow or a job, or
  *     an application's timeout, unless that only polls (`patch/timers.ts`).
- *   first-slots-run-on-time: In one `advance`, the first `SLOTS_MAX` slots of each schedule run on time.
+ *     It passes the slot of a schedule only as `slot-budget.ts` allows.
  */
 import {
   jobOperation,
@@ -23,10 +23,11 @@ import { findUnfinishedWork } from '../../checks/invariants/liveness.ts'
 import { RunningJobs } from '../../features/jobs/running-jobs.ts'
 import type { SimulatedNetwork } from '../../network/network.ts'
 import type { Process } from '../../kernel/process.ts'
-import { type DurableTimer, DurableTimers } from '../recovery/durable-timers.ts'
+import { DurableTimers } from '../recovery/durable-timers.ts'
 import { carryAllHeartbeats } from '../recovery/heartbeats.ts'
 import { findElectionUs } from '../recovery/idle-time.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
+import { SlotBudget } from './slot-budget.ts'
 
 /** The parts of the run that are observed. */
 export interface BackgroundContext {
@@ -61,8 +62,6 @@ const LEAD_US = 2 * SECOND_US
 
 /** An `advance` of at most this length skips nothing. */
 const UNSKIPPED_US_MAX = 60 * SECOND_US
-
-const SLOTS_MAX = 100
 
 /** The events, jobs, workflows, projections and schedules of one run. */
 export class BackgroundWork {
@@ -107,7 +106,7 @@ export class BackgroundWork {
   async advance(us: number): Promise<void> {
     const { scheduler, cluster, sleep, hasFailed } = this.#context
     const targetUs = scheduler.nowUs + us
-    const slots = new Map<string, Set<number>>()
+    const slots = new SlotBudget(targetUs)
     while (scheduler.nowUs < targetUs && !hasFailed()) {
       await this.#waitUntilIdle(Math.min(BUSY_US_MAX, targetUs - scheduler.nowUs))
       const canSkip = us > UNSKIPPED_US_MAX && this.#isQuiet
@@ -185,16 +184,10 @@ export class BackgroundWork {
     return isIdle && network.describeInFlight().length === 0
   }
 
-  /** Returns the time up to which nothing happens. `slots` collects the slots of each schedule. */
-  #findSkipEnd(targetUs: number, slots: Map<string, Set<number>>): number {
+  /** Returns the time up to which nothing happens. */
+  #findSkipEnd(targetUs: number, slots: SlotBudget): number {
     const { scheduler, cluster } = this.#context
-    const isOnTime = ({ database, name, isRecurring, slotMs }: DurableTimer): boolean => {
-      if (!isRecurring) return true
-      const seen = slots.get(`${database} ${name}`) ?? new Set()
-      slots.set(`${database} ${name}`, seen.add(slotMs))
-      return seen.size <= SLOTS_MAX
-    }
-    const stored = this.#timers.list().filter(isOnTime)
+    const stored = this.#timers.list().filter((timer) => slots.isOnTime(timer))
     const inMemory = scheduler.listEvents().filter(({ event }) => event.recurs === undefined)
     // Leaders lose their terms in a skip, and must be back when `advance` returns.
     const endUs = targetUs - findElectionUs(cluster.servers.values(), scheduler.nowUs)

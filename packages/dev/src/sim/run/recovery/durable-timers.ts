@@ -31,12 +31,21 @@ export interface DurableTimer {
   readonly isRunning: boolean
   /** True for a job or a workflow that a worker has claimed, even if that worker has died. */
   readonly isClaimed: boolean
-  /** See `DueWork.query` for these five. */
+  /** See `DueWork.query` for these six. */
   readonly isAwaited: boolean
   readonly isFallback: boolean
   readonly isEndless: boolean
   readonly parent: string | undefined
   readonly account: string | undefined
+  readonly schedule: TimerSchedule | undefined
+}
+
+/** The schedules to which a timer belongs. */
+export interface TimerSchedule {
+  readonly name: string
+  readonly cron: string
+  readonly timeZone: string
+  readonly mayDrop: boolean
 }
 
 /** Reads the durable timers of one run. Call its methods only while no transaction is open. */
@@ -98,7 +107,8 @@ export class DurableTimers {
       select name, (extract(epoch from due_at) * 1000)::float8 as due_ms, timers::int, detail::text,
         (extract(epoch from ${recurring === undefined ? 'due_at' : 'slot_at'}) * 1000)::float8 as slot_ms, optional.*
       from (${source.query(this.#system.services, database)}) as source, jsonb_to_record(to_jsonb(source))
-        as optional(running_job text, is_awaited boolean, is_fallback boolean, is_endless boolean, parent text, account text)
+        as optional(running_job text, is_awaited boolean, is_fallback boolean, is_endless boolean, parent text, account text,
+          schedule text)
       order by name, due_at`)
     const running = this.#jobs.listDueTimes()
     return rows.map(({ name, due_ms: dueMs, slot_ms: slotMs, timers, detail, parent, ...row }) => ({
@@ -118,6 +128,7 @@ export class DurableTimers {
       isEndless: row['is_endless'] === true,
       parent: typeof parent === 'string' ? parent : undefined,
       account: typeof row['account'] === 'string' ? row['account'] : undefined,
+      schedule: typeof row['schedule'] === 'string' ? JSON.parse(row['schedule']) : undefined,
     }))
   }
 
