@@ -104,6 +104,7 @@ export const remindApprovers = schedule({
   name: 'remindApprovers',
   db,
   cron: '0 9 * * *',
+  missed: 'latest',
   async run({ tx, jobs }) {
     const count = await tx.$count(payouts, eq(payouts.status, 'pending'))
     if (count > 0) await jobs.enqueue(sendMail, { to: 'approvers', text: `Pending: ${count}` })

@@ -93,6 +93,7 @@ export const inventoryService = service(inventory, database, {
     schedule({
       name: 'expire',
       cron: '*/15 * * * * *',
+      missed: 'latest',
       run: async ({ tx, scheduledAt }) => {
         const expired = await tx
           .selectFrom('reservations')

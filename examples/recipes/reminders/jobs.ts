@@ -23,7 +23,13 @@ export const remind = job({
 export async function setReminder({ jobs }: Holdfast, customerId: string, time: unknown) {
   const { hour, timeZone } = Time.parse(time)
   const cron = `0 ${hour} * * *`
-  await jobs.schedule(remind, customerId, { cron, timeZone, input: { customerId } })
+  // After an outage of several days, one reminder is enough.
+  await jobs.schedule(remind, customerId, {
+    cron,
+    timeZone,
+    missed: 'latest',
+    input: { customerId },
+  })
 }
 
 export async function stopReminder({ jobs }: Holdfast, customerId: string) {
