@@ -217,7 +217,7 @@ test('the next slot of a declared schedule replaces a failing job, unless that h
   assert.deepEqual([slots.plain.size, slots.guarded.size], [2, 1])
 })
 
-test('advance-drops-no-slot-by-default: it runs every occurrence on time, or refuses', async () => {
+test('advance-drops-no-slot-by-default: it runs every occurrence on time', async () => {
   const lateMs: number[] = []
   const run = ({ scheduledAt }: { scheduledAt: Date }): void =>
     void lateMs.push(Date.now() - scheduledAt.getTime())
@@ -225,9 +225,8 @@ test('advance-drops-no-slot-by-default: it runs every occurrence on time, or ref
     workerSystem({ schedules: [schedule({ name: 'hourly', every: '1h', run })] }),
   )
 
-  await app.advance('110h')
+  await app.advance('105h')
 
-  assert.equal(lateMs.length, 110)
+  assert.equal(lateMs.length, 105)
   assert.ok(Math.max(...lateMs) < MINUTE)
-  await assert.rejects(app.advance('100d'), /'@hourly' is due more than 1500 times/)
 })

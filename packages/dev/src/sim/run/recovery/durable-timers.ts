@@ -107,8 +107,8 @@ export class DurableTimers {
       select name, (extract(epoch from due_at) * 1000)::float8 as due_ms, timers::int, detail::text,
         (extract(epoch from ${recurring === undefined ? 'due_at' : 'slot_at'}) * 1000)::float8 as slot_ms, optional.*
       from (${source.query(this.#system.services, database)}) as source, jsonb_to_record(to_jsonb(source))
-        as optional(running_job text, is_awaited boolean, is_fallback boolean, is_endless boolean, parent text, account text,
-          schedule text)
+        as optional(running_job text, is_awaited boolean, is_fallback boolean, is_endless boolean, parent text,
+          account text, schedule text)
       order by name, due_at`)
     const running = this.#jobs.listDueTimes()
     return rows.map(({ name, due_ms: dueMs, slot_ms: slotMs, timers, detail, parent, ...row }) => ({
