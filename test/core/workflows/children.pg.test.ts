@@ -406,7 +406,9 @@ for (const engine of engines) {
       await rig.stop()
       await holdfast.in(rig.db).workflows.start(flow, { id: 'a' })
       for (const tenant of ['one', 'two'])
-        await rig.outside(tenant).schedule(task, 'id', { cron: '@yearly', input: 'a' })
+        await rig
+          .outside(tenant)
+          .schedule(task, 'id', { cron: '@yearly', missed: 'latest', input: 'a' })
       await rig.db.query('create table backup as table hf.job')
       const restoreAndRun = async () => {
         await rig.db.query('truncate hf.job, hf.workflow_step')

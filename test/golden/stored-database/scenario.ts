@@ -10,9 +10,13 @@ import { LOOKALIKES, payload, send, stage } from './effects.ts'
 import { shop } from './services/system.ts'
 import { approval, booking, digest, encode, mail, onboarding, trial } from './worker/jobs.ts'
 
-/** The only statement here that depends on Holdfast's current tables. */
+/**
+ * The only statement here that depends on Holdfast's current tables. A schedule of 0.4 or earlier keeps the slots that
+ * have passed since the recording as failed work.
+ */
 const UNFINISHED = `
-  select name, status, error from hf.job where status <> 'completed'
+  select name, status, error from hf.job
+  where status <> 'completed' and error_code is distinct from 'HF_SCHEDULE_MISSED'
   union all select name, 'schedule', error from hf.job_schedule
   union all select name, status, error from hf_orders.job where status <> 'completed'
   union all select 'event', status, error from hf_orders.waiting_event
@@ -66,6 +70,7 @@ async function leaveWork(url: string): Promise<void> {
   await jobs.enqueue(mail, payload('completed', LOOKALIKES))
   await jobs.schedule(digest, 'ada', {
     cron: '0 * * * *',
+    missed: 'latest',
     input: { ...payload('ada', LOOKALIKES), cents: '5' },
   })
   await workflows.start(trial, payload('ada', LOOKALIKES))
