@@ -6,7 +6,17 @@
  */
 import { formatTimestamp } from '../base/world/timestamp.ts'
 import { type SlotRange, slotsOfStored } from './replaced-timing.ts'
-import type { SlotSource } from './slot-target.ts'
+
+/** The schedule from which the idempotency keys of slots, and the IDs of their runs, are derived. */
+export interface SlotSource {
+  readonly service: string | undefined
+  readonly name: string
+  readonly tenant: string
+  readonly id: string
+  readonly bucket: number
+  /** Set if the slots start a workflow. `name` is that of its job. */
+  readonly run: { readonly name: string; readonly idPrefix: string } | undefined
+}
 
 /** The field `missed` of a job's context. */
 export interface MissedSlots {

@@ -8,6 +8,7 @@ import { qualifyId } from '../runtime/tenant-id.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { Work } from '../runtime/work.ts'
 import { deriveKey } from './idempotency-key.ts'
+import type { SlotSource } from './missed-slots.ts'
 import type { SlotJob, SlotTarget, StoredSchedule } from './schedule-store.ts'
 import { toTemplate } from './schedules.ts'
 
@@ -32,13 +33,6 @@ export async function findTarget({ jobs, workflows }: Work, owner: Job): Promise
     // A job that is replaced never reaches its `onFailed`, and only the worker that runs a job knows if it has one.
     canReplace: listed !== undefined && listed.onFailed === undefined,
   }
-}
-
-/** What the idempotency keys of a schedule's slots, and the IDs of their runs, are derived from. */
-export interface SlotSource extends Pick<StoredSchedule, 'name' | 'tenant' | 'id' | 'bucket'> {
-  readonly service: string | undefined
-  /** Set if the slots start a workflow. `name` is that of its job. */
-  readonly run: { readonly name: string; readonly idPrefix: string } | undefined
 }
 
 /** Returns the source of a schedule's slots. */
