@@ -2,6 +2,7 @@
  * What a kind of work, such as jobs, tells the queue.
  */
 import type { Code } from '../base/errors/code.ts'
+import type { Database } from '../db/database.ts'
 import type { QueueLimits, Quota } from '../model/work-queue.ts'
 
 /** The SQL that differs between kinds. In each expression, `item` is a row of the table. */
@@ -76,10 +77,23 @@ export interface Slot {
    * must complete its item itself.
    */
   readonly complete: (json: string) => Promise<boolean>
+  readonly functions: FunctionHost
+  /** Renews the lease if that is due. Resolves to true if no other worker can have taken the item. */
+  readonly confirmLease: () => Promise<boolean>
   /** The permit that the claim has counted, if the item has waited for a quota. Settle it before `started` resolves. */
   readonly permits: Permits | undefined
   /** Asks for up to `wanted` permits. @throws HF_DB_*; HF_CONFIG_INVALID if the shards cannot divide the quota */
   readonly takePermits: (quota: Quota, wanted: number) => Promise<Permits | QuotaUsedUp>
+}
+
+/** What a worker has to know about the application's functions that an attempt calls. */
+export interface FunctionHost {
+  /** Await its result, if it has one, just before the call of a function (`start-pacer.ts`). */
+  readonly admit: () => Promise<void> | undefined
+  /** Call it as soon as a function has returned or thrown (`stall-guard.ts`). */
+  readonly onReturned: () => void
+  /** Call it when a function has ignored its signal for too long (`function-runner.ts`). */
+  readonly onOverdue: () => void
 }
 
 /** Allows some attempts of steps to start. */
@@ -169,6 +183,16 @@ export interface Outcome {
    * By default, only a completed item closes it.
    */
   readonly hasAdvanced?: boolean
+  /** Set if the item stays `running` for a function that has not stopped (`abandoned-functions.ts`). */
+  readonly abandoned?: AbandonedFunction
+}
+
+/** A function that has outlasted its attempt. */
+export interface AbandonedFunction {
+  /** The database of its item. */
+  readonly database: Database
+  /** Resolves when it has returned or thrown. */
+  readonly returned: Promise<unknown>
 }
 
 /** One attempt of a claimed item. It fences its own transactions. */

@@ -88,6 +88,7 @@ export function createNodeTimerWheel(): Timers {
   return {
     after: (delayMs, run) => wheel.after(delayMs, run),
     at: (atMs, due) => wheel.at(atMs, due),
+    afterUnref,
     nextIteration: afterIo,
   }
 }

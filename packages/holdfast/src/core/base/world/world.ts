@@ -40,6 +40,8 @@ export interface Timers {
    * this optional fast path avoids allocating a closure and reading the clock.
    */
   at?(atMs: number, callback: TimerCallback): TimerHandle
+  /** Works like `after`, but does not keep the process alive. It exists only in worlds whose timers do. */
+  readonly afterUnref?: (delayMs: number, run: () => void) => () => void
   /**
    * Calls `run` after the process has handled pending I/O. It exists only in worlds where running
    * code blocks other work, as it does on an event loop.
