@@ -232,6 +232,14 @@ export class AttemptRig implements AsyncDisposable {
     await this.crash()
   }
 
+  /** Replaces the worker after a graceful shutdown. The old process goes on. */
+  async restart(): Promise<void> {
+    void this.worker.host.drain()
+    await this.time.settle()
+    await this.time.advance(2.5 * SECOND, 3)
+    await this.addWorker()
+  }
+
   /** Stops the worker at once, and starts another when the lease has expired. */
   async crash(): Promise<void> {
     this.worker.process.isFrozen = true

@@ -65,6 +65,30 @@ const SITUATIONS: Readonly<Record<string, Situation>> = {
     run: ({ fail }) => Promise.reject(fail('no such card')),
     recorded: /^HF_FAIL_REQUESTED/,
   },
+  '`retryAfter` waits for at least a second': {
+    run: ({ retryAfter }) => retryAfter(Number(null) * 1_000),
+    seconds: 0,
+    status: 'scheduled',
+    starts: 1,
+    logged: 0,
+    recorded: /^HF_RETRY_REQUESTED/,
+  },
+  '`retryAfter` with a time in the past waits too': {
+    run: ({ retryAfter }) => retryAfter(new Date(0)),
+    seconds: 0,
+    status: 'scheduled',
+    starts: 1,
+    logged: 0,
+    recorded: /^HF_RETRY_REQUESTED/,
+  },
+  '`retryAfter` explains a header that it cannot read': {
+    run: ({ retryAfter }) => retryAfter(Number('Wed, 21 Oct 2026 07:28:00 GMT') * 1_000),
+    seconds: 0,
+    starts: 1,
+    failures: 1,
+    logged: 1,
+    recorded: /received NaN. A `Retry-After` header/,
+  },
   '`retryAfter` uses no attempt, and sets the delay': {
     run: ({ retryAfter }) => retryAfter(3_500),
     seconds: 10,
@@ -87,6 +111,7 @@ for (const kind of KINDS)
       test(name, async () => {
         await using rig = await startRig(kind, { run, retry: { maxAttempts: 2 } })
         await rig.wait(seconds)
+        await rig.time.advance(100, 2)
 
         await rig.assertState(expected)
         assert.equal(rig.errors.length, logged)
@@ -199,10 +224,56 @@ for (const kind of ['job', 'step'] as const)
     for (const run of [untilAborted, hang])
       test(`with one attempt waits for an operator after a timeout (${run.name})`, async () => {
         await using rig = await startRig(kind, { run, retry: { maxAttempts: 1 } })
-        await rig.time.advance(5_000, 9)
+        await rig.time.advance(5_000, 3)
+        if (run === hang) await rig.deploy()
         await rig.assertState({ status: 'parked', starts: 1, failures: 1 })
         assert.deepEqual(await rig.lines(), [])
       })
+
+    test('that ignores its timeout is reported, and is not retried while it runs', async () => {
+      const first = Promise.withResolvers<void>()
+      await using rig = await startRig(kind, {
+        run: (_, start) => (start === 1 ? first.promise : undefined),
+      })
+      await rig.time.advance(5_000, 12)
+
+      await rig.assertState({ status: 'running', starts: 1 })
+      const reason = /`timeout`.* is still running.* restart the worker host-1/
+      assert.match((await rig.read()).error ?? '', reason)
+      assert.match(String(rig.errors), reason)
+      first.reject(new Error('too late'))
+      await rig.wait(3)
+      await rig.assertState({ status: 'completed', starts: 2 })
+    })
+
+    test('that outlasts a shutdown is not started again while it runs', async () => {
+      const first = Promise.withResolvers<void>()
+      await using rig = await startRig(kind, {
+        run: (_, start) => (start === 1 ? first.promise : undefined),
+      })
+      await rig.time.advanceThrough(rig.worker.host.drain())
+      await rig.addWorker()
+      await rig.time.advance(5_000, 8)
+
+      await rig.assertState({ status: 'running', starts: 1 })
+      first.resolve()
+      await rig.time.settle()
+      await rig.time.notify()
+      await rig.assertState({ status: 'completed', starts: 2, failures: 0 })
+    })
+
+    test('is parked after six shutdowns in a row, until an operator retries it', async () => {
+      await using rig = await startRig(kind, {
+        run: (context, start) => (start <= 6 ? untilAborted(context) : undefined),
+      })
+      for (let count = 0; count < 6; count += 1) await rig.restart()
+
+      await rig.assertState({ status: 'parked', starts: 6 })
+      const reason = /interrupted 6 times in a row.* `drain`.* retry it/
+      assert.match((await rig.read()).error ?? '', reason)
+      await rig.retry([])
+      await rig.assertState({ status: 'completed', starts: 7 })
+    })
 
     test('can return `fail` after its timeout, but a deploy fails nothing', async () => {
       await using rig = await startRig(kind, {
@@ -215,7 +286,7 @@ for (const kind of ['job', 'step'] as const)
 
     test('keeps its errors in the history while it polls', async () => {
       await using rig = await startRig(kind, {
-        run: ({ retryAfter }, start) => (start === 4 ? chargeCard() : retryAfter(500)),
+        run: ({ retryAfter }, start) => (start === 4 ? chargeCard() : retryAfter(1_000)),
       })
       await rig.wait(14)
       const attempts = (await rig.read()).history.map(({ attempt }) => attempt)
@@ -241,13 +312,34 @@ for (const run of [chargeCard, hang])
     assert.deepEqual([await rig.lines(), rig.errors.length], [[], 1])
   })
 
-test('a job that times out just before a shutdown is not retried while its process may be running it', async () => {
+test('a job that times out just before a shutdown is retried only once its process has ended', async () => {
   await using rig = await startRig('job', { run: hang })
   await rig.wait(10)
-  void rig.worker.host.drain()
+  const { host, process } = rig.worker
+  void host.drain()
   await rig.addWorker()
-  await rig.wait(18)
+  await rig.time.advance(3_000, 10)
   await rig.assertState({ status: 'running', starts: 1, failures: 1 })
+  process.isFrozen = true
+  await rig.time.advance(5_000, 2)
   await rig.wait(6)
   assert.deepEqual(rig.starts, [1, 2])
+})
+
+test('`onFailed` waits for a function that has outlasted its last timeout and a shutdown', async () => {
+  const last = Promise.withResolvers<void>()
+  await using rig = await startRig('job', {
+    run: (_, start) => (start === 1 ? chargeCard() : last.promise),
+    retry: { maxAttempts: 2 },
+  })
+  await rig.wait(13)
+  await rig.restart()
+  await rig.time.advance(5_000, 4)
+  assert.deepEqual(await rig.lines(), [])
+
+  last.resolve()
+  await rig.time.settle()
+  await rig.time.notify()
+  await rig.assertState({ status: 'failed', starts: 2, failures: 2 })
+  assert.deepEqual(await rig.lines(), ['gave up'])
 })

@@ -3,7 +3,7 @@
  *
  * Invariants:
  *   attempt-keeps-lease-until-return: An attempt keeps its lease until its function has returned, so that the next one
- *     does not overlap it. A function that has been abandoned can commit nothing more.
+ *     does not overlap it. A function that has been abandoned keeps a lease too, but can commit nothing more.
  *   single-attempt-never-restarts: With `maxAttempts: 1`, the function is not called if the stored state says that a
  *     start was interrupted. The claim is committed before the call, so no start can escape that record.
  *   unknown-commit-ends-the-attempt: If it is unknown whether a transaction has committed, the attempt ends. The next
@@ -34,7 +34,13 @@ import { classifyError, errorCodeOf, isFenced, isInterruption } from '../queue/c
 import { describeLostLease, leaseMsOf, unconfirmedMsMax } from '../queue/lease-duration.ts'
 import { Endings, notReturnedError } from '../queue/endings.ts'
 import { FunctionRunner, InterruptedError } from '../queue/function-runner.ts'
-import { release, type Release, UNTIL_PROCESS_ENDS } from '../queue/transitions.ts'
+import { holdForFunction } from '../queue/abandoned-functions.ts'
+import {
+  INTERRUPTIONS_MAX,
+  interruptedTooOftenError,
+  isRetriedAfterCrashes,
+} from '../queue/interruptions.ts'
+import { release, type Release } from '../queue/transitions.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import type { AttemptEnding } from '../model/attempt-ending.ts'
 import type { EventGroup } from '../model/event.ts'
@@ -48,6 +54,8 @@ import { createLogger } from '../telemetry/logger.ts'
 import { errorTypeOf } from '../telemetry/tracer.ts'
 import type { FailedWork, JobChange } from '../telemetry/events.ts'
 import { parseTraceparent } from '../telemetry/trace-context.ts'
+import { type AttemptCounts, countInterruption, noteError, setCountSql } from './attempt-notes.ts'
+import { findKeyChange, type KeyChange } from './current-key.ts'
 import type { JobParent } from './enqueue.ts'
 import { commitFenced, toWriteError, TRANSACTION_MS } from './fenced-commit.ts'
 import { fence, type FencedChange, type JobLease, toCompletion } from './lease.ts'
@@ -70,7 +78,7 @@ export interface ClaimedJob extends ClaimedItem {
   readonly uniqueKey: string | null
   readonly input: string | null
   readonly checkpoint: string | null
-  readonly context: {
+  readonly context: AttemptCounts & {
     readonly traceparent?: string
     readonly principal?: Principal
     readonly slotMs?: number
@@ -158,7 +166,7 @@ const LOCK_JOB = `
 export class Attempt implements WorkAttempt {
   readonly options: AttemptOptions
   hasNewProgress = false
-  readonly #completeWithClaim: Slot['complete']
+  readonly #slot: Slot
   readonly #operation: BackgroundOperation
   readonly #runner: FunctionRunner
   readonly #endings = new Endings()
@@ -178,13 +186,16 @@ export class Attempt implements WorkAttempt {
   /** The error of a transaction whose outcome is unknown (unknown-commit-ends-the-attempt). */
   #unknownCommit: HoldfastError | undefined
 
-  constructor(options: AttemptOptions, completeWithClaim: Slot['complete']) {
+  constructor(options: AttemptOptions, slot: Slot) {
     const { runtime, job, claimed } = options
     this.options = options
-    this.#completeWithClaim = completeWithClaim
+    this.#slot = slot
     this.#commits = claimed.commits
     this.#failures = claimed.failures
-    this.#runner = new FunctionRunner(runtime, `job '${job.name}'`, claimed.id)
+    this.#runner = new FunctionRunner(runtime, `job '${job.name}'`, claimed.id, {
+      onReturned: slot.functions.onReturned,
+      onOverdue: (error) => this.#onOverdue(error),
+    })
     this.#retrier = new WriteRetrier(runtime, claimed.id)
     this.#operation = startBackgroundOperation(runtime, {
       kind: 'jobs',
@@ -281,24 +292,31 @@ export class Attempt implements WorkAttempt {
     }
     let input: unknown
     let checkpoint: unknown
-    let key: string | undefined
+    let keyChange: KeyChange | undefined
+    let interruptions = 0
     try {
       const correction = correctRetention(this.options, this.#retrier)
       if (correction !== undefined) await correction
       input = await this.#readInput()
       if (claimed.checkpoint !== null)
         checkpoint = await decodeValue(job, 'checkpoint', claimed.checkpoint)
-      key = this.#findMissingKey(input)
+      keyChange = findKeyChange(job, claimed, input)
+      if (claimed.errorCode !== null)
+        interruptions = await this.#countInterruptions(claimed.errorCode)
     } catch (error) {
       return this.#park(park(this.#retryState(), error), error)
     }
-    if (key !== undefined) return this.#release({ status: 'ready', key })
+    if (keyChange !== undefined) return this.#release(keyChange.release, keyChange.assignment)
     if (claimed.finalError !== null)
       return this.#fail(input, { status: 'failed', error: claimed.finalError })
     if (claimed.isUnwanted) return this.#release({ status: 'canceled' })
-    // If the process has been paused since the claim, another worker may already have the job.
-    const isLate = this.#elapsedMs() >= unconfirmedMsMax(runtime)
-    if (isLate || this.#runner.interruptions.size > 0) return this.#release({ status: 'ready' })
+    if (interruptions >= INTERRUPTIONS_MAX) return this.#parkInterrupted()
+    const admitted = this.#slot.functions.admit()
+    if (admitted !== undefined) await admitted
+    const isLate = this.#elapsedMs() >= unconfirmedMsMax(runtime) && !(await this.#mayStartLate())
+    const isDraining = admitted !== undefined && runtime.shutdown?.deadline !== undefined
+    if (isLate || isDraining || this.#runner.interruptions.size > 0)
+      return this.#release({ status: 'ready' })
     try {
       const returned = this.#endings.accept(await this.#call(input, checkpoint))
       await (returned instanceof Completion
@@ -309,14 +327,70 @@ export class Attempt implements WorkAttempt {
         this.#unknownCommit ?? (thrown instanceof Completion ? notReturnedError() : thrown)
       const next = this.#afterError(error)
       if (next.code !== 'HF_RETRY_REQUESTED') this.#operation.end(errorTypeOf(error))
-      const { status } = await (next.status === 'failed'
-        ? this.#fail(input, next)
-        : this.#release(next))
+      const outcome = await this.#end(input, next)
       // `fail` and an invalid result are about this job, and say nothing about the circuit breaker of its key.
-      return { status, isFailure: classifyError(error) === 'failed' && !this.#isResultInvalid }
+      return { ...outcome, isFailure: classifyError(error) === 'failed' && !this.#isResultInvalid }
     }
     this.#report('completed', this.#elapsedMs())
     return { status: 'completed', isFailure: false }
+  }
+
+  /**
+   * A lease after the claim, another worker may have the job, and a rate no longer counts its start. Giving up every such
+   * job would be no solution, because one whose input is slow to parse would then never start.
+   */
+  async #mayStartLate(): Promise<boolean> {
+    return this.options.job.rate === undefined && this.#slot.confirmLease()
+  }
+
+  #end(input: unknown, next: Release): Promise<Outcome> {
+    if (this.#runner.state === 'abandoned') return this.#leaveToFunction(next)
+    return next.status === 'failed' ? this.#fail(input, next) : this.#release(next)
+  }
+
+  /**
+   * Keeps the job `running` for a function that has not stopped. The first claim after that function finds what has
+   * been stored here, and fails or parks the job if `next` says so.
+   */
+  async #leaveToFunction(next: Release): Promise<Outcome> {
+    const { runtime } = this.options
+    const hold = holdForFunction(runtime)
+    const isStored = next.status === 'failed' && (await this.#giveUp(next)) === undefined
+    const code = next.status === 'parked' && { code: 'HF_JOB_INTERRUPTED' as const }
+    const outcome = await this.#release(isStored ? hold : { ...next, ...code, ...hold })
+    const abandoned = { database: runtime.database, returned: this.#runner.returned }
+    return outcome.status === 'running' ? { ...outcome, abandoned } : outcome
+  }
+
+  #onOverdue(error: HoldfastError): void {
+    this.#operation.report(error, { code: error.code })
+    this.#slot.functions.onOverdue()
+    // The next report tries again.
+    noteError(this.options.runtime.database, this.lease, describeError(error)).catch(
+      () => undefined,
+    )
+  }
+
+  /** Stores and returns the number of interrupted attempts in a row. `code` says how the last attempt has ended. */
+  async #countInterruptions(code: Code): Promise<number> {
+    const { context, attempt, crashes } = this.options.claimed
+    if (!isInterruption(code) || isRetriedAfterCrashes(crashes, code)) return 0
+    const interruptions = countInterruption(context.interruptions, attempt)
+    if (interruptions !== context.interruptions)
+      await this.#write(['context', JSON.stringify({ interruptions })])
+    return interruptions.count
+  }
+
+  /** The count starts again, for the operator's retry. */
+  #parkInterrupted(): Promise<Outcome> {
+    const { job, claimed } = this.options
+    const error = interruptedTooOftenError(`job '${job.name}'`)
+    this.#operation.report(error, { code: error.code, hasOwnEvent: true })
+    this.#operation.end(errorTypeOf(error))
+    return this.#release(
+      { status: 'parked', error: describeError(error), code: error.code },
+      setCountSql('interruptions', { attempt: claimed.attempt - 1, count: 0 }),
+    )
   }
 
   /** Parks a job whose function cannot start. Workers try it again periodically, so only a new reason is reported. */
@@ -338,14 +412,6 @@ export class Attempt implements WorkAttempt {
     return decodeValue(job, 'input', filled)
   }
 
-  /** SQL can enqueue a job without its key. It must then be claimed again, under the limits of that key. */
-  #findMissingKey(input: unknown): string | undefined {
-    const { job, claimed } = this.options
-    if (claimed.context.isUnparsed !== true || claimed.key !== '' || !job.key) return undefined
-    // The function was declared for this job's input.
-    return jobValues.checkKey(job.key(input as never), `the key of '${job.name}'`)
-  }
-
   #call(input: unknown, checkpoint: unknown): Promise<unknown> {
     const { job, claimed } = this.options
     const context = this.#createContext(input, checkpoint)
@@ -360,7 +426,7 @@ export class Attempt implements WorkAttempt {
   /** Completes the job with the result that its function has returned. */
   async #complete(result: unknown): Promise<void> {
     const json = await this.#encodeResult(result)
-    const isApplied = await this.#completeWithClaim(toCompletion(this.lease, json))
+    const isApplied = await this.#slot.complete(toCompletion(this.lease, json))
     if (!isApplied) await this.#write(['complete', json])
   }
 
@@ -441,11 +507,7 @@ export class Attempt implements WorkAttempt {
       (next.status === 'parked' && !this.#runner.interruptions.has('canceled'))
     )
       this.#operation.report(error, { code: next.code, hasOwnEvent: true })
-    if (isAbandoned && errorClass === 'interrupted') return { ...UNTIL_PROCESS_ENDS, code, record }
-    // A shutdown that follows a timeout cuts the grace period short, so an early retry would overlap the function.
-    const isEarly = (next.due?.inMs ?? Infinity) < UNTIL_PROCESS_ENDS.due.inMs
-    const mustWait = isAbandoned && isEarly && this.#runner.interruptions.has('handover')
-    return { ...next, ...(mustWait && UNTIL_PROCESS_ENDS), record }
+    return { ...next, record }
   }
 
   /** Records the final failure. If `onFailed` throws, the job is parked, and only `onFailed` runs again. */
@@ -454,21 +516,9 @@ export class Attempt implements WorkAttempt {
     const subject = { id: claimed.id, tenant: claimed.tenant || undefined, input }
     const { onFailed } = job
     if (onFailed === undefined && claimed.finalError === null) return this.#release(failure)
-    const { error = '', isFailure = false, record } = failure
-    const failures = this.#failures + Number(isFailure)
-    if (record !== undefined) {
-      try {
-        await this.#write(['giveUp', error, failures, JSON.stringify(record)])
-      } catch (cause) {
-        // Without `final_error`, the next claim would call the function, so the attempt counts as interrupted.
-        const next = afterAttempt(this.#retryState(), cause, 'interrupted')
-        return this.#release({
-          ...next,
-          status: next.status === 'failed' ? 'ready' : next.status,
-          record,
-        })
-      }
-    }
+    const { error = '', record } = failure
+    const instead = record === undefined ? undefined : await this.#giveUp(failure)
+    if (instead !== undefined) return this.#release(instead)
     try {
       await this.#commitLast({
         name: 'onFailed',
@@ -491,7 +541,20 @@ export class Attempt implements WorkAttempt {
     return { status: 'failed', isFailure: false }
   }
 
-  async #release(next: Release): Promise<Outcome> {
+  /** Stores the final error. If that fails, it returns how the job has to be released instead. */
+  async #giveUp({ error = '', isFailure = false, record }: Release): Promise<Release | undefined> {
+    const failures = this.#failures + Number(isFailure)
+    try {
+      await this.#write(['giveUp', error, failures, JSON.stringify(record)])
+      return undefined
+    } catch (cause) {
+      // Without `final_error`, the next claim would call the function, so the attempt counts as interrupted.
+      const next = afterAttempt(this.#retryState(), cause, 'interrupted')
+      return { ...next, status: next.status === 'failed' ? 'ready' : next.status, record }
+    }
+  }
+
+  async #release(next: Release, ...given: readonly string[]): Promise<Outcome> {
     const { runtime, job, claimed } = this.options
     const { database } = runtime
     const mayBeReplaced =
@@ -505,7 +568,7 @@ export class Attempt implements WorkAttempt {
       return release(tx, 'job', this.lease, { ...next, status })
     }
     const isUnknown = next.status === 'parked' && next.code === 'HF_OUTCOME_UNKNOWN'
-    const assignments = isUnknown ? [RELEASE_KEY_SQL] : []
+    const assignments = isUnknown ? [...given, RELEASE_KEY_SQL] : given
     const status = await this.#retrier.persist(() =>
       mayBeReplaced
         ? database.transaction({ timeoutMs: TRANSACTION_MS.default }, releaseUnlessReplaced)
@@ -567,7 +630,7 @@ export class Attempt implements WorkAttempt {
     const { runtime, job, claimed } = this.options
     const runner = this.#runner
     assertOutsideTransaction("the job's `transaction` or `saveCheckpoint`")
-    if (runner.state !== 'running' || runner.interruptions.has('lost')) throw runner.createError()
+    if (runner.state !== 'running' || runner.interruptions.has('lost')) throw runner.refuse()
     const { created } = this.#endings
     let value: T | undefined
     const work = async (context: object): Promise<FencedChange> => {

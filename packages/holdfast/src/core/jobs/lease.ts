@@ -11,7 +11,7 @@ import { inMs } from '../db/sql-times.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 import type { Statement } from '../db/connection.ts'
-import { appendRecordSql } from '../queue/history.ts'
+import { appendRecordSql, attemptSql } from '../queue/history.ts'
 import type { Lease } from '../queue/kind.ts'
 import { renewSql } from '../queue/transitions.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
@@ -96,6 +96,11 @@ const fencedSql = (assignments: string) =>
 /** True if the new checkpoint equals the stored one. Only a different checkpoint counts as progress. */
 const IS_SAME = 'job.checkpoint::text is not distinct from $8::text'
 
+/** Says that this attempt has made progress (progress-forgives-interruptions in `queue/interruptions.ts`). */
+const NO_INTERRUPTIONS = `jsonb_build_object(
+  'interruptions', jsonb_build_object('attempt', ${attemptSql('job.')}, 'count', 0)
+)`
+
 /** The assignments that end a job's lease and start its retention. */
 const END = `expires_at = ${inMs('job.retention_ms')}, owner = null, wake_at = null`
 
@@ -111,9 +116,11 @@ const COUNT_FAILURE = `failures = $9,
 const FENCES = {
   lock: fencedSql(RENEW),
   input: fencedSql('input = $8::text::json, version = $9'),
+  context: fencedSql('context = job.context || $8::text::jsonb'),
   commit: fencedSql(`${RENEW}, commits = job.commits + 1`),
   checkpoint: fencedSql(`${RENEW}, commits = job.commits + 1, checkpoint = $8::text::json,
     crashes = case when ${IS_SAME} then job.crashes else 0 end,
+    context = case when ${IS_SAME} then job.context else job.context || ${NO_INTERRUPTIONS} end,
     retried_ms = case when ${IS_SAME} then job.retried_ms else 0 end,
     retrying_since = case when ${IS_SAME} then job.retrying_since end`),
   complete: fencedSql(completeSql('$8::text')),
@@ -135,7 +142,8 @@ const FENCES = {
  *
  * - `lock` only renews the lease, and `commit` also counts the transaction.
  * - `input` replaces the input by one that has its defaults.
- * - `checkpoint` stores a checkpoint. If it has changed, the counts of crashes and of retry time start again.
+ * - `context` adds the members of an object to that column.
+ * - `checkpoint` stores a checkpoint. If it has changed, the counts of crashes, interruptions and retry time start again.
  * - `complete` ends the job with a result.
  * - `giveUp` records the final error before `onFailed` runs, and `fail` ends the job with that error.
  *   It also records whether there was an `onFailed` (`risks.ts`).
@@ -145,7 +153,7 @@ const FENCES = {
 export type FencedChange =
   | readonly [kind: 'lock' | 'commit']
   | readonly [kind: 'fail', isHandled: boolean]
-  | readonly [kind: 'checkpoint' | 'complete', json: string | null]
+  | readonly [kind: 'checkpoint' | 'complete' | 'context', json: string | null]
   | readonly [kind: 'giveUp' | 'countFailure', error: string, failures: number, record: string]
   | readonly [kind: 'input', json: string, version: number]
   | readonly [kind: 'extend', ms: number, error: string | null]

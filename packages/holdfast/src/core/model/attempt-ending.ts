@@ -20,8 +20,9 @@ export interface EndingContext {
    */
   readonly fail: (reason: unknown) => AttemptEnding
   /**
-   * Return this to run again after a duration or at a time, as a `Retry-After` header asks. It does not count
-   * toward `retry.maxAttempts`, even if that is 1, but toward `retry.maxDuration`.
+   * Return this to run again after a duration or at a time, but no sooner than in one second. A number means
+   * milliseconds, so multiply the seconds of a `Retry-After` header by 1,000. It does not count toward
+   * `retry.maxAttempts`, even if that is 1, but toward `retry.maxDuration`.
    *
    * @throws RangeError if the delay is invalid.
    */

@@ -4,6 +4,7 @@
  * The value that they return is an error, which `Endings.accept` throws once the function has returned it.
  * It then takes the path of any other error: it rolls back an open transaction, and `classifyError` reads its code.
  */
+import { types } from 'node:util'
 import { HoldfastError } from '../base/errors/error.ts'
 import { isError } from '../base/errors/is-error.ts'
 import { type DueTime, toDueTime } from '../base/time/delay.ts'
@@ -20,6 +21,9 @@ class FailRequest extends HoldfastError implements AttemptEnding {
   }
 }
 
+/** Work that uses no attempt waits at least this long, whatever it asks for (free-retries-are-spaced). */
+export const RETRY_AFTER_MS_MIN = 1_000
+
 /** The value of `retryAfter`. */
 export class RetryRequest extends HoldfastError implements AttemptEnding {
   readonly '~ending' = true
@@ -32,7 +36,7 @@ export class RetryRequest extends HoldfastError implements AttemptEnding {
 
   /** Returns the milliseconds from `nowMs`, which counts from the Unix epoch, until the next attempt. */
   delayMs(nowMs: number): number {
-    return this.due.inMs ?? Math.max(0, this.due.atMs - nowMs)
+    return Math.max(RETRY_AFTER_MS_MIN, this.due.inMs ?? this.due.atMs - nowMs)
   }
 }
 
@@ -44,7 +48,7 @@ export class Endings {
   /** The members for the function's context. */
   readonly context: EndingContext = {
     fail: (reason) => this.add(new FailRequest(reason)),
-    retryAfter: (delay) => this.add(new RetryRequest(toDueTime(delay, invalidDelay))),
+    retryAfter: (delay) => this.add(new RetryRequest(toDueTime(delay, invalidDelay(delay)))),
   }
 
   add(ending: AttemptEnding): AttemptEnding {
@@ -74,6 +78,16 @@ export function notReturnedError(): HoldfastError {
   })
 }
 
-function invalidDelay(detail: string): Error {
-  return new RangeError(`retryAfter: ${detail}`)
+const HEADER_ADVICE =
+  'A `Retry-After` header can be missing, and otherwise holds seconds or a date. ' +
+  'Pass `Number(header) * 1000` for seconds, and `new Date(header)` for a date'
+
+/** A delay that is not an object usually comes from a header, so its error also explains that. */
+function invalidDelay(delay: unknown): (detail: string) => Error {
+  return (detail) => {
+    if (typeof delay === 'object' && delay !== null && !types.isDate(delay))
+      return new RangeError(`retryAfter: ${detail}`)
+    const given = typeof delay === 'string' ? `'${delay.slice(0, 40)}'` : String(delay)
+    return new RangeError(`retryAfter: ${detail}. It has received ${given}. ${HEADER_ADVICE}`)
+  }
 }

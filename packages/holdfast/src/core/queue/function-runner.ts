@@ -6,7 +6,9 @@
  * Invariants:
  *   interrupted-function-is-not-called: A function is not called once it has been interrupted.
  *   run-settles-with-its-function: `run` settles only when the function has, so that the next attempt does not overlap
- *     it. A function that outlasts the grace period is abandoned.
+ *     it. Only a handover or a lost lease abandons the function, and `abandoned-functions.ts` then keeps its place.
+ *   overdue-functions-are-reported: Any other function that outlasts its grace period is overdue. It is reported until
+ *     it returns, and can start no further transaction.
  *   result-after-abort-is-discarded: A function that can see its signal, and returns after an abort, may have stopped
  *     early. Its result is therefore discarded. A function that never looks at its signal has finished its work when it
  *     returns.
@@ -36,6 +38,8 @@ interface InterruptionRule {
    * timeout.
    */
   readonly graceMs?: number
+  /** True if the attempt cannot wait for the function beyond that. */
+  readonly abandons?: boolean
   /** What happens to a value that the function still returns (result-after-abort-is-discarded). */
   readonly result: 'kept' | 'kept-unless-observed' | 'discarded'
 }
@@ -43,7 +47,13 @@ interface InterruptionRule {
 const GRACE_MS = 30_000
 
 /** A function that obeys its signal returns within this time after its timeout. Any other is then logged. */
-const OVERDUE_MS = 1_000
+const LATE_MS = 1_000
+
+/** An overdue function is reported this often. Its item then also counts as stuck. */
+const REPORT_MS = 600_000
+
+/** The part of an error that says that its function has not stopped. */
+export const STILL_RUNNING = 'its function has ignored `signal` and is still running'
 
 const RULES: Readonly<Record<Interruption, InterruptionRule>> = {
   timeout: {
@@ -54,6 +64,7 @@ const RULES: Readonly<Record<Interruption, InterruptionRule>> = {
   handover: {
     detail: 'is being handed over to another worker',
     graceMs: HANDOVER_MS,
+    abandons: true,
     result: 'kept-unless-observed',
   },
   unconfirmed: {
@@ -64,6 +75,7 @@ const RULES: Readonly<Record<Interruption, InterruptionRule>> = {
   lost: {
     detail: 'has lost its lease or its database, or was canceled',
     graceMs: GRACE_MS,
+    abandons: true,
     result: 'discarded',
   },
   canceled: { detail: 'was canceled', graceMs: GRACE_MS, result: 'discarded' },
@@ -108,20 +120,33 @@ class ObservedSignal extends TimedSignal {
 
 const NO_INTERRUPTIONS: ReadonlySet<Interruption> = new Set()
 
+/** An `overdue` or `abandoned` function has outlasted its grace period. */
+export type RunnerState = 'new' | 'running' | 'overdue' | 'returned' | 'abandoned'
+
+/** Receives what happens to a function. */
+export interface RunnerListener {
+  readonly onReturned: () => void
+  /** See overdue-functions-are-reported. */
+  readonly onOverdue: (error: HoldfastError) => void
+}
+
 /** The runner of one call of a function. */
 export class FunctionRunner {
   readonly #context: Runtime
   readonly #subject: string
   readonly #id: string
+  readonly #listener: RunnerListener
   readonly #abort = new ObservedSignal({ reason: () => this.createError() }, undefined)
   /** In the order in which they have occurred. The first one decides how the attempt ends. */
   #interruptions = NO_INTERRUPTIONS
   readonly #cancelTimers: (() => void)[] = []
   #stopWaiting: ((error: Error) => void) | undefined
-  #state: 'new' | 'running' | 'returned' | 'abandoned' = 'new'
+  #state: RunnerState = 'new'
+  #returned: Promise<unknown> | undefined
 
   /** `subject` names the work in errors, as in `job 'welcome'`. `id` identifies the job or the run in the log. */
-  constructor(context: Runtime, subject: string, id: string) {
+  constructor(context: Runtime, subject: string, id: string, listener: RunnerListener) {
+    this.#listener = listener
     this.#context = context
     this.#id = id
     this.#subject = subject
@@ -132,9 +157,13 @@ export class FunctionRunner {
     return this.#abort
   }
 
-  /** An `abandoned` function may still be running. */
-  get state(): 'new' | 'running' | 'returned' | 'abandoned' {
+  get state(): RunnerState {
     return this.#state
+  }
+
+  /** Resolves when the function has returned or thrown, even if it was abandoned. */
+  get returned(): Promise<unknown> {
+    return this.#returned ?? Promise.resolve()
   }
 
   get interruptions(): ReadonlySet<Interruption> {
@@ -146,11 +175,11 @@ export class FunctionRunner {
     const isOver = this.#state === 'returned' || this.#state === 'abandoned'
     if (isOver || this.#interruptions.has(reason)) return
     // Work that cannot be stopped may as well finish. The fence then decides whether the lease is really lost.
-    if (reason === 'unconfirmed' && !this.#abort.isObserved) return
+    if (reason === 'unconfirmed' && this.#state !== 'new' && !this.#abort.isObserved) return
     this.#interruptions = new Set(this.#interruptions).add(reason)
-    const { graceMs } = RULES[reason]
-    if (graceMs !== undefined && this.#state === 'running')
-      this.#after(graceMs, () => this.#abandon())
+    const { graceMs, abandons = false } = RULES[reason]
+    if (graceMs !== undefined && this.#state !== 'new')
+      this.#after(graceMs, () => (abandons ? this.#abandon() : this.#becomeOverdue()))
     if (!this.#abort.isTimedOut) this.#abort.onTime()
   }
 
@@ -164,14 +193,14 @@ export class FunctionRunner {
     this.#state = 'running'
     const operation = currentContext()
     this.#after(timeoutMs, () => {
-      this.#after(OVERDUE_MS, () => this.#logOverdue(operation, timeoutMs))
+      this.#after(LATE_MS, () => this.#logLate(operation, timeoutMs))
       this.interrupt('timeout')
     })
     let cause: unknown
     try {
       const result = await new Promise<T>((resolve, reject) => {
         this.#stopWaiting = reject
-        Promise.resolve(work()).then(resolve, reject)
+        this.#returned = Promise.resolve(work()).then(resolve, reject)
       })
       if ([...this.#interruptions].every((reason) => this.#keepsResult(reason, result)))
         return result
@@ -180,8 +209,9 @@ export class FunctionRunner {
       if (this.#interruptions.size === 0) throw error
       if (!(error instanceof InterruptedError)) cause = error
     } finally {
-      if (this.#state === 'running') this.#state = 'returned'
+      if (this.state !== 'abandoned') this.#state = 'returned'
       for (const cancel of this.#cancelTimers.splice(0)) cancel()
+      this.#listener.onReturned()
     }
     throw this.createError(cause)
   }
@@ -193,11 +223,21 @@ export class FunctionRunner {
       return new HoldfastError('HF_JOB_INTERRUPTED', {
         detail: `${this.#subject} has already returned`,
       })
-    const suffix =
-      this.#state === 'abandoned'
-        ? ', but its function has ignored `signal` and is still running'
-        : ''
-    return new InterruptedError(this.#subject, reason, suffix, cause)
+    return new InterruptedError(this.#subject, reason, this.#describeRunning(), cause)
+  }
+
+  /** Returns the error for something that the function may no longer do. It has then noticed the interruption. */
+  refuse(): HoldfastError {
+    this.#abort.isObserved = true
+    return this.createError()
+  }
+
+  #describeRunning(): string {
+    if (this.#state === 'abandoned') return `, but ${STILL_RUNNING}`
+    if (this.#state !== 'overdue') return ''
+    const name = this.#context.settings?.name
+    const worker = name === undefined ? 'its worker' : `the worker ${name}`
+    return `, but ${STILL_RUNNING}. Nothing takes its place until it returns, or you restart ${worker}`
   }
 
   #keepsResult(reason: Interruption, returned: unknown): boolean {
@@ -207,7 +247,7 @@ export class FunctionRunner {
     return result === 'kept' || (result === 'kept-unless-observed' && !this.#abort.isObserved)
   }
 
-  #logOverdue(operation: OperationContext | undefined, timeoutMs: number): void {
+  #logLate(operation: OperationContext | undefined, timeoutMs: number): void {
     const log = (): void =>
       createLogger(this.#context).warn(
         `${this.#subject} is still running after its \`timeout\` of ${timeoutMs} ms. ` +
@@ -216,6 +256,17 @@ export class FunctionRunner {
       )
     if (operation === undefined) log()
     else runInContext(operation, log)
+  }
+
+  #becomeOverdue(): void {
+    if (this.#state !== 'running') return
+    this.#state = 'overdue'
+    this.#reportOverdue()
+  }
+
+  #reportOverdue(): void {
+    this.#after(REPORT_MS, () => this.#reportOverdue())
+    this.#listener.onOverdue(this.createError())
   }
 
   #abandon(): void {

@@ -11,6 +11,7 @@ import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import type { Lease, Outcome, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
 import { select } from './poll.ts'
 import { storeRenewalsSql } from './renewals.ts'
+import { type GuardedKind, StallGuard } from './stall-guard.ts'
 import { renewSql } from './transitions.ts'
 
 /** The interval of the loop while attempts run. */
@@ -37,15 +38,16 @@ const connections = new WeakMap<Database, { dedicated: Database | undefined; use
 /** The heartbeat of one worker. */
 export class LeaseKeeper {
   readonly #context: Runtime
-  readonly #kind: WorkTable
+  readonly #kind: GuardedKind
   readonly #held = new Set<Held>()
   readonly #loop: BackgroundLoop
   #dedicated: Database | undefined
+  #stallGuard: StallGuard | undefined
   #isIdle = true
   /** True if the next step renews every lease, however recent, to find cancellations. */
   #isUrgent = false
 
-  constructor(context: Runtime, kind: WorkTable) {
+  constructor(context: Runtime, kind: GuardedKind) {
     this.#context = context
     this.#kind = kind
     this.#loop = new BackgroundLoop(context, {
@@ -58,8 +60,10 @@ export class LeaseKeeper {
     return [...this.#held].map(({ attempt }) => attempt)
   }
 
-  start(): void {
+  /** `worker` begins the `owner` of each lease. */
+  start(worker: string): void {
     const { database } = this.#context
+    this.#stallGuard = new StallGuard(this.#context, this.#kind, worker)
     const shared = connections.getOrInsertComputed(database, () => ({
       dedicated: database.openDedicated?.(),
       users: 0,
@@ -81,7 +85,10 @@ export class LeaseKeeper {
   async run(attempt: WorkAttempt, queue: QueueDefinition, claimedMs: number): Promise<Outcome> {
     const held: Held = { attempt, queue, confirmedMs: claimedMs }
     this.#held.add(held)
-    if (this.#isIdle) this.#loop.wake()
+    if (this.#isIdle) {
+      this.#stallGuard?.onBeat()
+      this.#loop.wake()
+    }
     try {
       return await attempt.run()
     } finally {
@@ -96,8 +103,33 @@ export class LeaseKeeper {
     this.#loop.wake()
   }
 
+  /** Renews the leases that are due, without waiting for the next step. It never rejects. */
+  async renewDue(): Promise<void> {
+    await this.#step().catch((error: unknown) => this.#loop.report(error))
+  }
+
+  /** See `Slot.confirmLease`. */
+  async confirm(attempt: WorkAttempt): Promise<boolean> {
+    await this.renewDue()
+    const confirmedMs = this.#held.values().find((each) => each.attempt === attempt)?.confirmedMs
+    const ageMs = this.#context.world.clock.monotonicMs() - (confirmedMs ?? -Infinity)
+    return ageMs < unconfirmedMsMax(this.#context)
+  }
+
+  /** True if functions have kept the heartbeat from running for so long that `extend` has to be called. */
+  get isStalled(): boolean {
+    return this.#stallGuard?.isNeeded === true
+  }
+
+  /** Extends the leases beyond a stall of the event loop (`stall-guard.ts`). */
+  extend(): void {
+    const databases = [this.#context.database, ...(this.#dedicated ? [this.#dedicated] : [])]
+    this.#stallGuard?.extend(databases, this.#held.size)
+  }
+
   async #step(): Promise<number> {
     const { database, world } = this.#context
+    this.#stallGuard?.onBeat()
     const dueMs = this.#isUrgent ? Infinity : world.clock.monotonicMs() - RENEW_AFTER_MS
     const isDue = (each: Held): boolean => each.attempt.hasNewProgress || each.confirmedMs <= dueMs
     const due = [...this.#held].filter(isDue)
@@ -108,6 +140,8 @@ export class LeaseKeeper {
         ? []
         : await this.#renew(this.#dedicated ?? database, due, watched)
     await Promise.all(moved.map((each) => this.#renewMoved(each)))
+    const takingBack = this.#stallGuard?.takeBack(this.#dedicated ?? database)
+    if (takingBack !== undefined) await takingBack
     this.#isIdle = this.#held.size === 0
     return this.#isIdle ? IDLE_MS : TICK_MS
   }

@@ -98,13 +98,16 @@ export const appendRecordSql = (history: string, record: string): string => `
   end`
 
 /**
- * The SQL for the number of an item's current or next attempt (every-failed-start-is-recorded).
- * Version 0.2 kept no history and no code, so its attempts are inferred from its counters and its error.
+ * Returns the SQL for the number of an item's current or next attempt (every-failed-start-is-recorded). `row` precedes
+ * each column. Version 0.2 kept no history and no code, so its attempts are inferred from its counters and its error.
  */
-export const ATTEMPT_SQL = `
+export const attemptSql = (row: string): string => `
   1 + coalesce(
-    (attempt_history -> -1 ->> 'attempt')::int,
-    greatest(failures + crashes, (error is not null and error_code is null)::int))`
+    (${row}attempt_history -> -1 ->> 'attempt')::int,
+    greatest(${row}failures + ${row}crashes, (${row}error is not null and ${row}error_code is null)::int))`
+
+/** `attemptSql` for a statement in which the columns are not ambiguous. */
+export const ATTEMPT_SQL: string = attemptSql('')
 
 /**
  * Returns the `owner` of a claim: its ID, the worker's name and the release, separated by spaces. A worker that

@@ -1,14 +1,18 @@
 /**
  * Decides what happens to a job, a step or an event after an attempt that has not completed it. It does no I/O.
+ *
+ * Invariant:
+ *   free-retries-are-spaced: A retry that uses no attempt waits about a second at least, whatever a function, a header
+ *     or `retry.maxDelay` asks for. So does any retry after `QUICK_RETRIES_MAX`. A handover is bounded by
+ *     `interruptions.ts` instead.
  */
 import { exponentialBackoffMs } from '../base/async/exponential-backoff.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
-import type { DueTime } from '../base/time/delay.ts'
 import { FIRST_RETRY_MS, type RetryPolicy } from '../model/retry-policy.ts'
 import { isOverridden } from '../runtime/active-overrides.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
 import { type ErrorClass, errorCodeOf, unwrapError } from './classify-error.ts'
-import { RetryRequest } from './endings.ts'
+import { RETRY_AFTER_MS_MIN, RetryRequest } from './endings.ts'
 import { InterruptedError } from './function-runner.ts'
 import type { Release } from './transitions.ts'
 
@@ -29,6 +33,9 @@ export interface RetryState {
 
 /** Work that Holdfast has turned away, and a parked item, resume within this time after a repair. */
 const RECHECK_MS_MAX = 300_000
+
+/** After this many failures, `retry.maxDelay` counts as at least `FIRST_RETRY_MS`. Some work has no limit of attempts. */
+const QUICK_RETRIES_MAX = 10
 
 /** An operator who clears an override expects the work to resume soon. */
 const OVERRIDE_RECHECK_MS = 30_000
@@ -54,12 +61,13 @@ export function afterAttempt(
     return { ...afterFailure(state, retryAfterMs, error), code, isFailure }
   if (errorClass === 'postponed') {
     // The request of an event's handler reaches the sender as `retryAfterMs`.
-    const due = cause instanceof RetryRequest ? cause.due : { inMs: retryAfterMs }
+    const asked = cause instanceof RetryRequest ? cause.due : { inMs: retryAfterMs }
+    const due = { ...asked, inMs: Math.max(asked.inMs ?? 0, RETRY_AFTER_MS_MIN) }
     return { ...retryAt(state, due, text ?? ''), code }
   }
   if (cause instanceof InterruptedError && cause.reason === 'handover')
     return { status: 'ready', code }
-  const backoffMs = Math.min(recheckMs(state), state.retry.maxDelayMs)
+  const backoffMs = Math.min(recheckMs(state), Math.max(state.retry.maxDelayMs, FIRST_RETRY_MS))
   if (!isOverridden(cause))
     return { ...retryAt(state, { inMs: retryAfterMs + state.jitter * backoffMs }, error), code }
   // An operator's pause must fail no work, so it does not count toward `retry.maxDuration`.
@@ -70,16 +78,21 @@ export function afterAttempt(
 function afterFailure(state: RetryState, retryAfterMs: number, error: string): Release {
   const { retry, failures, jitter } = state
   if (failures + 1 >= retry.maxAttempts) return { status: 'failed', error }
+  const maxDelayMs = Math.max(retry.maxDelayMs, failures < QUICK_RETRIES_MAX ? 0 : FIRST_RETRY_MS)
   const delayMs =
     retry.delaysMs?.[failures] ??
-    jitter * exponentialBackoffMs(FIRST_RETRY_MS, failures, retry.maxDelayMs)
+    jitter * exponentialBackoffMs(FIRST_RETRY_MS, failures, maxDelayMs)
   // The time that an item has waited before its first failure must not cost it its retries.
   const retriedMs = failures === 0 ? 0 : state.retriedMs
   return retryAt({ ...state, retriedMs }, { inMs: retryAfterMs + delayMs }, error)
 }
 
 /** Schedules the next attempt, unless the item has been retried for too long. */
-function retryAt({ retry, retriedMs }: RetryState, due: DueTime, error: string): Release {
+function retryAt(
+  { retry, retriedMs }: RetryState,
+  due: NonNullable<Release['due']>,
+  error: string,
+): Release {
   if (retriedMs < retry.maxDurationMs) return { status: 'scheduled', due, error, retriedMs }
   return {
     status: 'failed',

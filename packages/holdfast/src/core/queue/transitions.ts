@@ -4,12 +4,12 @@
  */
 import { appendRecordSql, type AttemptRecord } from './history.ts'
 import type { Code } from '../base/errors/code.ts'
-import type { DueTime } from '../base/time/delay.ts'
 import { atMs, inMs } from '../db/sql-times.ts'
 import type { Database } from '../db/database.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { CRASHES_PARKED } from './crashes.ts'
+import { STILL_RUNNING } from './function-runner.ts'
 import type { Lease, Outcome } from './kind.ts'
 import { setErrorSql } from './error-pattern.ts'
 
@@ -37,7 +37,7 @@ export function setStatusSql(status: string, wakeAt = 'clock_timestamp()'): stri
       case when not ${isFinal} then ${wakeAt} end,
       case when ${isFinal} then ${inMs('retention_ms')} end
     from (
-      select case when is_canceled then 'canceled' else ${status} end as next_status
+      select case when is_canceled and ${status} <> 'running' then 'canceled' else ${status} end as next_status
       ${OPTIMIZATION_FENCE}
     ) as next
   )`
@@ -67,16 +67,24 @@ export const RETRY_SQL: string = `${setStatusSql(`'ready'`, RETRIED_WAKE_AT)},
 /** True for an item that waits for an operator to find out whether it has taken effect. */
 export const IS_OUTCOME_UNKNOWN_SQL = `(status = 'parked' and error_code is not distinct from 'HF_OUTCOME_UNKNOWN')`
 
+/** True for an item whose function is overdue or abandoned (`function-runner.ts`). */
+export const IS_STILL_RUNNING_SQL: string = `(status = 'running' and (
+  owner is null or coalesce(setback_at >= started_at and strpos(error, '${STILL_RUNNING}') > 0, false)
+))`
+
 /** How an attempt ends that has not completed its item. */
 export interface Release {
   /**
    * The item's next status. `ready` hands it over to another worker. `running` is for a function
-   * that has not stopped: the item counts against the limits until `due`, but has no owner, so the
-   * expiry of that lease is not a crash.
+   * that has not stopped (`abandoned-functions.ts`).
    */
   readonly status: 'ready' | 'running' | 'scheduled' | 'parked' | 'failed' | 'canceled'
-  /** When the item becomes ready again. @defaultValue now, or never for a parked item */
-  readonly due?: DueTime
+  /**
+   * When the item becomes ready again: the later of a delay, and a time since the Unix epoch by the database's clock.
+   *
+   * @defaultValue now, or never for a parked item
+   */
+  readonly due?: { readonly inMs?: number; readonly atMs?: number }
   /** The error to store. An empty string clears it. @defaultValue the stored error */
   readonly error?: string | undefined
   /** Says how the attempt has ended. Later decisions read it instead of `error`. @defaultValue the stored code */
@@ -98,12 +106,6 @@ export interface Release {
   /** Moves the item to the lane of this key. @defaultValue its key */
   readonly key?: string
 }
-
-/**
- * Releases an item whose function has ignored a shutdown. That function ends only with its process, so the item
- * keeps its place in the limits, and is not started again, until the process has had time to exit.
- */
-export const UNTIL_PROCESS_ENDS = { status: 'running', due: { inMs: 15_000 } } as const
 
 /** The columns of a `Release` that `toReleaseRow` has converted, for `json_to_record`. */
 export const RELEASE_COLUMNS = `to_status text, at_ms float8, in_ms float8, new_error text,
@@ -161,7 +163,7 @@ export const RELEASE_SQL: string = `${setErrorSql(`nullif(coalesce(new_error, er
   ${setStatusSql('to_status', RELEASED_WAKE_AT)},
   -- An attempt that has ended shows that the item does not kill its process. A handover cuts the
   -- attempt short, so it keeps the count.
-  crashes = coalesce(new_crashes, case when to_status = 'ready' then crashes else 0 end),
+  crashes = coalesce(new_crashes, case when to_status in ('ready', 'running') then crashes else 0 end),
   key = coalesce(new_key, key),
   -- The first and the latest setback. The time between them tells whether the item is stuck.
   retrying_since = coalesce(retrying_since, case when to_status <> 'ready' then now() end),

@@ -16,8 +16,18 @@ import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { type Claimed, Claimer } from './claimer.ts'
+import { captureContext } from '../telemetry/context.ts'
+import { AbandonedFunctions } from './abandoned-functions.ts'
 import { LeaseKeeper } from './heartbeat.ts'
-import type { ClaimedItem, Outcome, Permits, QuotaUsedUp, WorkAttempt, WorkKind } from './kind.ts'
+import type {
+  ClaimedItem,
+  FunctionHost,
+  Outcome,
+  Permits,
+  QuotaUsedUp,
+  WorkAttempt,
+  WorkKind,
+} from './kind.ts'
 import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
 import type { Line, Polled } from './line.ts'
 import { LostClaims } from './lost-claims.ts'
@@ -26,6 +36,7 @@ import { BATCH_ROWS, type Poll, poll, selectNextWork } from './poll.ts'
 import { purge } from './purge.ts'
 import { confirmStarts } from './rates.ts'
 import { SweepPace } from './sweep-pace.ts'
+import { StartPacer } from './start-pacer.ts'
 import { RENEWAL_MS_MAX } from './transitions.ts'
 import type { Quota } from '../model/work-queue.ts'
 import { listPermitScopes, quotaLineOf, returnPermits, takePermits } from './quotas.ts'
@@ -56,6 +67,8 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   readonly #claimer: Claimer<Item>
   readonly #loop: BackgroundLoop
   readonly #leases: LeaseKeeper
+  readonly #abandoned: AbandonedFunctions
+  readonly #pacing: Omit<FunctionHost, 'onOverdue'>
   readonly #lostClaims: LostClaims
   readonly #lostTurns: LostTurns
   readonly #sweepPace = new SweepPace()
@@ -93,6 +106,8 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     this.#context = context
     this.#kind = kind
     this.#leases = new LeaseKeeper(context, kind)
+    this.#abandoned = new AbandonedFunctions(context, kind)
+    this.#pacing = createPacing(context, this.#leases)
     this.#lostClaims = new LostClaims(context, kind)
     this.#lostTurns = new LostTurns(context, kind)
     this.#loop = new BackgroundLoop(context, {
@@ -126,7 +141,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     if (!database.exclusive) this.#dueMs.takeover = Infinity
     this.#unlisten = database.listen?.(this.#kind.channel, (name) => this.#onNotification(name))
     this.#lostTurns.start()
-    this.#leases.start()
+    this.#leases.start(this.#id)
     this.#claimer.start()
     this.#loop.start()
   }
@@ -322,11 +337,13 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     const unused: UnusedPermit[] = []
     const start = (line: Line, item: Item): void => {
       const quota = quotas.get(line)
-      const attempt = this.#kind.createAttempt(item, {
+      const attempt: WorkAttempt = this.#kind.createAttempt(item, {
         claimedMs,
         shouldYield: () =>
           line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
         complete: (json) => this.#complete(line, item, json),
+        functions: { ...this.#pacing, onOverdue: () => this.#onOverdue(line, item) },
+        confirmLease: () => this.#leases.confirm(attempt),
         permits: quota && {
           quota,
           count: 1,
@@ -391,8 +408,25 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       this.#loop.report(error)
     } finally {
       this.#endedAttempts += 1
-      if (this.#claimer.free(line, item, outcome)) this.#lookUnlessNotified(line)
+      if (outcome?.abandoned === undefined) this.#free(line, item, outcome)
+      else
+        void this.#abandoned
+          .keep(item, outcome.abandoned)
+          .then(() => this.#free(line, item, outcome))
     }
+  }
+
+  #free(line: Line, item: Item, outcome: Outcome | undefined): void {
+    if (this.#claimer.free(line, item, outcome)) this.#lookUnlessNotified(line)
+  }
+
+  /**
+   * A function that may never return gives up its slot, so that a few of them cannot stop the worker. It keeps a slot
+   * that the application has asked for as a limit.
+   */
+  #onOverdue(line: Line, item: Item): void {
+    if (line.queue.concurrency.perInstance === undefined)
+      this.#free(line, item, { status: 'running', isFailure: true })
   }
 
   #complete(line: Line, item: Item, json: string): Promise<boolean> {
@@ -403,5 +437,19 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   /** Without notifications, as behind a pooler, the end of an item is the best moment to look for new ones. */
   #lookUnlessNotified(line: Line): void {
     if (this.#nowMs - this.#notifiedMs.named >= POLL_MS) line.guess()
+  }
+}
+
+/** Protects the leases from functions that block the event loop. Its statements belong to no item's trace. */
+function createPacing({ world }: Runtime, leases: LeaseKeeper): Omit<FunctionHost, 'onOverdue'> {
+  const inWorker = captureContext()
+  const renewDue = inWorker(() => leases.renewDue())
+  const extend = inWorker(() => leases.extend())
+  const pacer = new StartPacer(world, renewDue)
+  return {
+    admit: () => pacer.admit(),
+    onReturned() {
+      if (leases.isStalled) extend()
+    },
   }
 }

@@ -14,7 +14,7 @@
 import { assert } from '../base/errors/assert.ts'
 import type { Code } from '../base/errors/code.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
-import { toStoredText } from '../runtime/background/stored-values.ts'
+import { describeError, toStoredText } from '../runtime/background/stored-values.ts'
 import { afterAttempt, parkUnknown } from '../queue/retries.ts'
 import {
   appendRecord,
@@ -22,7 +22,12 @@ import {
   type AttemptRecord,
   toAttemptRecord,
 } from '../queue/history.ts'
-import { type ErrorClass, errorCodeOf } from '../queue/classify-error.ts'
+import { type ErrorClass, errorCodeOf, isInterruption } from '../queue/classify-error.ts'
+import {
+  INTERRUPTIONS_MAX,
+  interruptedTooOftenError,
+  isRetriedAfterCrashes,
+} from '../queue/interruptions.ts'
 import { LEASE_EXPIRED } from '../queue/lease-duration.ts'
 import { RetryRequest } from '../queue/endings.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
@@ -32,6 +37,7 @@ import {
   type Attempts,
   type Children,
   type Entry,
+  hasEnded,
   isInFlight,
   type Setback,
   type StoredFailure,
@@ -72,6 +78,8 @@ export type StepOutcome =
       /** False if the application's function was not called. */
       readonly hasStarted: boolean
     }
+  /** The function has ignored its signal, and is still running. Its real outcome follows. */
+  | { readonly kind: 'overdue'; readonly message: string; readonly code: Code }
   | { readonly kind: 'aborted'; readonly code: string }
   | { readonly kind: 'mistake'; readonly message: string }
   /** The children have not all ended. Without `seenWakes`, the step has more to do at once. */
@@ -120,6 +128,8 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
       return recordRefusal(journal, entry, ended, outcome)
     case 'error':
       return recordError(journal, entry, ended, outcome)
+    case 'overdue':
+      return recordOverdue(journal, entry, atMs, outcome)
     case 'aborted':
       return recordAbort(journal, entry, ended, outcome.code)
     case 'mistake': {
@@ -154,6 +164,7 @@ export function recordInterruptions(
   journal: Journal,
   nowMs: number,
   lastClaim: AttemptRecord | null,
+  crashes = 0,
 ): void {
   const {
     startedAtMs = 0,
@@ -179,8 +190,36 @@ export function recordInterruptions(
     )
     if (startsOnlyOnce(entry))
       halt(journal, entry, nowMs, parkUnknown(code).error, 'HF_OUTCOME_UNKNOWN')
+    else if (!isRetriedAfterCrashes(crashes, code) && isInterruptedTooOften(journal, entry))
+      haltInterrupted(journal, entry, nowMs)
     else journal.move(entry, { state: 'ready' })
   }
+}
+
+/** See interruptions-are-bounded and progress-forgives-interruptions in `queue/interruptions.ts`. */
+function isInterruptedTooOften(journal: Journal, entry: Entry): boolean {
+  const latest = taskOf(entry).history?.slice(-INTERRUPTIONS_MAX) ?? []
+  if (latest.length < INTERRUPTIONS_MAX || !latest.every(({ code }) => isInterruption(code)))
+    return false
+  const sinceMs = latest[0]?.startedAtMs ?? 0
+  return !journal.entries.map(taskOf).some((task) => hasEnded(task) && task.endedAtMs > sinceMs)
+}
+
+function haltInterrupted(journal: Journal, entry: Entry, nowMs: number): void {
+  const error = interruptedTooOftenError('it')
+  halt(journal, entry, nowMs, describeError(error), error.code)
+}
+
+/** Shows the error on the run. The step stays in flight, and is due again if its worker ends first. */
+function recordOverdue(
+  journal: Journal,
+  entry: Entry,
+  atMs: number,
+  { message, code }: Extract<StepOutcome, { kind: 'overdue' }>,
+): void {
+  const earlier = taskOf(entry).setback ?? { failures: 0, sinceMs: atMs, retriedMs: 0 }
+  const setback = { ...earlier, error: message, code, retryAtMs: atMs }
+  journal.set(withAttempts(entry, { setback }))
 }
 
 function startsOnlyOnce(entry: Entry): boolean {
@@ -330,8 +369,10 @@ function recordError(
   const error = next.error || 'It has asked for a later attempt'
   if (isFailure)
     journal.setHeader({ failures: (journal.header.failures ?? 0) + 1, lastFailedAtMs: atMs })
-  if (status === 'ready') return void journal.move(entry, { state: 'ready' })
   if (status === 'parked') return void halt(journal, entry, atMs, error, code)
+  if (hasStarted && isInterruptedTooOften(journal, entry))
+    return haltInterrupted(journal, entry, atMs)
+  if (status === 'ready') return void journal.move(entry, { state: 'ready' })
   const inMs = cause instanceof RetryRequest ? cause.delayMs(atMs) : (next.due?.inMs ?? 0)
   const count = failures + Number(isFailure)
   const isForward = entry.undo === undefined && entry.name !== ON_COMPENSATED

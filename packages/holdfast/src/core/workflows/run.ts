@@ -15,6 +15,7 @@
 import { AsyncResource } from 'node:async_hooks'
 import { Wakeup } from '../base/async/wakeup.ts'
 import { assert } from '../base/errors/assert.ts'
+import type { HoldfastError } from '../base/errors/error.ts'
 import { devHooks } from '../base/world/dev-hooks.ts'
 import type { FinalStatement, Transaction } from '../db/database.ts'
 import { findDatabaseError } from '../db/sqlstate.ts'
@@ -25,13 +26,17 @@ import { InterruptedError } from '../queue/function-runner.ts'
 import type { Lease, Outcome, Slot, WorkAttempt } from '../queue/kind.ts'
 import { originOf, toAttemptRecord } from '../queue/history.ts'
 import { park } from '../queue/retries.ts'
-import { release, type Release, UNTIL_PROCESS_ENDS } from '../queue/transitions.ts'
+import { holdForFunction } from '../queue/abandoned-functions.ts'
+import { release, type Release } from '../queue/transitions.ts'
+import { describeError } from '../runtime/background/stored-values.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { awaitQueries } from '../transaction/own-client.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import type { WorkflowScope } from '../telemetry/context.ts'
 import type { AttemptOptions } from '../jobs/attempt.ts'
 import { commitFenced, type FencedTransaction, TRANSACTION_MS } from '../jobs/fenced-commit.ts'
+import { findKeyChange } from '../jobs/current-key.ts'
+import { decodeValue } from '../jobs/values.ts'
 import type { FenceForm } from '../jobs/lease.ts'
 import { correctRetention } from '../jobs/retention.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
@@ -132,7 +137,10 @@ export class WorkflowAttempt implements WorkAttempt {
   #unreported: readonly Notice[] = []
   #hasActed = false
   #isUnconfirmed = false
-  #hasAbandonedStep = false
+  /** For each step that has been abandoned, the promise of its end. */
+  readonly #abandonedSteps: Promise<unknown>[] = []
+  /** True if an operator has ended the run for good. It then waits for no function. */
+  #isCanceled = false
   #lastResult: 'advanced' | 'failed' | undefined
 
   constructor(options: AttemptOptions, slot: Slot, workflow: Workflow, engine: WorkflowEngine) {
@@ -192,6 +200,7 @@ export class WorkflowAttempt implements WorkAttempt {
       workflowName: workflow.storedName,
       output,
       progress,
+      functions: slot.functions,
       keyOf,
       runId,
     }
@@ -199,6 +208,7 @@ export class WorkflowAttempt implements WorkAttempt {
 
   interrupt(reason: Parameters<WorkAttempt['interrupt']>[0]): void {
     if (reason === 'handover') this.#retrier.giveUpSoon()
+    this.#isCanceled ||= reason === 'canceled'
     if (reason === 'unconfirmed') this.#isUnconfirmed = true
     else this.#stop ??= reason === 'handover' ? reason : 'lost'
     // Reading the inbox ends an attempt that no longer has its run.
@@ -234,6 +244,10 @@ export class WorkflowAttempt implements WorkAttempt {
     const { runtime, claimed, claimedMs } = this.#options
     // After a pause, another worker may already have the run.
     if (this.#receivedMs - claimedMs >= unconfirmedMsMax(runtime)) throw new LeaseLost()
+    if (this.#options.job.key !== undefined || claimed.key !== '') {
+      const moved = await this.#moveToCurrentKey()
+      if (moved !== undefined) return moved
+    }
     this.#journal =
       this.#engine.journals.take(claimed) ??
       (await this.#retrier.persist(() =>
@@ -242,7 +256,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const correction = correctRetention(this.#options, this.#retrier)
     if (correction !== undefined) await correction
     if (claimed.wakes > 0) await this.#refresh()
-    recordInterruptions(this.#journal, claimed.nowMs, claimed.lastRecord)
+    recordInterruptions(this.#journal, claimed.nowMs, claimed.lastRecord, claimed.crashes)
     this.#unreported = this.#journal.notices
     let saved = await this.#save()
     const { awaitCommits } = runtime.database
@@ -286,6 +300,25 @@ export class WorkflowAttempt implements WorkAttempt {
       isFailure: this.#lastResult === 'failed',
       hasAdvanced: this.#lastResult === 'advanced',
     }
+  }
+
+  /** Releases the run if its key has changed (`current-key.ts`). */
+  async #moveToCurrentKey(): Promise<Outcome | undefined> {
+    const { runtime, job, claimed } = this.#options
+    let input: unknown
+    try {
+      input = await decodeValue(job, 'input', claimed.input, claimed.version)
+    } catch {
+      // The replay parks the run with the reason.
+      return undefined
+    }
+    const change = findKeyChange(job, claimed, input)
+    if (change === undefined) return undefined
+    const database = withShortLockWaits(runtime.database)
+    const status = await this.#retrier.persist(() =>
+      release(database, 'job', this.lease, change.release, change.assignment),
+    )
+    return { status, isFailure: false }
   }
 
   /** Aborts the signals of the steps that have been dropped, or whose run is being compensated. */
@@ -343,7 +376,7 @@ export class WorkflowAttempt implements WorkAttempt {
     if (!isLost) this.#reporter.reportError(undefined, error)
     const parked = park({ retryingMs: claimed.retryingMs ?? 0, jitter: this.#jitter() }, error)
     let next: Release = isLost ? { status: 'ready' } : { ...parked, status: 'scheduled' }
-    if (this.#hasAbandonedStep) next = UNTIL_PROCESS_ENDS
+    if (this.#abandonedSteps.length > 0 && !this.#isCanceled) next = holdForFunction(runtime)
     // The next worker copies this record to the steps that are still in flight.
     const record = toAttemptRecord(
       isLost ? new InterruptedError('the run', this.#stop ?? 'lost') : error,
@@ -363,7 +396,9 @@ export class WorkflowAttempt implements WorkAttempt {
         detail:
           status === undefined ? describeLostLease(runtime, this.#isUnconfirmed) : record.message,
       })
-    return { status, isFailure: false }
+    if (status !== 'running') return { status, isFailure: false }
+    const abandoned = { database: runtime.database, returned: Promise.all(this.#abandonedSteps) }
+    return { status, isFailure: false, abandoned }
   }
 
   get #nowMs(): number {
@@ -451,7 +486,7 @@ export class WorkflowAttempt implements WorkAttempt {
   async #save(): Promise<Prepared> {
     if (this.#isInboxStale) await this.#refresh()
     for (;;) {
-      if (this.#stop !== undefined && this.#hasAbandonedStep) throw new LeaseLost()
+      if (this.#abandonedSteps.length > 0) throw new LeaseLost()
       const prepared = await this.#prepare()
       // A transaction has no effect unless its own save commits, so it needs none before it.
       if (!prepared.journal.isChanged && prepared.next.kind === 'continue')
@@ -540,17 +575,27 @@ export class WorkflowAttempt implements WorkAttempt {
   }
 
   #launch(action: Action): void {
-    const step = new StepAttempt(action, this.#environment)
     const startedMs = this.#nowMs
+    const step = new StepAttempt(action, this.#environment, (error) =>
+      this.#onOverdue(action, error, startedMs),
+    )
     const run = async (): Promise<void> => {
       const { outcome, traceId } = await this.#reporter.inStep(action, (scope) => step.run(scope))
       this.#inFlight.delete(step)
-      this.#hasAbandonedStep ||= step.runner.state === 'abandoned'
+      if (step.runner.state === 'abandoned') this.#abandonedSteps.push(step.runner.returned)
       this.#ended.push(this.#toEnded(action, outcome, startedMs, traceId))
       this.#wakeup.signal()
     }
     if (this.#stop !== undefined) step.runner.interrupt(this.#stop)
     this.#inFlight.set(step, run())
+  }
+
+  #onOverdue(action: Action, error: HoldfastError, startedMs: number): void {
+    const outcome = { kind: 'overdue', message: describeError(error), code: error.code } as const
+    this.#reporter.inRun(() => this.#reporter.reportError(action.entry.name, error))
+    this.#environment.functions.onOverdue()
+    this.#ended.push(this.#toEnded(action, outcome, startedMs))
+    this.#wakeup.signal()
   }
 
   #toEnded(action: Action, outcome: StepOutcome, startedMs: number, traceId?: string): EndedAction {
@@ -668,6 +713,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const returned = endings.accept(
       await awaitQueries(isCompensation ? request.compensate?.(own) : request.work(own)),
     )
+    this.#environment.functions.onReturned()
     const value = isCompensation ? undefined : returned
     await devHooks.afterStep?.()
     try {

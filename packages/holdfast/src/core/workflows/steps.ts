@@ -10,7 +10,8 @@ import { isSameData } from '../model/serialization/same-data.ts'
 import { classifyError, unwrapError } from '../queue/classify-error.ts'
 import { Endings } from '../queue/endings.ts'
 import { FunctionRunner } from '../queue/function-runner.ts'
-import { isHoldfastError } from '../base/errors/error.ts'
+import type { FunctionHost } from '../queue/kind.ts'
+import { type HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { devHooks } from '../base/world/dev-hooks.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { Schema } from '../model/schema.ts'
@@ -35,6 +36,7 @@ export interface StepEnvironment {
   readonly runId: string
   readonly output: OutputWriter
   readonly progress: RunProgress
+  readonly functions: FunctionHost
   /** Returns the key of a step in the current cycle (step-keys-survive-a-restore). */
   readonly keyOf: (step: string) => string
 }
@@ -48,12 +50,17 @@ export class StepAttempt {
   readonly runner: FunctionRunner
   readonly #environment: StepEnvironment
 
-  constructor(action: Action, environment: StepEnvironment) {
+  constructor(
+    action: Action,
+    environment: StepEnvironment,
+    onOverdue: (error: HoldfastError) => void,
+  ) {
     this.action = action
     this.runner = new FunctionRunner(
       environment.runtime,
       `step '${action.entry.name}'`,
       environment.runId,
+      { onReturned: environment.functions.onReturned, onOverdue },
     )
     this.#environment = environment
   }
@@ -131,6 +138,8 @@ export class StepAttempt {
     try {
       // The function was declared for this workflow's contract and database.
       const run = (): unknown => runAsCaller(request, () => work(context as never))
+      const admitted = this.#environment.functions.admit()
+      if (admitted !== undefined) await admitted
       devHooks.beforeStep?.()
       value = endings.accept(await this.runner.run(run, request.timeoutMs))
       await devHooks.afterStep?.()

@@ -1,0 +1,51 @@
+/**
+ * Checks the key of a claimed job or run against the `key` function of this release.
+ *
+ * The claim has applied the limits of the stored key. SQL may have stored none, and an earlier release another one.
+ * Such an item is released with its current key, and claimed again under the limits of that key.
+ *
+ * Invariant:
+ *   key-changes-are-bounded: An item changes its key at most `CHANGES_MAX` times before an attempt. Otherwise two
+ *     releases with different functions, or a function that is not deterministic, would keep it from ever starting.
+ */
+import type { Job } from '../model/jobs/job.ts'
+import type { Release } from '../queue/transitions.ts'
+import type { ClaimedItem } from '../queue/kind.ts'
+import { type AttemptCounts, setCountSql } from './attempt-notes.ts'
+import { jobValues } from './values.ts'
+
+const CHANGES_MAX = 3
+
+/** The release of an item whose key has changed, and the assignment that goes with it. */
+export interface KeyChange {
+  readonly release: Release
+  readonly assignment: string
+}
+
+type Item = Pick<ClaimedItem, 'key' | 'attempt'> & {
+  readonly commits: number
+  readonly context: AttemptCounts & { readonly isUnparsed?: boolean }
+}
+
+/** Returns nothing if the item can start with its stored key. @throws the error of `key`; HF_JOB_INVALID */
+export function findKeyChange(job: Job, item: Item, input: unknown): KeyChange | undefined {
+  const { context } = item
+  // A run can work for months in its first attempt, so each of its saves begins a new count too.
+  const attempt = item.attempt + item.commits
+  if (job.key === undefined && !hasObsoleteKey(job, item)) return undefined
+  const count = context.keyChanges?.attempt === attempt ? context.keyChanges.count : 0
+  if (count >= CHANGES_MAX) return undefined
+  const what = `the key of '${job.workflow ?? job.name}'`
+  // The function was declared for this job's input.
+  const key = job.key === undefined ? '' : jobValues.checkKey(job.key(input as never), what)
+  if (key === item.key) return undefined
+  const assignment = setCountSql('keyChanges', { attempt, count: count + 1 })
+  return { release: { status: 'ready', key }, assignment }
+}
+
+/** True if a job without a `key` function, whose limits apply to each tenant, has a key from an earlier release. */
+function hasObsoleteKey({ concurrency, rate }: Job, { key, context }: Item): boolean {
+  const hasLimitPerKey = (concurrency.maxPerKey ?? rate?.maxPerKey) !== undefined
+  // SQL can give a key to a job that has no function for it.
+  return key !== '' && hasLimitPerKey && context.isUnparsed !== true
+}

@@ -1,0 +1,95 @@
+/**
+ * Functions that each block the event loop for less than a lease. They block by moving the clock of their process.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Job, job, type Workflow, workflow } from 'holdfast'
+import { service } from 'holdfast/services'
+import { z } from 'zod'
+import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
+import { range, startHost } from '../../conformance/work-queue/rig.ts'
+import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
+import { postgres } from '../../support/databases.ts'
+import { holdfast } from '../../support/holdfast.ts'
+import { database, defaults, media } from './rig.ts'
+
+const BLOCK_MS = 6_000
+
+/** Starts a worker in a world that has an event loop. `order` has its blocks and its renewals. */
+async function start(declare: (block: () => void) => { jobs?: Job[]; workflows?: Workflow[] }) {
+  const pool = await postgres.fresh('virtual workflows')
+  const time = new VirtualTime(pool)
+  await time.install()
+  const order: string[] = []
+  const work = declare(() => {
+    order.push('block')
+    time.nowMs += BLOCK_MS
+  })
+  const process = time.createProcess()
+  process.intercept = (text, send) => {
+    if (text.includes('Extend each lease') && order.at(-1) === 'block') order.push('renew')
+    return send()
+  }
+  const { connections } = process
+  const timers = { ...process.world.timers, nextIteration: setImmediate }
+  const world = { ...process.world, timers }
+  await startHost(service(media, database, { ...work, handlers: {} }), { world, connections }, [])
+  await time.settle()
+  const db = openDatabase(connections, world)
+  const close = (): Promise<void> => pool.close()
+  return { ...work, time, db, order, process, [Symbol.asyncDispose]: close }
+}
+
+const entries = range(3).map(() => ({ input: 'video' }))
+const RENEWED_BETWEEN = ['block', 'renew', 'block', 'renew', 'block']
+
+test('leases are renewed between the jobs of one claim, which block after an `await`', async () => {
+  await using rig = await start((block) => ({
+    jobs: [job(media, database, { ...defaults, run: () => Promise.resolve().then(block) })],
+  }))
+  await holdfast.in(rig.db).jobs.enqueueMany(rig.jobs?.[0] ?? assert.fail(), entries)
+  await rig.time.notify()
+  await rig.time.advanceUntil(() => rig.order.length >= RENEWED_BETWEEN.length)
+  assert.deepEqual(rig.order.slice(0, 5), RENEWED_BETWEEN)
+})
+
+test('its lease is renewed between the parallel steps of a run', async () => {
+  await using rig = await start((block) => ({
+    workflows: [
+      workflow(media, database, {
+        name: 'publish',
+        input: z.string(),
+        id: (input) => input,
+        run: (w) => Promise.all(range(3).map((n) => w.step(`render ${n}`, block))),
+      }),
+    ],
+  }))
+  await holdfast.in(rig.db).workflows.start(rig.workflows?.[0] ?? assert.fail(), 'video')
+  await rig.time.notify()
+  await rig.time.advanceUntil(() => rig.order.length >= RENEWED_BETWEEN.length)
+  assert.deepEqual(rig.order.slice(0, 5), RENEWED_BETWEEN)
+})
+
+test('a stall after the starts extends all leases, until the next heartbeat', async () => {
+  const responses = range(3).map(() => Promise.withResolvers<void>())
+  let starts = 0
+  await using rig = await start((block) => ({
+    jobs: [
+      job(media, database, { ...defaults, run: () => responses[starts++]?.promise.then(block) }),
+    ],
+  }))
+  await holdfast.in(rig.db).jobs.enqueueMany(rig.jobs?.[0] ?? assert.fail(), entries)
+  await rig.time.notify()
+  const countExtended = async (): Promise<number> => {
+    const text = `select from hf.job_renewal where expires_at > now() + interval '30 seconds'`
+    return (await rig.db.query(text)).rows.length
+  }
+
+  rig.process.isFrozen = true
+  responses[0]?.resolve()
+  await rig.time.settle()
+  assert.ok((await countExtended()) >= 2)
+  rig.process.isFrozen = false
+  await rig.time.settle()
+  assert.equal(await countExtended(), 0)
+})
