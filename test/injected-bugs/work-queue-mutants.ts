@@ -97,13 +97,7 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M99',
     description: 'a canceled item runs again after its attempt',
-    patches: [
-      patch(
-        'transitions.ts',
-        "case when is_canceled then 'canceled'",
-        "case when false then 'canceled'",
-      ),
-    ],
+    patches: [patch('transitions.ts', 'case when is_canceled and', 'case when false and')],
     killedBy: rule('an item that is canceled while it runs does not start again after a crash'),
   },
   {

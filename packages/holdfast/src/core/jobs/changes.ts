@@ -14,10 +14,12 @@
  *   ids-accept-no-risk: An ID accepts no risk (`risks.ts`). Only `allow` does.
  */
 import type { Executor } from '../db/connection.ts'
+import { inMs } from '../db/sql-times.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
 import {
   CANCEL_SQL,
   IS_OUTCOME_UNKNOWN_SQL,
+  IS_STILL_RUNNING_SQL,
   RETRY_SQL,
   setStatusSql,
 } from '../queue/transitions.ts'
@@ -146,7 +148,7 @@ const assumptionRefusalSql = (): string =>
 function retryRefusalSql(bind: Bind, selection: Selection, { allow }: ChangeOptions): string {
   const { ids, thresholds = '{}' } = selection
   return `case
-    when status = 'failed' or ${IS_OUTCOME_UNKNOWN_SQL} then case
+    when status = 'failed' or ${IS_OUTCOME_UNKNOWN_SQL} or ${IS_STILL_RUNNING_SQL} and not is_canceled then case
       when ${IS_ERASED_SQL} then 'erased'
       when status = 'failed' and parent is not null then 'child'
       when ${IS_SUPERSEDED_SQL} then 'superseded'
@@ -169,6 +171,15 @@ const NOTE_CANCELLATION_SQL = `cancel_reason = 'Canceled', wakes = wakes + 1`
 export const mayTakeEffectSql = (isSingle: string): string => `(${IS_OUTCOME_UNKNOWN_SQL}
   or ${isSingle} and status in ('ready', 'running') and ${STARTED_AT_SQL} is not null and final_error is null)`
 
+/** True for a canceled job whose function has not stopped. */
+const IS_CANCELED_IN_VAIN = `(is_canceled and ${IS_STILL_RUNNING_SQL})`
+
+/** Like `CANCEL_SQL`, but an operator who repeats a cancellation in vain ends the job without its function. */
+const OPERATOR_CANCEL_SQL = `is_canceled = true,
+  status = case when status = 'running' and not ${IS_CANCELED_IN_VAIN} then 'running' else 'canceled' end,
+  owner = case when not ${IS_CANCELED_IN_VAIN} then owner end,
+  expires_at = case when status <> 'running' or ${IS_CANCELED_IN_VAIN} then ${inMs('retention_ms')} end`
+
 /** What can be done to a job. */
 export type JobAction =
   | 'cancel'
@@ -185,8 +196,8 @@ export type JobAction =
 export const ACTIONS: Readonly<Record<JobAction, Action>> = {
   cancel: {
     statuses: ['unfinished'],
-    refusalSql: () => `case ${HAS_ENDED} end`,
-    assignmentsSql: () => `${CANCEL_SQL}, ${NOTE_CANCELLATION_SQL}`,
+    refusalSql: () => `case when ${IS_CANCELED_IN_VAIN} then null ${HAS_ENDED} end`,
+    assignmentsSql: () => `${OPERATOR_CANCEL_SQL}, ${NOTE_CANCELLATION_SQL}`,
     tells: 'canceled',
   },
   // The application's `cancel`. Where that comes too late, `changeSql` still notes it.

@@ -3,7 +3,7 @@
  * risks of a job, and `../workflows/repair.ts` finds those of a run. The SQL refers to a row of `hf.job`.
  */
 import { usageError } from '../base/errors/error.ts'
-import { IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
+import { IS_OUTCOME_UNKNOWN_SQL, IS_STILL_RUNNING_SQL } from '../queue/transitions.ts'
 import type { Parameters } from '../operate/parameters.ts'
 import { type Risk, RISKS } from '../model/jobs/work-filter.ts'
 
@@ -24,6 +24,11 @@ const JOB_RISKS = [
     // Version 0.3 has stored a job that threw in its only attempt as failed.
     sql: `${IS_OUTCOME_UNKNOWN_SQL}
       or status = 'failed' and failures = 1 and error_code not in ${NOT_THROWN}`,
+  },
+  {
+    risk: 'duplicate',
+    problem: 'has a function that is still running',
+    sql: IS_STILL_RUNNING_SQL,
   },
   {
     risk: 'handled',

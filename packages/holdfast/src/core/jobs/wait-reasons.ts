@@ -163,14 +163,16 @@ function findMissingWorker({ workers, version, leasedVersion }: WaitFacts): Wait
   return [{ kind: 'no-worker', text }]
 }
 
+const FUNCTION_HAS_NOT_STOPPED =
+  'Its last attempt has ignored its `signal`. It waits until that function has returned, or its process has ended.'
+
 function findOwnState(facts: WaitFacts, isDue: boolean): WaitReason[] {
   const { status, code } = facts
   const untilMs = isDue ? undefined : (facts.wakeAtMs ?? undefined)
   if (status === 'parked') return [{ kind: 'operator', text: describeParked(facts), untilMs }]
   if (status === 'running' && isDue)
     return [{ kind: 'no-worker', text: 'Its lease has expired, and no worker has taken it over.' }]
-  if (status === 'running')
-    return [{ kind: 'delay', text: 'Its last attempt is given time to stop.', untilMs }]
+  if (status === 'running') return [{ kind: 'delay', text: FUNCTION_HAS_NOT_STOPPED, untilMs }]
   if (status !== 'scheduled' || isDue || facts.isRun) return []
   let text = 'It is scheduled for a later time.'
   if (code === 'HF_RETRY_REQUESTED') text = 'It has postponed itself with `retryAfter`.'
