@@ -148,7 +148,9 @@ function wasStoppedByParent({ journal: { failure } }: RunTree): boolean {
 function hasThrownOnce({ kind, step }: Entry): boolean {
   const { failures, code = 'HF_FAIL_REQUESTED', retryAtMs } = step.setback ?? {}
   const isAnswer = code === 'HF_FAIL_REQUESTED' || code === 'HF_RETRY_REQUESTED'
-  return kind === 'step' && failures === 1 && retryAtMs === undefined && !isAnswer
+  // A step that too many interruptions have halted has attempts left.
+  const hasThrown = !isAnswer && code !== 'HF_JOB_INTERRUPTED'
+  return kind === 'step' && failures === 1 && retryAtMs === undefined && hasThrown
 }
 
 /** Plans one run. Every decision reads the journal as it was, and every change goes to a copy. */
