@@ -95,6 +95,8 @@ test('a job with one attempt', async (t) => {
       assert.equal(await jobs.cancel(pay, id), 'too-late')
       slow.resolve()
       await settle()
+      await jobs.runNow(pay, { id })
+      await settle()
       assert.deepEqual([(await jobs.get(pay, id))?.status, ledger.length], [status, 1])
     }
   })

@@ -336,8 +336,8 @@ export class Attempt implements WorkAttempt {
   }
 
   /**
-   * A lease after the claim, another worker may have the job, and a rate no longer counts its start. Giving up every such
-   * job would be no solution, because one whose input is slow to parse would then never start.
+   * A lease after the claim, another worker may have the job, and a rate no longer counts its start. A job that is
+   * still leased starts anyway, because one whose input is slow to parse would otherwise never start.
    */
   async #mayStartLate(): Promise<boolean> {
     return this.options.job.rate === undefined && this.#slot.confirmLease()

@@ -24,7 +24,7 @@ export interface KeyChange {
 
 type Item = Pick<ClaimedItem, 'key' | 'attempt'> & {
   readonly commits: number
-  readonly context: AttemptCounts & { readonly isUnparsed?: boolean }
+  readonly context: AttemptCounts
 }
 
 /** Returns nothing if the item can start with its stored key. @throws the error of `key`; HF_JOB_INVALID */
@@ -32,20 +32,14 @@ export function findKeyChange(job: Job, item: Item, input: unknown): KeyChange |
   const { context } = item
   // A run can work for months in its first attempt, so each of its saves begins a new count too.
   const attempt = item.attempt + item.commits
-  if (job.key === undefined && !hasObsoleteKey(job, item)) return undefined
+  // SQL, or the declaration of a producer, can give a key to a job whose worker has no function for it.
+  if (job.key === undefined) return undefined
   const count = context.keyChanges?.attempt === attempt ? context.keyChanges.count : 0
   if (count >= CHANGES_MAX) return undefined
   const what = `the key of '${job.workflow ?? job.name}'`
   // The function was declared for this job's input.
-  const key = job.key === undefined ? '' : jobValues.checkKey(job.key(input as never), what)
+  const key = jobValues.checkKey(job.key(input as never), what)
   if (key === item.key) return undefined
   const assignment = setCountSql('keyChanges', { attempt, count: count + 1 })
   return { release: { status: 'ready', key }, assignment }
-}
-
-/** True if a job without a `key` function, whose limits apply to each tenant, has a key from an earlier release. */
-function hasObsoleteKey({ concurrency, rate }: Job, { key, context }: Item): boolean {
-  const hasLimitPerKey = (concurrency.maxPerKey ?? rate?.maxPerKey) !== undefined
-  // SQL can give a key to a job that has no function for it.
-  return key !== '' && hasLimitPerKey && context.isUnparsed !== true
 }

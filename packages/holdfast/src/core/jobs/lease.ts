@@ -143,7 +143,7 @@ const FENCES = {
  * - `lock` only renews the lease, and `commit` also counts the transaction.
  * - `input` replaces the input by one that has its defaults.
  * - `context` adds the members of an object to that column.
- * - `checkpoint` stores a checkpoint. If it has changed, the counts of crashes, interruptions and retry time start again.
+ * - `checkpoint` stores a checkpoint. If it has changed, crashes, interruptions and retry time count from 0 again.
  * - `complete` ends the job with a result.
  * - `giveUp` records the final error before `onFailed` runs, and `fail` ends the job with that error.
  *   It also records whether there was an `onFailed` (`risks.ts`).

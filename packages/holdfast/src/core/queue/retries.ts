@@ -34,7 +34,7 @@ export interface RetryState {
 /** Work that Holdfast has turned away, and a parked item, resume within this time after a repair. */
 const RECHECK_MS_MAX = 300_000
 
-/** After this many failures, `retry.maxDelay` counts as at least `FIRST_RETRY_MS`. Some work has no limit of attempts. */
+/** After this many failures, `retry.maxDelay` counts as at least `FIRST_RETRY_MS`. Attempts can be unlimited. */
 const QUICK_RETRIES_MAX = 10
 
 /** An operator who clears an override expects the work to resume soon. */

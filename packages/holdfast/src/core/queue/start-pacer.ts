@@ -19,7 +19,9 @@ import type { Platform } from '../runtime/runtime.ts'
 const SLICE_MS = 200
 
 /** A function gets this many microtasks before the next one starts, so that what follows an `await` counts too. */
-const MICROTASKS_PER_START = 16
+const MICROTASKS_PER_START = 8
+
+const RESOLVED = Promise.resolve()
 
 /** The pause after a slice, as a share of its length. A transaction needs several round trips. */
 const PAUSE = { ratio: 0.1, msMax: 250 }
@@ -61,7 +63,7 @@ export class StartPacer {
       }
       this.#slice ??= this.#beginSlice(nextIteration)
       this.#waiting.shift()?.()
-      for (let count = 0; count < MICROTASKS_PER_START; count += 1) await Promise.resolve()
+      for (let count = 0; count < MICROTASKS_PER_START; count += 1) await RESOLVED
     }
     this.#isAdmitting = false
   }

@@ -244,7 +244,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const { runtime, claimed, claimedMs } = this.#options
     // After a pause, another worker may already have the run.
     if (this.#receivedMs - claimedMs >= unconfirmedMsMax(runtime)) throw new LeaseLost()
-    if (this.#options.job.key !== undefined || claimed.key !== '') {
+    if (this.#options.job.key !== undefined) {
       const moved = await this.#moveToCurrentKey()
       if (moved !== undefined) return moved
     }
