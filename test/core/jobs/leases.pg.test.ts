@@ -97,9 +97,9 @@ test('a job that saves a checkpoint between its interruptions is never parked', 
 
 test('jobs and runs obey the limit of the key that their worker computes', async () => {
   const starts: string[] = []
+  const start = (name: string) => (starts.push(name), rig.time.sleep(10_000))
   const declare = (key: (input: string) => string) => {
     const options = { input: z.string(), key, concurrency: { maxPerKey: 1 } }
-    const start = (name: string) => (starts.push(name), rig.time.sleep(10_000))
     const encode = job(media, database, { ...options, name: 'encode', run: () => start('job') })
     const publish = workflow(media, database, {
       ...options,

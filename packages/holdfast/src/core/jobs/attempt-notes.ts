@@ -4,6 +4,7 @@
  */
 import type { Database } from '../db/database.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
+import { outsideTransaction } from '../db/transaction-context.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 import type { Lease } from '../queue/kind.ts'
 import { withShortLockWaits } from './lock-waits.ts'
@@ -48,5 +49,6 @@ export async function noteError(
     where (name, tenant, id) = ($1, $2, $3::uuid)
       and owner = $4`
   const params = [name, tenant, id, owner, error]
-  await queryByIndex(withShortLockWaits(database), { text, params })
+  // A timer calls this, in the async context of whatever has set the process's timer last.
+  await outsideTransaction(() => queryByIndex(withShortLockWaits(database), { text, params }))
 }

@@ -362,13 +362,12 @@ export class Attempt implements WorkAttempt {
     return outcome.status === 'running' ? { ...outcome, abandoned } : outcome
   }
 
-  #onOverdue(error: HoldfastError): void {
-    this.#operation.report(error, { code: error.code })
+  #onOverdue(reason: HoldfastError): void {
+    const { database } = this.options.runtime
+    this.#operation.report(reason, { code: reason.code })
     this.#slot.functions.onOverdue()
     // The next report tries again.
-    noteError(this.options.runtime.database, this.lease, describeError(error)).catch(
-      () => undefined,
-    )
+    noteError(database, this.lease, describeError(reason)).catch(() => undefined)
   }
 
   /** Stores and returns the number of interrupted attempts in a row. `code` says how the last attempt has ended. */

@@ -396,9 +396,14 @@ export class WorkflowAttempt implements WorkAttempt {
         detail:
           status === undefined ? describeLostLease(runtime, this.#isUnconfirmed) : record.message,
       })
-    if (status !== 'running') return { status, isFailure: false }
-    const abandoned = { database: runtime.database, returned: Promise.all(this.#abandonedSteps) }
-    return { status, isFailure: false, abandoned }
+    return status === 'running' ? this.#leaveToSteps() : { status, isFailure: false }
+  }
+
+  /** Returns the outcome of a run that stays `running` for its abandoned steps. */
+  #leaveToSteps(): Outcome {
+    const { database } = this.#options.runtime
+    const abandoned = { database, returned: Promise.all(this.#abandonedSteps) }
+    return { status: 'running', isFailure: false, abandoned }
   }
 
   get #nowMs(): number {
