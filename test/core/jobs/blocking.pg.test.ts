@@ -16,7 +16,9 @@ import { database, defaults, media } from './rig.ts'
 const BLOCK_MS = 6_000
 
 /** Starts a worker in a world that has an event loop. `order` has its blocks and its renewals. */
-async function start(declare: (block: () => void) => { jobs?: Job[]; workflows?: Workflow[] }) {
+async function start(
+  declare: (block: () => void) => { jobs?: Job<string>[]; workflows?: Workflow<string>[] },
+) {
   const pool = await postgres.fresh('virtual workflows')
   const time = new VirtualTime(pool)
   await time.install()
