@@ -13,6 +13,7 @@ import { readConfig } from '../../packages/holdfast/src/services/config/config.t
 import { freshPostgresUrl } from '../support/databases.ts'
 import { db } from '../core/jobs/schedules/jobs/system.ts'
 import { eventually } from '../support/eventually.ts'
+import { freePorts } from '../support/free-ports.ts'
 
 const ran = new Set<string>()
 const Item = z.object({ id: z.string() })
@@ -63,6 +64,26 @@ test('each role does only its part of the work, and is ready', async (t) => {
   assert.deepEqual([...ran], ['encode'])
   assert.equal(await startAndPost('background'), false)
   await eventually(async () => ran.size === 4)
+})
+
+test('the metrics tell the roles that run all background work from the others', async () => {
+  const shared = { NODE_ENV: 'test', PORT: '0', DATABASE_URL_STUDIO: await freshPostgresUrl() }
+  const port = await freePorts(1)
+
+  for (const [role, value] of Object.entries({ requests: 0, 'jobs:encode': 0, background: 1 })) {
+    const environment = { ...shared, HOLDFAST_ROLE: role, HOLDFAST_METRICS_PORT: String(port) }
+    await using stack = new AsyncDisposableStack()
+    stack.adopt(await serve(app, { environment }), (running) => running.drain())
+    const response = await fetch(`http://127.0.0.1:${port}/metrics`, {
+      headers: { connection: 'close' },
+    })
+
+    assert.match(
+      await response.text(),
+      new RegExp(`^holdfast_background\\{.*\\} ${value}$`, 'm'),
+      role,
+    )
+  }
 })
 
 test('an unknown role or job is rejected', () => {

@@ -99,7 +99,8 @@ export async function startSystem(
       broker: await selectBroker(system, config, options, nodeEnv),
       lookup: createDnsDiscovery(),
     })
-    metrics.observe(async () => readGauges(system, await running.inspect(), EXTENSIONS))
+    const { role } = config
+    metrics.observe(async () => readGauges(system, await running.inspect(), EXTENSIONS, role))
     const drainAndClose = async (): Promise<void> => {
       await running.drain()
       await networks.disposeAsync()

@@ -84,6 +84,7 @@ const HISTOGRAMS = {
 
 const GAUGES = {
   ready: ['holdfast.ready', '{instance}', '1 if the service has started and is not draining'],
+  background: ['holdfast.background', '{instance}', '1 if the role includes all background work'],
   inFlight: ['holdfast.requests.active', '{request}', 'Requests that are being handled'],
   breakers: ['holdfast.breakers', '{breaker}', 'Circuit breakers in each state'],
   overrides: ['holdfast.overrides', '{override}', 'Operator overrides in force'],
