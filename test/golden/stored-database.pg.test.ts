@@ -6,6 +6,7 @@
  * When the API changes, adapt the TypeScript files beside them.
  *
  * `0.3-upgraded.sql` is a database that 0.3 has migrated from 0.2. That converts no rows, so they have older formats.
+ * `0.4-quota.sql` is a second database of 0.4, and the first with a run that waits for a quota.
  *
  * `RECORD_VERSION=X.Y` records a new version. Also set `TEST_POSTGRES_VERSION` to the oldest one, whose dumps
  * every server can load. Then read the effects: only an attempt that failed or crashed may be repeated.
@@ -82,13 +83,15 @@ for (const file of globSync(`${FOLDER}/*.sql`)) {
   })
 }
 
-test('an upgraded schema is like a new one, although released migrations have been shortened', async () => {
-  await using upgraded = open(connectPostgres({ url: await load(`${FOLDER}/0.3.sql`) }))
-  await using created = open(connectPostgres({ url: await freshPostgresUrl() }))
+for (const from of ['0.3', '0.4']) {
+  test(`a schema upgraded from ${from} is like a new one, although released migrations have been shortened`, async () => {
+    await using upgraded = open(connectPostgres({ url: await load(`${FOLDER}/${from}.sql`) }))
+    await using created = open(connectPostgres({ url: await freshPostgresUrl() }))
 
-  for (const each of [upgraded, created]) await migrate(each, [], ALL_FEATURES)
+    for (const each of [upgraded, created]) await migrate(each, [], ALL_FEATURES)
 
-  // The table of the owner belongs to no migration.
-  const facts = (await readFacts(upgraded)).filter(({ relation }) => relation !== 'hf.owner')
-  assert.deepEqual(facts, await readFacts(created))
-})
+    // The table of the owner belongs to no migration.
+    const facts = (await readFacts(upgraded)).filter(({ relation }) => relation !== 'hf.owner')
+    assert.deepEqual(facts, await readFacts(created))
+  })
+}

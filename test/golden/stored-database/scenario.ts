@@ -8,7 +8,7 @@ import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { LOOKALIKES, payload, send, stage } from './effects.ts'
 import { shop } from './services/system.ts'
-import { approval, booking, digest, encode, mail, onboarding, trial } from './worker/jobs.ts'
+import { approval, booking, digest, encode, essay, mail, onboarding, trial } from './worker/jobs.ts'
 
 /**
  * The only statement here that depends on Holdfast's current tables. A schedule of 0.4 or earlier keeps the slots that
@@ -37,6 +37,7 @@ const HALF_DONE = [
   'workflow:approval scheduled',
   'workflow:booking scheduled',
   'workflow:checkout scheduled',
+  'workflow:essay ready',
   'workflow:onboarding scheduled',
   'workflow:trial scheduled',
 ]
@@ -50,7 +51,10 @@ async function start(url: string) {
     HOLDFAST_LOG_OUTPUT: 'none',
   }
   await using stack = new AsyncDisposableStack()
-  const work = { jobs: [mail, encode, digest], workflows: [trial, approval, onboarding, booking] }
+  const work = {
+    jobs: [mail, encode, digest],
+    workflows: [trial, approval, onboarding, booking, essay],
+  }
   const worker = stack.adopt(await startWorker({ ...work, environment }), (each) => each.drain())
   const { origin } = stack.adopt(await serve(shop, { environment }), (each) => each.drain())
   return Object.assign(stack.move(), { worker, origin })
@@ -77,6 +81,8 @@ async function leaveWork(url: string): Promise<void> {
   await workflows.send(trial, 'ada', 'noted', payload('note', LOOKALIKES))
   await workflows.start(onboarding, payload('ada', LOOKALIKES))
   await workflows.start(booking, payload('trip'))
+  await workflows.start(essay, payload('essay'), { tenant: 'acme' })
+  await waitForEffect('essay: draft')
   await placeOrder(origin)
   await waitForEffect('ledger invoice: charged')
   await waitForWork(HALF_DONE)

@@ -1,5 +1,5 @@
 /** The recorded work of a library worker. Its names, steps and effects must stay as they are. */
-import { job, workflow } from 'holdfast'
+import { job, quota, workflow } from 'holdfast'
 import { z } from 'zod'
 import { failIfRecording, hangIfRecording, Payload, send, stage, write } from '../effects.ts'
 
@@ -125,4 +125,18 @@ export const booking = workflow({
     w.abort('declined')
   },
   onCompensated: ({ tx }) => write(tx, 'booking: compensated'),
+})
+
+const model = quota({ name: 'model', max: 10, maxPerKey: 1, per: '1h' })
+
+/** Is recorded while its second step waits for the quota, which the first one has used up. */
+export const essay = workflow({
+  name: 'essay',
+  input: Payload,
+  id: ({ id }) => id,
+  async run(w, input) {
+    for (const part of ['draft', 'review'])
+      await w.step(part, (step) => send(`essay: ${part}`, step.idempotencyKey), { rate: model })
+    await w.transaction('end', ({ tx }) => write(tx, 'essay: ended', input))
+  },
 })
