@@ -50,11 +50,19 @@ test('no migration is edited, removed or missing from the history', () => {
     assert.equal(migration.number, index + 1, entry)
 })
 
+test('the history of 0.4 has only what that release applied', () => {
+  const recorded = readFileSync('test/golden/stored-database/0.4.sql', 'utf8')
+
+  for (const { migration, entry } of migrations.filter(({ version }) => version === '0.4'))
+    assert.ok(recorded.includes(checksumOf(migration)), `0.4 was released without ${entry}`)
+})
+
 test('a breaking migration needs one of an earlier minor version', () => {
   for (const { scope, migration, entry, line, version } of migrations) {
     const number = neededNumberOf(migration)
     // A migration that needs itself makes the previous version stop (breaking-migration-awaits-its-minimum).
-    if (number === 0 || number === migration.number) continue
+    // Only 0.4 has done that. Every later version runs beside the one before it.
+    if (number === 0 || (number === migration.number && version === '0.4')) continue
     const needed = migrations.find(
       (each) => each.scope === scope && each.migration.number === number,
     )
