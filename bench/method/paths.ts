@@ -8,7 +8,7 @@ export const ROOT = join(import.meta.dirname, '..', '..')
 export const RUNTIME_PACKAGE_DIR = join(ROOT, 'packages', 'holdfast')
 
 /** The same directory of the previous release, once a benchmark has extracted it. */
-export const PREVIOUS_PACKAGE_DIR = join(ROOT, '.holdfast', 'holdfast-0.3')
+export const PREVIOUS_PACKAGE_DIR = join(ROOT, '.holdfast', 'holdfast-0.4')
 
 /** The separate npm project that contains the libraries Holdfast is compared with. */
 export const PEERS_DIR = join(ROOT, 'bench', 'peers')

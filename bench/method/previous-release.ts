@@ -10,10 +10,10 @@ import { FIXED_HEAP_FLAGS } from './child.ts'
 import { PREVIOUS_PACKAGE_DIR, ROOT, RUNTIME_PACKAGE_DIR } from './paths.ts'
 
 /** The name of the subject. */
-export const PREVIOUS = 'holdfast 0.3'
+export const PREVIOUS = 'holdfast 0.4'
 
 /** The commit from which `test/package/upgrade` also builds the release. A shallow clone lacks it. */
-const COMMIT = '103447cf2afd421a6309430fc3284acb739f3853'
+const COMMIT = 'e2774b96c28f12cea9195bdc062856bbe863fb4b'
 
 const HOOK = new URL('./previous-release-hook.ts', import.meta.url)
 
