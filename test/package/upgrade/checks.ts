@@ -58,8 +58,14 @@ export async function assertFinished(url: string, vendor: Vendor, order: string)
   const effects = await readEffects(url, order)
   assertSame(effects, [...EARLY_ROWS, ...LATE_ROWS])
   assert.ok(effects.indexOf('retrying event') < effects.indexOf('blocked event'))
+  assertSentOnce(vendor, order, [...EARLY_REQUESTS, ...LATE_REQUESTS])
+  assertSame(await readEvents(url, order), [])
+  await assertStatuses(url, order, 1)
+}
+
+/** Asserts that each of these requests, and no other, has taken effect once. */
+export function assertSentOnce(vendor: Vendor, order: string, requests: readonly string[]): void {
   const ledger = vendor.ledger(order)
-  const requests = [...EARLY_REQUESTS, ...LATE_REQUESTS]
   // The vendor applies each key once, so a changed key is a repeated effect, and a shared key is a lost one.
   assertSame(new Map(ledger.map(({ key, what }) => [key, what])).values(), requests)
   // Only a request without a confirmation may be sent again.
@@ -67,8 +73,6 @@ export async function assertFinished(url: string, vendor: Vendor, order: string)
     ledger.filter((each) => each.isConfirmed).map(({ what }) => what),
     requests,
   )
-  assertSame(await readEvents(url, order), [])
-  await assertStatuses(url, order, 1)
 }
 
 /** Asserts that the release has run the declared schedules, and the one that the order has created. */
@@ -105,7 +109,7 @@ async function assertStatuses(url: string, order: string, phase: 0 | 1): Promise
   )
 }
 
-async function readEffects(url: string, order: string): Promise<readonly string[]> {
+export async function readEffects(url: string, order: string): Promise<readonly string[]> {
   return readColumn(url, `select what from effect where order_id = '${order}' order by position`)
 }
 
@@ -118,11 +122,11 @@ async function readEvents(url: string, order: string): Promise<readonly string[]
   )
 }
 
-async function readColumn(url: string, text: string): Promise<readonly string[]> {
+export async function readColumn(url: string, text: string): Promise<readonly string[]> {
   return (await queryOnce<Record<string, string>>(url, text)).flatMap((row) => Object.values(row))
 }
 
-function assertSame(actual: Iterable<string>, expected: readonly string[]): void {
+export function assertSame(actual: Iterable<string>, expected: readonly string[]): void {
   assert.deepEqual([...actual].toSorted(), expected.toSorted())
 }
 

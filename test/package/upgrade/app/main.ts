@@ -4,6 +4,7 @@ import { createServer } from 'node:http'
 import { startWorker } from 'holdfast'
 import { serve } from 'holdfast/services'
 import pg from 'pg'
+import { backlogRoutes } from './backlog-routes.ts'
 import { release } from './effects.ts'
 import { shop } from './services/system.ts'
 import * as work from './worker/jobs.ts'
@@ -22,8 +23,8 @@ const { LEDGER_URL, ORDERS_PORT, APP_PORT, DATABASE_URL } = process.env
 
 const pool = new pg.Pool({ connectionString: DATABASE_URL })
 const worker = await startWorker({
-  jobs: [task, serial, parked, digest],
-  workflows: [...roots, work.child, work.declined, work.flight],
+  jobs: [task, serial, parked, digest, work.delivery],
+  workflows: [...roots, work.child, work.declined, work.flight, work.spending, work.limited],
   schedules: [work.declared],
   environment: { DATABASE_URL },
 })
@@ -35,6 +36,7 @@ for (const settings of [
   running.push(await serve(shop, { environment: { ...process.env, ...settings } }))
 
 const routes = {
+  ...backlogRoutes,
   start: ({ runOnce, jobs, workflows }, order) =>
     runOnce(order, async () => {
       await jobs.enqueue(task, { order, what: 'completed' })
@@ -60,7 +62,7 @@ createServer(async (request, response) => {
   const [, route, order] = request.url.split('/')
   const connection = await pool.connect()
   await connection.query('begin')
-  const result = await routes[route](worker.in(connection), order)
+  const result = await routes[route](worker.in(connection), order, worker)
   await connection.query('commit')
   connection.release()
   response.end(JSON.stringify(result?.value))

@@ -3,6 +3,8 @@ import { job, workflow } from 'holdfast'
 import { z } from 'zod'
 import { everySlot, isVendorUp, PATIENT, send, write, writeSlot } from '../effects.ts'
 
+export { delivery, limited, spending } from './backlog.ts'
+
 const Task = z.object({ order: z.string(), what: z.string(), fault: z.string().optional() })
 
 export const task = job({
@@ -114,7 +116,7 @@ export const child = flow('child', async (w, order, request) => {
   return 'done'
 })
 
-/** Fails with nothing to undo, for which the two versions have different statuses. */
+/** Fails with nothing to undo. */
 export const declined = flow('declined', (w) => w.step('ask', reject, { retry: ['1ms'] }))
 
 export const parent = flow('parent', async (w, order) => {
