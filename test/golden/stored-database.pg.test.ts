@@ -84,7 +84,7 @@ for (const file of globSync(`${FOLDER}/*.sql`)) {
 }
 
 for (const from of ['0.3', '0.4']) {
-  test(`a schema upgraded from ${from} is like a new one, although released migrations have been shortened`, async () => {
+  test(`a schema upgraded from ${from} is like a new one, although migrations were shortened`, async () => {
     await using upgraded = open(connectPostgres({ url: await load(`${FOLDER}/${from}.sql`) }))
     await using created = open(connectPostgres({ url: await freshPostgresUrl() }))
 

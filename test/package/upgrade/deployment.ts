@@ -64,7 +64,7 @@ export class Deployment implements AsyncDisposable {
     assert.equal(await program.terminate(signal), signal === 'SIGTERM' ? 0 : null)
   }
 
-  /** Places an order and stores its backlog, and waits until both have got as far as the outage and the limits allow. */
+  /** Places an order with its backlog, and waits until both have got as far as the outage and the limits allow. */
   async leaveInFlight(order: string, release: Release): Promise<void> {
     this.#responses.set(order, await this.#place(order, release))
     await this.#actOnBacklog(order, release, 'fill')

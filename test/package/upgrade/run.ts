@@ -2,8 +2,8 @@
  * Checks the promises of `docs/library/upgrades.md` with the packages of the previous minor version, on PostgreSQL.
  *
  * An order starts jobs, runs and events, which a vendor's outage holds in each of their states. It also has a backlog,
- * which the queue's limits hold back. The test upgrades, runs both versions side by side, rolls back and upgrades again.
- * Each version finishes orders of the other one, and each effect must happen once.
+ * which the queue's limits hold back. The test upgrades, runs both versions side by side, rolls back and upgrades
+ * again. Each version finishes orders of the other one, and each effect must happen once.
  * `test/chaos/framework-upgrade.system.test.ts` has the rolling upgrade to the next build.
  */
 import assert from 'node:assert/strict'
@@ -17,7 +17,7 @@ import { startVendor } from './vendor.ts'
 const TABLES = `create table effect (order_id text, what text, release text, position serial);
   create table slot (name text, at timestamptz, release text)`
 
-/** A broken statement of a background loop shows only in the log. Drains and a busy machine cause the excluded codes. */
+/** A background loop's broken statement shows only in the log. Drains and a busy machine cause the excluded codes. */
 const UNEXPECTED_ERROR = /"event_type":"error"(?!,"code":"\w+(?:INTERRUPTED|TIMEOUT|DEADLINE)).*/
 
 export async function checkUpgrade(): Promise<void> {
@@ -67,7 +67,7 @@ async function runSideBySide(shop: Deployment): Promise<void> {
   await shop.finish(['drain', 'crash'], 'current')
 }
 
-/** The previous version finishes an order that only the current one has worked on. The migrations stay applied. */
+/** The previous version finishes an order that the current one has stored. The migrations stay applied. */
 async function rollBack(shop: Deployment): Promise<void> {
   await shop.leaveInFlight('rollback', 'current')
   await shop.waitForSchedules('crash', 'current')
