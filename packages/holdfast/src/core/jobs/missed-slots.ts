@@ -1,5 +1,5 @@
 /**
- * Describes the slots that a schedule has missed and may not drop (ADR 0150). It does no I/O.
+ * Describes the slots that a schedule has missed and may not drop (ADR 0143). It does no I/O.
  *
  * One failed job or run stands for all of them. It is that of the first slot, and its context lists the others.
  * `missed-store.ts` stores it, and `catch-up.ts` runs the slots after a retry.

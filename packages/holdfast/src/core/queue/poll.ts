@@ -293,7 +293,8 @@ const pollSql = memoize(
   with due as materialized (
     select
       address as row_address,
-      status = 'running' as was_running,
+      -- A lease without an owner has only waited for a function to stop ("abandoned-functions.ts").
+      owner is not null as was_leased,
       -- An owner begins with the ID of its worker. Timers and released leases have no owner.
       coalesce(not starts_with(owner, $3), false) as is_crash
     from ${dueTimersSql(kind)}
@@ -315,7 +316,7 @@ const pollSql = memoize(
     from due
     where item.ctid = row_address
       and ${isHeldSql()}
-    returning name, id, status, was_running
+    returning name, id, status, was_leased
   )
 
   -- The scans below still see the items as they were before this statement.
@@ -325,7 +326,7 @@ const pollSql = memoize(
     (
       select coalesce(json_agg(woken order by id), '[]')
       from woken
-      where was_running
+      where was_leased
     ) as expired,
     not $5 and exists (select from ${lateLeasesSql(kind)}) as "hasLateLeases",
     ${epochMs(OVERDUE_UNTIL)} as "timersFromMs",
