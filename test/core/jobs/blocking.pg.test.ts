@@ -72,14 +72,17 @@ test('its lease is renewed between the parallel steps of a run', async () => {
   assert.deepEqual(rig.order.slice(0, 5), RENEWED_BETWEEN)
 })
 
-test('a stall after the starts extends all leases, until the next heartbeat', async () => {
+test('a stall extends all leases until the next heartbeat, although no function returns', async () => {
   const responses = range(3).map(() => Promise.withResolvers<void>())
   let starts = 0
-  await using rig = await start((block) => ({
-    jobs: [
-      job(media, database, { ...defaults, run: () => responses[starts++]?.promise.then(block) }),
-    ],
-  }))
+  await using rig = await start((block) => {
+    const run = async (): Promise<void> => {
+      await responses[starts++]?.promise
+      block()
+      await responses[2]?.promise
+    }
+    return { jobs: [job(media, database, { ...defaults, run })] }
+  })
   await holdfast.in(rig.db).jobs.enqueueMany(rig.jobs?.[0] ?? assert.fail(), entries)
   await rig.time.notify()
   const countExtended = async (): Promise<number> => {

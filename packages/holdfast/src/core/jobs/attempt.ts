@@ -193,7 +193,7 @@ export class Attempt implements WorkAttempt {
     this.#commits = claimed.commits
     this.#failures = claimed.failures
     this.#runner = new FunctionRunner(runtime, `job '${job.name}'`, claimed.id, {
-      onReturned: slot.functions.onReturned,
+      ...slot.functions,
       onOverdue: (error) => this.#onOverdue(error),
     })
     this.#retrier = new WriteRetrier(runtime, claimed.id)

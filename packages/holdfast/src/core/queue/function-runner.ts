@@ -125,6 +125,7 @@ export type RunnerState = 'new' | 'running' | 'overdue' | 'returned' | 'abandone
 
 /** Receives what happens to a function. */
 export interface RunnerListener {
+  readonly onCalled: () => void
   readonly onReturned: () => void
   /** See overdue-functions-are-reported. */
   readonly onOverdue: (error: HoldfastError) => void
@@ -197,6 +198,7 @@ export class FunctionRunner {
       this.interrupt('timeout')
     })
     let cause: unknown
+    this.#listener.onCalled()
     try {
       const result = await new Promise<T>((resolve, reject) => {
         this.#stopWaiting = reject

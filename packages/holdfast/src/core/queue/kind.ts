@@ -90,7 +90,8 @@ export interface Slot {
 export interface FunctionHost {
   /** Await its result, if it has one, just before the call of a function (`start-pacer.ts`). */
   readonly admit: () => Promise<void> | undefined
-  /** Call it as soon as a function has returned or thrown (`stall-guard.ts`). */
+  /** Call it with each function, and call `onReturned` once when that has returned or thrown (`pacing.ts`). */
+  readonly onCalled: () => void
   readonly onReturned: () => void
   /** Call it when a function has ignored its signal for too long (`function-runner.ts`). */
   readonly onOverdue: () => void

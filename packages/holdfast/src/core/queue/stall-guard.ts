@@ -2,8 +2,8 @@
  * Keeps a worker's leases while its functions block the event loop one after the other.
  *
  * `start-pacer.ts` spaces the starts of functions, but it cannot space what follows their timers or their I/O. Node.js
- * runs all of that before it reads the response to a renewal. The worker has control only when a function returns, and
- * can then send a statement, although it cannot wait for the result. That statement therefore extends all its leases
+ * runs all of that before it reads the response to a renewal. In between, the worker can send a statement
+ * (`pacing.ts`), although it cannot wait for the result. That statement therefore extends all its leases
  * for long enough that each remaining function can block too.
  *
  * Invariants:

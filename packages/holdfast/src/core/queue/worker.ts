@@ -16,27 +16,18 @@ import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { type Claimed, Claimer } from './claimer.ts'
-import { captureContext } from '../telemetry/context.ts'
 import { AbandonedFunctions } from './abandoned-functions.ts'
 import { LeaseKeeper } from './heartbeat.ts'
-import type {
-  ClaimedItem,
-  FunctionHost,
-  Outcome,
-  Permits,
-  QuotaUsedUp,
-  WorkAttempt,
-  WorkKind,
-} from './kind.ts'
+import type { ClaimedItem, Outcome, Permits, QuotaUsedUp, WorkAttempt, WorkKind } from './kind.ts'
 import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
 import type { Line, Polled } from './line.ts'
 import { LostClaims } from './lost-claims.ts'
 import { LostTurns } from './lost-turns.ts'
+import { Pacing } from './pacing.ts'
 import { BATCH_ROWS, type Poll, poll, selectNextWork } from './poll.ts'
 import { purge } from './purge.ts'
 import { confirmStarts } from './rates.ts'
 import { SweepPace } from './sweep-pace.ts'
-import { StartPacer } from './start-pacer.ts'
 import { RENEWAL_MS_MAX } from './transitions.ts'
 import type { Quota } from '../model/work-queue.ts'
 import { listPermitScopes, quotaLineOf, returnPermits, takePermits } from './quotas.ts'
@@ -68,7 +59,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   readonly #loop: BackgroundLoop
   readonly #leases: LeaseKeeper
   readonly #abandoned: AbandonedFunctions
-  readonly #pacing: Omit<FunctionHost, 'onOverdue'>
+  readonly #pacing: Pacing
   readonly #lostClaims: LostClaims
   readonly #lostTurns: LostTurns
   readonly #sweepPace = new SweepPace()
@@ -107,7 +98,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     this.#kind = kind
     this.#leases = new LeaseKeeper(context, kind)
     this.#abandoned = new AbandonedFunctions(context, kind)
-    this.#pacing = createPacing(context, this.#leases)
+    this.#pacing = new Pacing(context.world, this.#leases)
     this.#lostClaims = new LostClaims(context, kind)
     this.#lostTurns = new LostTurns(context, kind)
     this.#loop = new BackgroundLoop(context, {
@@ -335,6 +326,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     const runs: Promise<void>[] = []
     const rated: WorkAttempt[] = []
     const unused: UnusedPermit[] = []
+    const { admit, onCalled, onReturned } = this.#pacing
     const start = (line: Line, item: Item): void => {
       const quota = quotas.get(line)
       const attempt: WorkAttempt = this.#kind.createAttempt(item, {
@@ -342,7 +334,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
         shouldYield: () =>
           line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
         complete: (json) => this.#complete(line, item, json),
-        functions: { ...this.#pacing, onOverdue: () => this.#onOverdue(line, item) },
+        functions: { admit, onCalled, onReturned, onOverdue: () => this.#onOverdue(line, item) },
         confirmLease: () => this.#leases.confirm(attempt),
         permits: quota && {
           quota,
@@ -437,19 +429,5 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   /** Without notifications, as behind a pooler, the end of an item is the best moment to look for new ones. */
   #lookUnlessNotified(line: Line): void {
     if (this.#nowMs - this.#notifiedMs.named >= POLL_MS) line.guess()
-  }
-}
-
-/** Protects the leases from functions that block the event loop. Its statements belong to no item's trace. */
-function createPacing({ world }: Runtime, leases: LeaseKeeper): Omit<FunctionHost, 'onOverdue'> {
-  const inWorker = captureContext()
-  const renewDue = inWorker(() => leases.renewDue())
-  const extend = inWorker(() => leases.extend())
-  const pacer = new StartPacer(world, renewDue)
-  return {
-    admit: () => pacer.admit(),
-    onReturned() {
-      if (leases.isStalled) extend()
-    },
   }
 }

@@ -715,10 +715,16 @@ export class WorkflowAttempt implements WorkAttempt {
       ...(isCompensation && { output }),
     } as never
     devHooks.beforeStep?.()
-    const returned = endings.accept(
-      await awaitQueries(isCompensation ? request.compensate?.(own) : request.work(own)),
-    )
-    this.#environment.functions.onReturned()
+    const { functions } = this.#environment
+    let returned: unknown
+    functions.onCalled()
+    try {
+      returned = endings.accept(
+        await awaitQueries(isCompensation ? request.compensate?.(own) : request.work(own)),
+      )
+    } finally {
+      functions.onReturned()
+    }
     const value = isCompensation ? undefined : returned
     await devHooks.afterStep?.()
     try {

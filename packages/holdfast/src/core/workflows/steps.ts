@@ -60,7 +60,7 @@ export class StepAttempt {
       environment.runtime,
       `step '${action.entry.name}'`,
       environment.runId,
-      { onReturned: environment.functions.onReturned, onOverdue },
+      { ...environment.functions, onOverdue },
     )
     this.#environment = environment
   }
