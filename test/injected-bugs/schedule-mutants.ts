@@ -44,7 +44,7 @@ export const scheduleMutants: readonly Mutant[] = [
     number: 'M63',
     description: 'two schedules share the idempotency keys of a slot',
     patches: [
-      patch('slot-target.ts', 'deriveKey(owner.service, owner.name,', 'deriveKey(owner.service,'),
+      patch('slot-target.ts', 'deriveKey(service, name,', 'deriveKey(service,'),
       patch('attempt.ts', 'job:${jobOperation(runtime.work.name, job)}', 'job'),
     ],
     killedBy: {

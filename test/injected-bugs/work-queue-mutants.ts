@@ -12,6 +12,10 @@ function patchClaim(original: string, replacement: string): Patch {
   return { file: 'packages/holdfast/src/core/db/queue/claim.sql', original, replacement }
 }
 
+function patchLane(original: string, replacement: string): Patch {
+  return { file: 'packages/holdfast/src/core/db/queue/lane.sql', original, replacement }
+}
+
 const claimTest = (test: string): Mutant['killedBy'] => ({
   file: 'test/conformance/work-queue/claims.pg.test.ts',
   test,
@@ -27,13 +31,13 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M90',
     description: 'a claim fails at a locked item instead of skipping it',
-    patches: [patchClaim('for no key update skip locked', 'for no key update nowait')],
+    patches: [patchLane('for no key update skip locked', 'for no key update nowait')],
     killedBy: rule('a claim skips an item that another transaction has locked'),
   },
   {
     number: 'M91',
     description: 'a claim takes the newest items of a key first',
-    patches: [patchClaim('order by wake_at, id', 'order by wake_at desc, id desc')],
+    patches: [patchLane('order by wake_at, id', 'order by wake_at desc, id desc')],
     killedBy: rule(
       'within an account, the priority decides, then the turn of the key, then the age',
     ),
@@ -41,7 +45,7 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M92',
     description: 'an account keeps its place in the line after it was served',
-    patches: [patchClaim('share = 0 then clock_timestamp()', 'share = 0 then turn.turn_at')],
+    patches: [patchLane('clock_timestamp(), -- new-turns', 'turn.turn_at, -- new-turns')],
     killedBy: rule('tenants, users without one, and items without a user take turns'),
   },
   {
@@ -134,7 +138,7 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M111',
     description: 'a claim does not count its own items against the limit of their key',
-    patches: [patchClaim('claim.scopes := claim.scopes ||', 'perform claim.scopes ||')],
+    patches: [patchLane('claim.scopes := claim.scopes ||', 'perform claim.scopes ||')],
     killedBy: claimTest('a claim that meets a key twice stays within the limit'),
   },
   {

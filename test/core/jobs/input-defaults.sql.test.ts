@@ -28,7 +28,8 @@ for (const engine of engines)
     await using rig = await JobRig.open(engine, { jobs: [charge] })
 
     await rig.enqueue(charge, {})
-    await rig.time.advanceUntil(async () => seen.length === 4)
+    // The key is computed for the enqueue and before each attempt.
+    await rig.time.advanceUntil(async () => seen.length === 6)
 
     assert.equal(new Set(seen).size, 1)
   })
