@@ -3,6 +3,7 @@
  */
 import { types } from 'node:util'
 import { serializeWork } from '../model/serialization/serialize.ts'
+import { STORED_BYTES_MAX } from '../model/serialization/size.ts'
 import { toSchemaInput } from '../model/serialization/validate.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { StoredValues, toStorableLines } from '../runtime/background/stored-values.ts'
@@ -11,7 +12,7 @@ import type { Job } from '../model/jobs/job.ts'
 import type { JobProgress } from '../model/jobs/work-filter.ts'
 
 /** The checks for the values of jobs, which throw HF_JOB_INVALID. */
-export const jobValues: StoredValues = new StoredValues('HF_JOB_INVALID', 1024 * 1024)
+export const jobValues: StoredValues = new StoredValues('HF_JOB_INVALID', STORED_BYTES_MAX)
 
 const { invalidValue, parseStored, serializeBounded } = jobValues
 

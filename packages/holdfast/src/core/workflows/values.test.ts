@@ -38,7 +38,7 @@ test('a result whose JSON would be incomplete, endless or too large is rejected'
     [new Response('a'), /an instance of _?Response/],
     [[Promise.resolve()], /an instance of Promise/],
     [cycle, /circular/],
-    ['é'.repeat(512 * 1024), /more than 1 MiB/],
+    ['é'.repeat(512 * 1024), /more than 1048576 bytes/],
   ] as const)
     assert.throws(() => encodeResult(value, 'the result'), { code: 'HF_WORKFLOW_INVALID', message })
 })

@@ -16,6 +16,7 @@ import type { Job } from '../model/jobs/job.ts'
 import { unchecked } from '../model/unchecked.ts'
 import { capture, type SerializedWork } from '../model/serialization/serialize.ts'
 import { isPlainObject } from '../model/serialization/shape.ts'
+import { STORED_BYTES_MAX } from '../model/serialization/size.ts'
 import {
   markedTemporalType,
   markTemporal,
@@ -23,12 +24,14 @@ import {
   readTemporal,
 } from '../model/serialization/stored-json.ts'
 
-const BYTES_MAX = 1024 * 1024
 const UNTYPED = unchecked()
 const TEMPORAL_TAGS = TEMPORAL_TYPES.map((type) => [`~${type}`, type] as const)
 
 /** The checks for the values of workflows, which throw HF_WORKFLOW_INVALID. */
-export const workflowValues: StoredValues = new StoredValues('HF_WORKFLOW_INVALID', BYTES_MAX)
+export const workflowValues: StoredValues = new StoredValues(
+  'HF_WORKFLOW_INVALID',
+  STORED_BYTES_MAX,
+)
 
 const { invalidValue, serializeBounded } = workflowValues
 
@@ -36,13 +39,20 @@ const { invalidValue, serializeBounded } = workflowValues
 export function encodeResult(value: unknown, what: string): string {
   if (value === undefined) return ''
   const data = capture(UNTYPED, value, 'stored')
+  if (data.issues !== undefined && data.isTooLarge === true) throw resultTooLarge(what)
   if (data.issues !== undefined)
     throw invalidValue(`${what} cannot be stored: ${describeIssues(data.issues)}`, {
       cause: data.cause,
     })
   const text = JSON.stringify(data.json, replace) ?? ''
-  if (Buffer.byteLength(text) <= BYTES_MAX) return text
-  throw invalidValue(`${what} has more than 1 MiB. Save it elsewhere, and return its ID`)
+  if (Buffer.byteLength(text) <= STORED_BYTES_MAX) return text
+  throw resultTooLarge(what)
+}
+
+function resultTooLarge(what: string): Error {
+  return invalidValue(
+    `${what} has more than ${STORED_BYTES_MAX} bytes, which is the limit. Save it elsewhere, and return its ID`,
+  )
 }
 
 /** Reverses `encodeResult`. Each call returns a new copy. */

@@ -31,6 +31,7 @@ import {
   type UnionOption,
   type UnionShape,
 } from './shape.ts'
+import { SizeCounter } from './size.ts'
 
 /** How strict the encoder is. */
 export interface EncoderOptions {
@@ -50,6 +51,8 @@ export interface EncoderOptions {
   readonly isPlainData?: boolean | undefined
   /** Levels of nesting that an envelope adds around the value. */
   readonly depth?: number | undefined
+  /** The encoder stops when the JSON is certain to be larger. The caller checks the exact size. */
+  readonly bytesMax?: number | undefined
 }
 
 /** A value that cannot be sent. Each message ends with the fix. */
@@ -70,8 +73,8 @@ export class Unserializable extends Error {
 }
 
 /**
- * @throws Unserializable, TooComplexError, or whatever a getter of the value or a function of the
- *   schema throws.
+ * @throws Unserializable, TooComplexError, TooLargeError, or whatever a getter of the value or a
+ *   function of the schema throws.
  */
 export function encode(shape: Shape, value: unknown, options: EncoderOptions): unknown {
   return new Encoder(options).encode(shape, value)
@@ -89,6 +92,8 @@ export function unstorable(text: string): string | undefined {
 const PATH_SEGMENTS_MAX = 16
 const SEGMENT_CHARS_MAX = 80
 
+const TIMESTAMP_BYTES = '"1970-01-01T00:00:00.000Z"'.length
+
 const DISCRIMINATE = 'Give each option of the union a distinct literal field, such as `type`'
 
 /**
@@ -98,7 +103,8 @@ const DISCRIMINATE = 'Give each option of the union a distinct literal field, su
 class Position {
   readonly #children = new Map<string | number, Position>()
   readonly cache = new ShapeCache<
-    { readonly json: unknown; readonly hasRemoved: boolean } | Unserializable
+    | { readonly json: unknown; readonly hasRemoved: boolean; readonly bytes: number }
+    | Unserializable
   >()
 
   child(key: string | number): Position {
@@ -109,6 +115,7 @@ class Position {
 class Encoder {
   readonly #options: EncoderOptions
   readonly #path: (string | number)[] = []
+  readonly #size: SizeCounter
   #root: Position | undefined
   /** Increases whenever an undeclared field or item is removed. */
   #removed = 0
@@ -116,10 +123,12 @@ class Encoder {
 
   constructor(options: EncoderOptions) {
     this.#options = options
+    this.#size = new SizeCounter(options.bytesMax ?? Infinity)
   }
 
   encode(shape: Shape, value: unknown): unknown {
-    if (value === null || value === undefined) return value
+    if (value === undefined) return value
+    if (value === null) return this.#primitive(value)
     if (this.#options.isPlainData === true) {
       const isNumeric = typeof value === 'bigint' || typeof value === 'number'
       if ((shape.kind === 'any' && typeof value !== 'string') || isNumeric)
@@ -129,9 +138,7 @@ class Encoder {
     if (shape.kind === 'union')
       return this.#keepingTemporal(shape, value, this.#union(shape, value))
     if (shape.kind === 'intersection')
-      return this.#cached(shape, value, () =>
-        shape.parts.map((part) => this.encode(relaxed(part()), value)).reduce(merge),
-      )
+      return this.#cached(shape, value, () => this.#intersection(shape, value))
     if (shape.kind === 'preprocessed') return this.#preprocessed(shape, value)
     if (shape.kind === 'dynamic')
       return this.#cached(shape, value, () => this.encode(shape.resolve(value), value))
@@ -145,12 +152,23 @@ class Encoder {
    */
   #cached(shape: Shape, value: unknown, compute: () => unknown): unknown {
     if (typeof value !== 'object') return compute()
-    const root = (this.#root ??= new Position())
-    const { cache } = this.#path.reduce<Position>((parent, key) => parent.child(key), root)
+    if (this.#root === undefined) {
+      // No enclosing option can lead here again, so the results below are kept only until this returns.
+      this.#root = new Position()
+      try {
+        return this.#cached(shape, value, compute)
+      } finally {
+        this.#root = undefined
+      }
+    }
+    const { cache } = this.#path.reduce<Position>((parent, key) => parent.child(key), this.#root)
+    const bytesBefore = this.#size.bytes
     const result = cache.get(shape, () => {
       const removedBefore = this.#removed
       try {
-        return { json: compute(), hasRemoved: this.#removed > removedBefore }
+        const json = compute()
+        const bytes = this.#size.bytes - bytesBefore
+        return { json, hasRemoved: this.#removed > removedBefore, bytes }
       } catch (error) {
         if (error instanceof Unserializable) return error
         throw error
@@ -158,18 +176,36 @@ class Encoder {
     })
     if (result instanceof Unserializable) throw result
     if (result.hasRemoved) this.#removed += 1
+    this.#size.bytes = bytesBefore
+    this.#size.add(result.bytes)
     return result.json
+  }
+
+  /** The parts can declare the same fields, so only the largest counts toward the size. */
+  #intersection(shape: Extract<Shape, { kind: 'intersection' }>, value: unknown): unknown {
+    const bytesBefore = this.#size.bytes
+    let bytesAfter = bytesBefore
+    const copies = shape.parts.map((part) => {
+      this.#size.bytes = bytesBefore
+      const json = this.encode(relaxed(part()), value)
+      bytesAfter = Math.max(bytesAfter, this.#size.bytes)
+      return json
+    })
+    this.#size.bytes = bytesAfter
+    return copies.reduce(merge)
   }
 
   #plainData(value: unknown): unknown {
     return toPlainData(
       value,
+      this.#size,
       (message, path) => new Unserializable([{ path: this.#printablePath(path), message }]),
     )
   }
 
   #primitive(value: unknown): unknown {
-    if (typeof value === 'boolean') return value
+    this.#size.addValue(value)
+    if (value === null || typeof value === 'boolean') return value
     // JSON writes -0 as 0.
     if (typeof value === 'number' && Number.isFinite(value)) return value + 0
     if (typeof value === 'number')
@@ -181,6 +217,7 @@ class Encoder {
   }
 
   #string(shape: Shape, text: string): string {
+    this.#size.addValue(text)
     if (shape.kind === 'date' && parseTimestamp(text) !== undefined)
       throw this.#error('the schema declares a Date, but this is a string. Send a Date')
     const declared = shape.kind === 'any' ? temporalTypeOf(shape.toTemporal?.(text)) : undefined
@@ -196,6 +233,7 @@ class Encoder {
   #date(shape: Shape, date: Date): unknown {
     const { untypedDates } = this.#options
     if (Number.isNaN(date.getTime())) throw this.#error('the Date is invalid. Send a valid Date')
+    this.#size.add(TIMESTAMP_BYTES)
     if (untypedDates === 'keep') return date
     if (shape.kind !== 'any' || untypedDates === 'stringify') return date.toISOString()
     throw this.#error(
@@ -206,6 +244,7 @@ class Encoder {
   #temporal(shape: Shape, value: TemporalValue): string {
     const { untypedDates, stringifiesTemporal } = this.#options
     const [type, text] = [temporalTypeOf(value), value.toJSON()]
+    this.#size.addValue(text)
     if (untypedDates === 'keep' || stringifiesTemporal === true) return text
     this.#hasWrittenTemporal = true
     if (shape.kind === 'any' && temporalTypeOf(shape.toTemporal?.(text)) === type) return text
@@ -274,7 +313,10 @@ class Encoder {
 
   /** Converts an instance to plain data, and adds the declared fields, which may be getters of its class. */
   #withDeclaredFields(shape: ObjectShape, value: object): unknown {
+    const bytesBefore = this.#size.bytes
     const data = this.#plainData(value)
+    // The caller encodes the result, and counts it then.
+    this.#size.bytes = bytesBefore
     if (!isPlainObject(data)) return data
     const declared = [...shape.fields.keys()].filter((key) => key in value)
     return { ...data, ...Object.fromEntries(declared.map((key) => [key, Reflect.get(value, key)])) }
@@ -286,6 +328,7 @@ class Encoder {
     keys: Iterable<string> = Object.keys(value),
   ): unknown {
     const copy: Record<string, unknown> = {}
+    this.#size.addValue(copy)
     for (const key of keys) {
       this.#path.push(key)
       const field = shape === undefined ? ANY : fieldShape(shape, key)
@@ -304,6 +347,7 @@ class Encoder {
   }
 
   #key(key: string): string {
+    this.#size.addKey(key)
     if (key === '__proto__')
       throw this.#error("the key '__proto__' could change a prototype. Rename or remove it")
     const problem = this.#options.isJsonb === true ? unstorable(key) : undefined
@@ -313,13 +357,18 @@ class Encoder {
 
   #array(shape: ArrayShape | undefined, items: readonly unknown[]): unknown {
     const copy: unknown[] = []
+    this.#size.add('['.length)
     for (let index = 0; index < items.length; index += 1) {
       this.#path.push(index)
       const item = shape === undefined ? ANY : itemShape(shape, index, items.length)
       if (item === undefined) this.#remove(shape?.isStrict === true)
       else if (items[index] === undefined && this.#options.isPlainData !== true)
         throw this.#error('undefined in an array would arrive as null. Remove it or send null')
-      else copy.push(this.encode(item, items[index]))
+      else {
+        // Each item is followed by a comma or a bracket.
+        this.#size.add(1)
+        copy.push(this.encode(item, items[index]))
+      }
       this.#path.pop()
     }
     return copy
@@ -368,6 +417,7 @@ class Encoder {
 
   #choose(shape: UnionShape, options: readonly UnionOption[], value: unknown): unknown {
     const matches = this.#matches(preferDateOptions(options, value), value, shape.isOrdered)
+    this.#size.add(matches[0]?.bytes ?? 0)
     if (shape.isOrdered) return this.#unambiguous(options, matches)
     const json = matches.map((match) => match.json).reduce(merge)
     if (!hasDateOption(options)) return json
@@ -380,21 +430,25 @@ class Encoder {
    */
   #matches(options: readonly UnionOption[], value: unknown, isOrdered: boolean): readonly Match[] {
     const depth = this.#path.length
+    const bytesBefore = this.#size.bytes
     const matches: Match[] = []
     let encodingError: Unserializable | undefined
     let issues: readonly Issue[] = []
     for (const option of options) {
       try {
         const json = this.encode(option.shape(), value)
+        const bytes = this.#size.bytes - bytesBefore
         const verdict = option.parse(restoreDates(option.shape(), clone(json)))
-        if (verdict instanceof Promise) matches.push({ option, json, verdict: undefined })
-        else if (verdict.issues === undefined) matches.push({ option, json, verdict })
+        if (verdict instanceof Promise) matches.push({ option, json, bytes, verdict: undefined })
+        else if (verdict.issues === undefined) matches.push({ option, json, bytes, verdict })
         else if (issues.length === 0) issues = verdict.issues
         if (isOrdered && matches.at(-1)?.verdict !== undefined) break
       } catch (error) {
         if (!(error instanceof Unserializable) || error.reason === 'depth') throw error
         this.#path.length = depth
         encodingError ??= error
+      } finally {
+        this.#size.bytes = bytesBefore
       }
     }
     if (matches.length > 0) return matches
@@ -445,6 +499,8 @@ class Encoder {
 interface Match {
   readonly option: UnionOption
   readonly json: unknown
+  /** What `json` counts toward the size. */
+  readonly bytes: number
   /** `undefined` if the option is asynchronous. */
   readonly verdict: { readonly value: unknown } | undefined
 }

@@ -14,11 +14,12 @@ import {
 import { isError } from '../../base/errors/is-error.ts'
 import { toDate } from '../../base/world/timestamp.ts'
 import { isPlainObject } from './shape.ts'
+import type { SizeCounter } from './size.ts'
 
 /** Too few levels to overflow the stack of Node.js or of PostgreSQL's JSON parser. */
 const DEPTH_MAX = 500
 
-/** More values than fit into 1 MiB. Shared references can make a small object expand exponentially. */
+/** Bounds the time that is spent on fields that are left out, which have no size. */
 const VALUES_MAX = 1_000_000
 
 /** The fields of an `Error` that are not enumerable. */
@@ -29,9 +30,11 @@ const ERROR_FIELDS = ['name', 'message', 'stack', 'cause', 'errors']
  * Functions and symbols are left out.
  *
  * @param toError - Creates the error that is thrown for a part whose content would be lost.
+ * @throws TooLargeError
  */
 export function toPlainData(
   root: unknown,
+  size: SizeCounter,
   toError: (message: string, path: readonly string[]) => Error,
 ): unknown {
   const path: string[] = []
@@ -50,8 +53,11 @@ export function toPlainData(
   }
 
   function copy(given: unknown): unknown {
+    size.checkBuffer(given)
     const value = unwrap(given, path.at(-1) ?? '')
-    if (typeof value === 'function' || typeof value === 'symbol') return undefined
+    if (value === undefined || typeof value === 'function' || typeof value === 'symbol')
+      return undefined
+    size.addValue(value)
     // JSON writes -0 as 0.
     if (typeof value === 'number') return value + 0
     if (typeof value !== 'object' || value === null) return value
@@ -60,9 +66,7 @@ export function toPlainData(
     if (ancestors.has(given))
       throw toError('the value is circular. Pass an ID instead of the nested object', path)
     ancestors.add(given)
-    const result = Array.isArray(value)
-      ? Array.from(value, (item, index) => copyAt(String(index), item))
-      : copyFields(value)
+    const result = Array.isArray(value) ? copyItems(value) : copyFields(value)
     ancestors.delete(given)
     return result
   }
@@ -81,20 +85,33 @@ export function toPlainData(
     throw toError(`the global Temporal.${type} cannot read this value. Pass value.toString()`, path)
   }
 
+  function copyItems(items: readonly unknown[]): unknown[] {
+    const commas = Math.max(0, items.length - 1)
+    size.add(commas)
+    return Array.from(items, (item, index) => copyAt(String(index), item))
+  }
+
   function copyFields(value: object): object {
-    const keys = isError(value)
-      ? [...new Set([...ERROR_FIELDS, ...Object.keys(value)])]
-      : Object.keys(value)
+    const keys = keysOf(value)
     if (hasHiddenContent(value, keys)) {
       const name = String(Reflect.get(Object(value.constructor), 'name'))
       throw toError(`an instance of ${name} would lose its content. ${fixFor(value)}`, path)
     }
     const entries = keys.map((key) => [key, copyAt(key, Reflect.get(value, key))] as const)
+    const kept = entries.filter(([, field]) => field !== undefined)
+    for (const [key] of kept) size.addKey(key)
     // Unlike an assignment, `fromEntries` treats `__proto__` as an ordinary key.
-    return Object.fromEntries(entries.filter(([, field]) => field !== undefined))
+    return Object.fromEntries(kept)
   }
 
   return copy(root)
+}
+
+function keysOf(value: object): readonly string[] {
+  // A typed array is rejected, and has a key for each item.
+  if (ArrayBuffer.isView(value)) return []
+  const keys = Object.keys(value)
+  return isError(value) ? [...new Set([...ERROR_FIELDS, ...keys])] : keys
 }
 
 /** Applies `toJSON` once, and unboxes a primitive, as `JSON.stringify` does. */

@@ -26,6 +26,7 @@ import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { TooComplexError } from './shape-cache.ts'
 import { ANY, isPlainObject } from './shape.ts'
+import { PAYLOAD_BYTES_MAX, STORED_BYTES_MAX, TooLargeError, VALUE_BYTES_MAX } from './size.ts'
 import { mayHaveMarks, readStoredJson, writeStoredJson } from './stored-json.ts'
 import { isZod3 } from './zod3.ts'
 
@@ -35,6 +36,8 @@ export interface Rejection {
   readonly cause?: unknown
   /** True if PostgreSQL cannot store a text in the value. */
   readonly isUnstorable?: boolean
+  /** True if the value was not copied, because it exceeds the limit of its destination. */
+  readonly isTooLarge?: boolean
   /**
    * True if an option of a union or a preprocessing step reported the issues while the value was
    * copied.
@@ -67,12 +70,12 @@ export type Destination =
   | 'stored'
 
 const OPTIONS: Readonly<Record<Destination, EncoderOptions>> = {
-  input: { untypedDates: 'reject' },
+  input: { untypedDates: 'reject', bytesMax: VALUE_BYTES_MAX },
   'external input': { untypedDates: 'stringify', stringifiesTemporal: true },
-  output: { untypedDates: 'reject' },
-  'business error': { untypedDates: 'reject', depth: 1 },
-  event: { untypedDates: 'reject', isJsonb: true },
-  stored: { untypedDates: 'reject', isPlainData: true },
+  output: { untypedDates: 'reject', bytesMax: VALUE_BYTES_MAX },
+  'business error': { untypedDates: 'reject', depth: 1, bytesMax: VALUE_BYTES_MAX },
+  event: { untypedDates: 'reject', isJsonb: true, bytesMax: PAYLOAD_BYTES_MAX },
+  stored: { untypedDates: 'reject', isPlainData: true, bytesMax: STORED_BYTES_MAX },
 }
 
 /**
@@ -87,7 +90,9 @@ export function serialize(
   if (destination !== 'stored' || shapeOf(schema) !== undefined)
     return serializeAs(schema, value, destination)
   // Only the schema knows whether it expects a `Date` or a timestamp, so it is offered both.
-  const json = capture(schema, value, 'input')
+  const json = attempt(() =>
+    encode(ANY, value, { untypedDates: 'stringify', bytesMax: STORED_BYTES_MAX }),
+  )
   return andThen(serializeAs(schema, value, 'stored'), (first) => {
     if (first.issues === undefined || json.issues !== undefined) return first
     return andThen(serializeAs(schema, json.json, 'stored'), (next) => (next.issues ? first : next))
@@ -204,13 +209,21 @@ export function capture(schema: Schema, value: unknown, destination: Destination
   })
 }
 
+/** Returns the size of a value's declared part without validating it, for a caller that cannot wait for the schema. */
+export function measureBytes(schema: Schema, value: unknown, destination: Destination): number {
+  const captured = capture(schema, value, destination)
+  if (captured.issues !== undefined) return 0
+  return Buffer.byteLength(writeStoredJson(captured.json) ?? '')
+}
+
 /**
  * Copies the part of a value from which an idempotency key is derived. With Zod 3 that includes the
  * undeclared fields, because the keys that have been sent must not change.
  */
 export function captureForKey(schema: Schema, value: unknown, destination: Destination): Captured {
   if (isZod3(schema)) {
-    const whole = attempt(() => encode(ANY, value, { untypedDates: 'stringify' }))
+    const bytesMax = destination === 'stored' ? VALUE_BYTES_MAX : undefined
+    const whole = attempt(() => encode(ANY, value, { untypedDates: 'stringify', bytesMax }))
     if (whole.issues === undefined) return whole
   }
   return capture(schema, value, destination)
@@ -243,6 +256,8 @@ function attempt(run: () => unknown): Captured {
         isFromSchema: cause.reason === 'schema',
       }
     if (cause instanceof TooComplexError) return { issues: cause.issues }
+    if (cause instanceof TooLargeError)
+      return { issues: [{ message: cause.message }], isTooLarge: true }
     const kind = isError(cause) ? cause.name : `a ${typeof cause}`
     return { issues: [{ message: `the schema or a getter of the value threw ${kind}` }], cause }
   }

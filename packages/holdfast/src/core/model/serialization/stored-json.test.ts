@@ -103,9 +103,13 @@ test('a value whose content would be lost is rejected with its path', async () =
 })
 
 test('the depth and the expansion of shared references are bounded', async () => {
-  for (const levels of [40, 10_000]) {
+  const limits = [
+    [40, /more than 1048576 bytes/],
+    [10_000, /500 levels/],
+  ] as const
+  for (const [levels, message] of limits) {
     const value = Array.from({ length: levels }).reduce((inner) => [inner, inner], 0)
-    await assert.rejects(store(value), /more than 1000000 values or 500 levels/)
+    await assert.rejects(store(value), message)
   }
 })
 
