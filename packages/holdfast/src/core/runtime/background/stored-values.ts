@@ -20,7 +20,7 @@ import {
   serializeWork,
 } from '../../model/serialization/serialize.ts'
 import { unstorable } from '../../model/serialization/encoder.ts'
-import { validate } from '../../model/serialization/validate.ts'
+import { andThen, validate } from '../../model/serialization/validate.ts'
 import { describeSqlError } from '../../telemetry/sql-errors.ts'
 import { listCombinedErrors, redactMessage, redactText } from '../../telemetry/redact.ts'
 import { parsePrincipal } from '../principal.ts'
@@ -51,10 +51,19 @@ export class StoredValues {
     schema: Schema,
     value: unknown,
     what: string,
-  ): Promise<SerializedWork> => {
+  ): Promise<SerializedWork> => this.serializeNow(schema, value, what)
+
+  /** Like `serializeBounded`, but returns a promise only if the schema does. */
+  readonly serializeNow = (
+    schema: Schema,
+    value: unknown,
+    what: string,
+  ): SerializedWork | Promise<SerializedWork> => {
     if (typeof value === 'function')
       throw this.invalidValue(`${what} is a function. Pass the data that it returns`)
-    return this.#checkSerialized(await serializeWork(schema, value, 'stored'), what)
+    return andThen(serializeWork(schema, value, 'stored'), (result) =>
+      this.#checkSerialized(result, what),
+    )
   }
 
   /** Validates the input of a call, whose defaults the callee applies. */
@@ -65,6 +74,7 @@ export class StoredValues {
   ): Promise<Serialized> => this.#checkSerialized(await serialize(schema, value, 'input'), what)
 
   #checkSerialized<Result extends Serialized>(result: Result | Rejection, what: string): Result {
+    if (result.issues !== undefined && result.isTooLarge === true) throw this.tooLarge(what)
     if (result.issues !== undefined)
       throw this.invalidValue(`${what} is invalid: ${describeIssues(result.issues)}`, {
         cause: result.cause,
@@ -72,10 +82,14 @@ export class StoredValues {
       })
     const bytes = Buffer.byteLength(result.text ?? '')
     if (bytes <= this.#bytesMax) return result
-    throw this.invalidValue(`${what} has ${bytes} bytes, but the limit is ${this.#bytesMax}`, {
+    throw this.tooLarge(what)
+  }
+
+  /** Returns the error for a value that exceeds the limit. */
+  readonly tooLarge = (what: string): HoldfastError =>
+    this.invalidValue(`${what} has more than ${this.#bytesMax} bytes, which is the limit`, {
       fix: 'Store the data elsewhere, and pass its ID.',
     })
-  }
 
   /** Upcasts a stored value to the current version and parses it. */
   readonly parseStored = async (
