@@ -10,6 +10,7 @@ import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
 import { hasMethods, invoke, member } from '../db/sql-clients/members.ts'
 import { isRepresentableAsJson } from '../model/serialization/json.ts'
+import { stringifyBounded } from '../model/serialization/size.ts'
 import { isJson } from '../http/headers.ts'
 
 /** A response as it is stored and sent. Header names are in lowercase. */
@@ -18,6 +19,9 @@ export interface SerializedResponse {
   readonly headers: Readonly<Record<string, string | readonly string[]>>
   readonly body: string
 }
+
+/** The limit of a response's body. */
+export const BODY_BYTES_MAX = 1_048_576
 
 /** One request and its response. */
 export interface Exchange {
@@ -31,7 +35,11 @@ export interface Exchange {
   header(name: string): string | undefined
   /** @throws HF_INPUT_INVALID (bodies-are-complete-or-rejected) */
   readBody(): Promise<unknown>
-  /** Writes JSON as the framework would, because the application may rely on that to leave fields out. */
+  /**
+   * Writes JSON as the framework would, because the application may rely on that to leave fields out.
+   *
+   * @throws TooLargeError if it has stopped at `BODY_BYTES_MAX`. The caller checks the exact size.
+   */
   serialize(body: unknown, status: number, contentType: string): string | Promise<string>
   isSent(): boolean
   /** Resolves to what the framework expects its handler to return. */
@@ -58,8 +66,10 @@ function fromExpress(response: unknown): Exchange {
     mountPath: textOf(member(request, 'baseUrl')),
     serialize(body) {
       const replacer = member(response, 'app', 'settings', 'json replacer')
-      // `JSON.stringify` ignores a replacer that is neither a function nor a list.
-      return JSON.stringify(body, replacer as string[] | undefined)
+      if (Array.isArray(replacer)) return JSON.stringify(body, replacer)
+      if (typeof replacer !== 'function') return stringifyBounded(body, BODY_BYTES_MAX)
+      // Express passes the function to `JSON.stringify`.
+      return stringifyBounded(body, BODY_BYTES_MAX, replacer as () => unknown)
     },
     isSent: () => member(response, 'headersSent') === true,
     async send({ status, headers, body }) {
@@ -113,10 +123,13 @@ function serializeReply(
   const byType = [status, `${Math.floor(status / 100)}xx`, 'default']
     .map((each) => invoke(reply, 'getSerializationFunction', each))
     .find(Boolean)
+  if (!custom && byType === undefined) return stringifyBounded(payload, BODY_BYTES_MAX)
   if (custom || typeof byType !== 'object') return invoke(reply, 'serialize', payload)
   const mediaType = contentType.replace(/;.*/, '').trim().toLowerCase()
   const match = [mediaType, '*/*'].find((each) => hasMethods(byType, each))
-  return match === undefined ? JSON.stringify(payload) : invoke(byType, match, payload)
+  return match === undefined
+    ? stringifyBounded(payload, BODY_BYTES_MAX)
+    : invoke(byType, match, payload)
 }
 
 function readSymbol(owner: unknown, name: string): unknown {
@@ -184,7 +197,7 @@ function fromHono(context: unknown): Exchange {
     route: textOf(member(request, 'routePath')) ?? findHonoRoute(request),
     header,
     readBody: () => readHonoBody(request, header('content-type') ?? ''),
-    serialize: (body) => JSON.stringify(body),
+    serialize: (body) => stringifyBounded(body, BODY_BYTES_MAX),
     // Hono sends only what the route returns.
     isSent: () => false,
     send: async ({ status, headers, body }) =>

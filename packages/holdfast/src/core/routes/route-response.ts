@@ -5,7 +5,8 @@
 import { validateHeaderName, validateHeaderValue } from 'node:http'
 import { HoldfastError } from '../base/errors/error.ts'
 import { hasMethods } from '../db/sql-clients/members.ts'
-import type { Exchange, SerializedResponse } from './exchange.ts'
+import { TooLargeError } from '../model/serialization/size.ts'
+import { BODY_BYTES_MAX, type Exchange, type SerializedResponse } from './exchange.ts'
 
 /** The response of an idempotent route. */
 export interface RouteResponse {
@@ -19,7 +20,6 @@ export interface RouteResponse {
 
 const FIELDS = new Set(['status', 'body', 'headers'])
 const WITHOUT_BODY = new Set([204, 205, 304])
-const BODY_BYTES_MAX = 2 ** 20
 
 /** @throws HF_HANDLER_FAILED (effect none), or the TypeError of an invalid header or of a value that is not JSON. */
 export async function serializeResponse(
@@ -55,12 +55,30 @@ export async function serializeResponse(
   headers['content-type'] ??= 'application/json; charset=utf-8'
   const text = isText
     ? body
-    : await exchange.serialize(body, status, String(headers['content-type']))
+    : await serializeBody(exchange, body, status, String(headers['content-type']))
   if (exchange.isSent()) throw invalidResponse('was sent by a hook before the commit')
-  const bytes = Buffer.byteLength(text)
-  if (bytes > BODY_BYTES_MAX)
-    throw invalidResponse(`has ${bytes} bytes, but the limit is ${BODY_BYTES_MAX}`)
+  if (text.length > BODY_BYTES_MAX || Buffer.byteLength(text) > BODY_BYTES_MAX) throw tooLarge()
   return { status, headers, body: text }
+}
+
+async function serializeBody(
+  exchange: Exchange,
+  body: unknown,
+  status: number,
+  contentType: string,
+): Promise<string> {
+  try {
+    return await exchange.serialize(body, status, contentType)
+  } catch (error) {
+    throw error instanceof TooLargeError ? tooLarge() : error
+  }
+}
+
+function tooLarge(): HoldfastError {
+  return invalidResponse(
+    `has more than ${BODY_BYTES_MAX} bytes, which is the limit`,
+    'Store the data elsewhere, and respond with its ID or its URL.',
+  )
 }
 
 function listHeaders(given: object): (readonly [string, string | readonly string[]])[] {
