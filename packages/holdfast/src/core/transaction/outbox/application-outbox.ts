@@ -19,12 +19,14 @@ import { unstorable } from '../../model/serialization/encoder.ts'
 import { type Actor, currentActor } from '../../telemetry/context.ts'
 import type { PendingEvent } from '../../runtime/pending-event.ts'
 import { BacklogGauge } from './backlog.ts'
-import { createEmitter, EVENTS_PER_TRANSACTION_MAX } from './emit-buffer.ts'
+import { createEmitter } from './emit-buffer.ts'
 import { type OutboxWrite, writeEvents, type WriterContext } from './writer.ts'
 
 /** An event whose payload has been captured. */
 export interface CapturedEvent {
   readonly event: NamedOperation<Event>
+  /** The size of its payload as JSON. */
+  readonly bytes: number
   resolve(): Promise<readonly PendingEvent[]>
 }
 
@@ -46,7 +48,7 @@ export function captureEvent(
   const owner = tenant === undefined ? {} : { tenant, account: tenant }
   const resolve = async (): Promise<readonly PendingEvent[]> =>
     (await emitter.collect()).map((each) => ({ ...each, ...owner, contract: event.contract }))
-  return { event, resolve }
+  return { event, bytes: emitter.bytes(), resolve }
 }
 
 function findProblem(
@@ -89,11 +91,6 @@ export class ApplicationOutbox {
    * @throws HF_EVENT_NO_SUBSCRIPTION, HF_EVENT_INVALID, HF_OUTBOX_FULL (effect none)
    */
   async write(executor: Executor, all: readonly CapturedEvent[]): Promise<readonly OutboxWrite[]> {
-    if (all.length > EVENTS_PER_TRANSACTION_MAX)
-      throw new HoldfastError('HF_EVENT_INVALID', {
-        detail: `one transaction emitted more than ${EVENTS_PER_TRANSACTION_MAX} events`,
-        fix: 'Split the work into several transactions.',
-      })
     const writes: OutboxWrite[] = []
     for (const [name, captured] of Map.groupBy(all, ({ event }) => event.contract)) {
       const pending = (await Promise.all(captured.map((each) => each.resolve()))).flat()

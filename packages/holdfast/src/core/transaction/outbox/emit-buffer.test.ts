@@ -14,3 +14,17 @@ test('emit rejects an unknown option and lists the valid ones', () => {
     message: /unknown option 'cancelId'. Valid options: delay/,
   })
 })
+
+test('emit bounds the bytes of a transaction, and a rollback to a savepoint frees them', () => {
+  const payload = 'é'.repeat(499_000)
+  for (const schema of [z.string(), z.string().refine(async () => true)]) {
+    const { emit, mark } = createEmitter(contract('shop', { sold: event({ payload: schema }) }))
+    for (let count = 0; count < 15; count += 1) emit['sold']?.(payload)
+    const rollBack = mark()
+    emit['sold']?.(payload)
+
+    assert.throws(() => emit['sold']?.(payload), /more than 16777216 bytes of payloads/)
+    rollBack()
+    emit['sold']?.(payload)
+  }
+})

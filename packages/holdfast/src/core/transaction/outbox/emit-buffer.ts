@@ -11,9 +11,15 @@ import type { EmitOptions } from '../../model/handler.ts'
 import { accountNameOf, currentContext } from '../../telemetry/context.ts'
 import { encodePrincipal } from '../../runtime/principal.ts'
 import { unstorable } from '../../model/serialization/encoder.ts'
-import { jsonOf, type Serialization, serializeWork } from '../../model/serialization/serialize.ts'
+import {
+  jsonOf,
+  measureBytes,
+  type Serialization,
+  serializeWork,
+} from '../../model/serialization/serialize.ts'
 import type { BufferedEvent, DeliveryTime, PendingEvent } from '../../runtime/pending-event.ts'
 import type { Work } from '../../runtime/work.ts'
+import { EventList } from './event-list.ts'
 
 /** The run-time form of one member of `Emit`. */
 type EmitFunction = (payload: unknown, options?: EmitOptions) => void
@@ -31,9 +37,11 @@ export interface Emitter {
   /**
    * Adds all of these validated events, or none of them.
    *
-   * @throws HF_EVENT_INVALID (effect none) if the transaction would have too many events.
+   * @throws HF_EVENT_INVALID (effect none) if the transaction would have too many events or bytes.
    */
   addAll(events: readonly BufferedEvent[]): void
+  /** Returns the size of the payloads so far. */
+  bytes(): number
   /** Returns a function that undoes all later emissions. */
   mark(): () => void
   /**
@@ -45,29 +53,15 @@ export interface Emitter {
   collect(): Promise<readonly PendingEvent[]>
 }
 
-/**
- * The maximum number of events per transaction. Larger workloads are batch jobs that need their own
- * table.
- */
-export const EVENTS_PER_TRANSACTION_MAX = 1_000
-
 /** Creates the emitter for one handler invocation. Calling `emit` after `collect` is a bug and throws. */
 export function createEmitter(
   contract: EventGroup,
   assertMayEmit?: Work['assertMayEmit'],
 ): Emitter {
   const { name: service, operations } = contract['~contract']
-  const emitted: BufferedEvent[] = []
+  const emitted = new EventList<BufferedEvent>()
   let isOpen = true
-  const addAll = (events: readonly BufferedEvent[]): void => {
-    if (emitted.length + events.length > EVENTS_PER_TRANSACTION_MAX) {
-      throw new HoldfastError('HF_EVENT_INVALID', {
-        detail: `one transaction emitted more than ${EVENTS_PER_TRANSACTION_MAX} events`,
-        fix: 'Split the work into several transactions.',
-      })
-    }
-    emitted.push(...events)
-  }
+  const addAll = (events: readonly BufferedEvent[]): void => emitted.addAll(events)
   const append = (event: NamedOperation<Event>, payload: unknown, options?: EmitOptions): void => {
     assert(isOpen, `${service}.${event.name} must be emitted before its handler returns`)
     assertMayEmit?.(event)
@@ -80,20 +74,16 @@ export function createEmitter(
   }
   const collect = async (): Promise<readonly PendingEvent[]> => {
     isOpen = false
-    if (emitted.length === 0) return []
+    if (emitted.events.length === 0) return []
     const { trace, principal } = currentContext() ?? {}
     const origin =
       principal === undefined
         ? { trace }
         : { trace, principal: encodePrincipal(principal), account: accountNameOf(principal) }
-    const events = emitted.map(async ({ resolve }) => ({ ...(await resolve()), ...origin }))
+    const events = emitted.events.map(async ({ resolve }) => ({ ...(await resolve()), ...origin }))
     return Promise.all(events)
   }
-  const mark = (): (() => void) => {
-    const { length } = emitted
-    return () => void emitted.splice(length)
-  }
-  return { emit, addAll, mark, collect }
+  return { emit, addAll, bytes: () => emitted.bytes, mark: () => emitted.mark(), collect }
 }
 
 /**
@@ -117,9 +107,13 @@ function bufferEvent(
   // The result is checked in `collect`, so that no rejection is left unhandled if the handler
   // throws first.
   if (result instanceof Promise)
-    return { resolve: async () => createPendingEvent(event, await result, due) }
+    return {
+      bytes: measureBytes(event.payload, payload, 'event'),
+      resolve: async () => createPendingEvent(event, await result, due),
+    }
   const pendingEvent = createPendingEvent(event, result, due)
-  return { resolve: () => pendingEvent }
+  const bytes = result.issues === undefined ? Buffer.byteLength(result.text ?? '') : 0
+  return { bytes, resolve: () => pendingEvent }
 }
 
 function parseDeliveryTime(options: EmitOptions): DeliveryTime {
@@ -150,7 +144,10 @@ function createPendingEvent(
   if (result.issues !== undefined) {
     const errorOptions = {
       detail: `${name}: ${describeIssues(result.issues)}`,
-      fix: 'Emit a payload that matches its schema.',
+      fix:
+        result.isTooLarge === true
+          ? 'Store the large data elsewhere and emit a reference to it.'
+          : 'Emit a payload that matches its schema.',
       cause: result.cause,
     }
     if (result.isUnstorable === true)

@@ -32,6 +32,7 @@ import type { Transaction } from '../../db/database.ts'
 import { producerOf } from '../../model/event-edge.ts'
 import { formatTimestamp } from '../../base/world/timestamp.ts'
 import type { PendingEvent } from '../../runtime/pending-event.ts'
+import { PAYLOAD_BYTES_MAX } from '../../model/serialization/size.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { backlogFor, backlogOf, adjustBacklog, undeclaredEdgesOf } from './backlog.ts'
 import { KEY_LENGTH_MAX, partitionOf, type LockSlot, lockSlotOf } from './partition.ts'
@@ -206,12 +207,6 @@ function findDeclaredEdges({ work }: WriterContext, event: string): readonly str
   known.set(name, found)
   return found
 }
-
-/**
- * The maximum size of a payload as JSON. A consumer accepts 1,048,576 bytes, which leaves room for
- * the envelope and an ordering key of 1,024 characters.
- */
-const PAYLOAD_BYTES_MAX = 1_000_000
 
 /**
  * Serializes the payload and checks its size, so that an event too large for its consumer never
