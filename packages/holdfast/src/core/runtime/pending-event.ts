@@ -45,5 +45,7 @@ export interface PendingEvent {
 
 /** An event that was emitted in this transaction. Its validation may still be in progress. */
 export interface BufferedEvent {
+  /** The size of its payload as JSON. */
+  readonly bytes: number
   readonly resolve: () => PendingEvent | Promise<PendingEvent>
 }

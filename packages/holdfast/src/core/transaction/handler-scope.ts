@@ -20,6 +20,7 @@ import type { Use } from '../model/dependency.ts'
 import { PendingOperations } from './pending-operations.ts'
 import { createSavepointListener, followSavepoints } from './savepoints.ts'
 import { ApplicationOutbox, type CapturedEvent, captureEvent } from './outbox/application-outbox.ts'
+import { EventList } from './outbox/event-list.ts'
 import { createEmitter, type Emitter } from './outbox/emit-buffer.ts'
 
 type EmitAny = (event: NamedOperation<Event>, payload: unknown, options?: EventOptions) => void
@@ -66,7 +67,7 @@ export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScop
     openExecutor(runtime, tx, principal, 'read-write'),
   )
   // The events of other contracts, until the scope is closed.
-  let shared: CapturedEvent[] | undefined = []
+  let shared: EventList<CapturedEvent> | undefined = new EventList()
   const emitAny: EmitAny = (event, payload, options) => {
     assert(shared !== undefined, 'an event must be emitted before its handler returns')
     const own = event?.contract === work.name ? emitter.emit[event.name] : undefined
@@ -74,15 +75,11 @@ export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScop
     if (own !== undefined) return own(payload, options as EmitOptions | undefined)
     const captured = captureEvent(event, payload, options)
     work.assertMayEmit?.(event)
-    shared.push(captured)
+    shared.addAll([captured])
   }
   const mark = (): (() => void) => {
-    const marks = [emitter, ...parts].map((each) => each.mark?.())
-    const count = shared?.length ?? 0
-    return () => {
-      shared?.splice(count)
-      marks.forEach((restore) => restore?.())
-    }
+    const marks = [shared, emitter, ...parts].map((each) => each?.mark?.())
+    return () => marks.forEach((restore) => restore?.())
   }
   tx.client?.onStatement(createSavepointListener(mark))
   const context = {
@@ -99,7 +96,7 @@ export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScop
       if (!pending.isEmpty) await pending.settle()
       if (tx.client !== undefined) await tx.client.afterCallback()
       for (const part of parts) if (part.close !== undefined) await part.close(options)
-      const captured = options.isDiscarded ? [] : (shared ?? [])
+      const captured = options.isDiscarded ? [] : (shared?.events ?? [])
       shared = undefined
       if (captured.length > 0)
         for (const write of await applicationOutboxOf(runtime).write(

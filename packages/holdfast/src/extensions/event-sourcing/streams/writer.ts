@@ -273,7 +273,7 @@ export class Writer {
         const current: unknown = JSON.parse((this.#appended.get(id) ?? row).payload)
         return { event: type, key: orderingKeyOf(tenant, streamId), payload: current, stored }
       }
-      return { row, resolve }
+      return { row, resolve, bytes: Buffer.byteLength(row.payload) }
     })
     // This throws if the transaction has too many events, so nothing is changed before it (stream-and-outbox-agree).
     this.#addEvents(added)
