@@ -28,6 +28,9 @@ const POLL = { timeRatio: 0.05, intervalMsMin: 200, intervalMsMax: 2_000 }
 /** Each step scans the waits, so frequent changes have to share one. Pause for this long between two steps. */
 export const STEP_MS_MIN = 10
 
+/** Bounds a response whose results are larger than the earlier ones. The result that crosses the limit is included. */
+const RESPONSE_CHARS_MAX = 4_000_000
+
 /** How to look for one kind of change. */
 export interface Lookup {
   /** Defines the columns of `wanted`, besides `id` and `bucket`. */
@@ -87,13 +90,20 @@ export class Watcher<Result> {
 
   constructor({ columns, select }: Lookup) {
     this.#text = `
-      select ${sqlTag('job-poll')} wanted.ordinality::int as position, result
-      from rows from (json_to_recordset($1::text::json) as (id uuid, bucket int, ${columns})) with ordinality as wanted,
-        lateral (
-          select case when ${isOwnedSql('wanted.bucket')} then (${select})::text else '' end as result
-          ${OPTIMIZATION_FENCE}
-        ) as found
-      where result is not null limit $2::int`
+      select ${sqlTag('job-poll')} position, result
+      from (
+        select wanted.ordinality::int as position, result,
+          sum(length(result)) over (rows unbounded preceding) - length(result) as earlier_chars
+        from
+          rows from (json_to_recordset($1::text::json) as (id uuid, bucket int, ${columns})) with ordinality as wanted,
+          lateral (
+            select case when ${isOwnedSql('wanted.bucket')} then (${select})::text else '' end as result
+            ${OPTIMIZATION_FENCE}
+          ) as found
+        where result is not null
+        limit $2::int
+      ) as results
+      where earlier_chars < ${RESPONSE_CHARS_MAX}`
   }
 
   /** Resolves with the result to a lookup, or with `undefined` when `ended` aborts. */
@@ -208,7 +218,8 @@ export class Watcher<Result> {
       const parsed: Result = JSON.parse(result)
       for (const listener of waits[position - 1]?.listeners ?? []) listener.resolve(parsed)
     }
-    if (rows.length < limit) return false
+    const chars = rows.reduce((sum, { result }) => sum + result.length, 0)
+    if (rows.length < limit && chars < RESPONSE_CHARS_MAX) return false
     for (const wait of waits.slice(rows.at(-1)?.position)) wait.isDue = true
     return true
   }
