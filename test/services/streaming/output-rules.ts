@@ -172,7 +172,7 @@ export function testOutputRules(deploy: (system: System) => Promise<Deployment>)
     assert.deepEqual(await readAll('invalid'), ['a', 'failed'])
   })
 
-  test('a new cycle starts with a reload', async () => {
+  test('a new cycle continues the stream', async () => {
     const gate = Promise.withResolvers<void>()
     let cycles = 0
     const live = await start('cycles', async (w, input) => {
@@ -184,7 +184,7 @@ export function testOutputRules(deploy: (system: System) => Promise<Deployment>)
     })
     assert.deepEqual(await live.take(1), ['cycle 1'])
     gate.resolve()
-    assert.deepEqual(await live.take(), ['reload', 'cycle 2', 'completed'])
+    assert.deepEqual(await live.take(), ['cycle 2', 'completed'])
   })
 
   test('a position that a restore has given to another chunk, or that is invalid, reloads', async () => {

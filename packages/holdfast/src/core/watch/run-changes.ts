@@ -2,9 +2,10 @@
  * Follows the output, the status and the progress of one run.
  *
  * Invariants:
- *   streamed-output-is-a-prefix: The chunks since the last `reset` are a prefix of the stored output. A position
- *     proves that: it names a chunk by its number and its time, which differ after a restore and in another run, and it
- *     has the cycle and the epoch, which change whenever chunks are deleted.
+ *   streamed-output-is-a-prefix: The chunks since the last `reset` are a prefix of the stored output, apart from those
+ *     that have expired since. A position proves that: it names a chunk by its index and its time, which differ after a
+ *     restore and in another run, and it has the epoch, which changes whenever a step replaces its chunks. Only version
+ *     0.4 compares the cycle in a position.
  *   end-follows-the-last-chunk: `end` is sent only if one snapshot shows that the run has ended and that no chunk
  *     follows the position.
  *   watch-reads-one-page-ahead: The next page is looked up only when the reader has taken the events of the last one.
@@ -18,6 +19,7 @@ import { END_POSITION, START_POSITION, type WatchEvent } from '../model/watch.ts
 import type { WorkflowStatus } from '../model/workflows/workflow-client.ts'
 import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { FAN_OUT_PROGRESS_SQL, RUN_PROGRESS_SQL } from '../workflows/fan-out-progress.ts'
+import { earlierEndSql, indexSql, numberSql } from '../workflows/output-sql.ts'
 import { decodeResult, workflowValues } from '../workflows/values.ts'
 import { digestSql, IS_WANTED_SQL, type WatchedRow } from './job-changes.ts'
 import type { Lookup, WaitRequest, Watcher } from './watcher.ts'
@@ -49,9 +51,16 @@ const microseconds = (time: string): string => `(extract(epoch from ${time}) * 1
 /** The SQL for a text that tells a run from an earlier one with the same ID. */
 export const STARTED_SQL: string = `${microseconds('enqueued_at')}::text`
 
-const CHUNK = `number || '.' || ${microseconds('written_at')} || '.'`
-const POSITION = `${CHUNK} || found.epoch`
-const SEEN_NUMBER = `split_part(wanted.seen, '.', 1)::int`
+/** Returns the SQL for the start of a position, which names the chunk in the current row. */
+const chunkSql = (earlierEnd: string): string =>
+  `${indexSql(earlierEnd)} || '.' || ${microseconds('written_at')} || '.'`
+
+const CHUNK = chunkSql('found.earlier_end')
+const POSITION = `${CHUNK} || found.cycle || '.' || found.epoch`
+const SEEN_NUMBER = numberSql(
+  `greatest(split_part(wanted.seen, '.', 1)::int, 0)`,
+  'found.earlier_end',
+)
 
 const IS_FOUND = `${IS_WANTED_SQL}
   and status <> 'unmatched'
@@ -79,7 +88,8 @@ export const RUN_LOOKUP: Lookup = {
           expires_at is not null or is_canceled as has_ended, ${DIGEST} as digest,
           ${RUN_PROGRESS_SQL} as progress, job.progress is null as is_counted,
           result::text, ${RECEIPTS_SQL} as receipts,
-          (checkpoint->>'cycle') || '.' || coalesce(checkpoint->>'outputEpoch', '0') as epoch
+          checkpoint->>'cycle' as cycle, coalesce(checkpoint->>'outputEpoch', '0') as epoch,
+          ${earlierEndSql('job.id')} as earlier_end
         from hf.job as job
         where ${IS_FOUND}
         ${OPTIMIZATION_FENCE}
@@ -91,7 +101,8 @@ export const RUN_LOOKUP: Lookup = {
           from hf.workflow_output
           where run = found.id
             and number = ${SEEN_NUMBER}
-            and ${POSITION} = wanted.seen
+            and starts_with(wanted.seen, ${CHUNK})
+            and split_part(wanted.seen, '.', 4) = found.epoch
         ) as is_known
         ${OPTIMIZATION_FENCE}
       ) as checked,
@@ -103,8 +114,10 @@ export const RUN_LOOKUP: Lookup = {
             select *, sum(octet_length(data)) over (order by number) - octet_length(data) as earlier_bytes
             from hf.workflow_output
             where is_known
+              and wanted.seen is not null
               and run = found.id
               and number > ${SEEN_NUMBER}
+              and number <> 0
             order by number
             limit ${PAGE.chunks}
           ) as page
@@ -123,9 +136,10 @@ export const RUN_LOOKUP: Lookup = {
         and ${DIGEST} = wanted.digest
         and case when wanted.done is null then true else (${FAN_OUT_PROGRESS_SQL}->>'done')::int = wanted.done end
         and (wanted.seen is null or coalesce((
-          select starts_with(wanted.seen, ${CHUNK})
+          select starts_with(wanted.seen, ${chunkSql(earlierEndSql('job.id'))})
           from hf.workflow_output
           where run = job.id
+            and number <> 0
           order by number desc
           limit 1
         ), wanted.seen = '${START_POSITION}'))

@@ -8,22 +8,40 @@
  *     save that starts it.
  *   result-needs-all-chunks: The result is saved only if the database has all of the step's chunks. After a failover
  *     has lost some, the step runs again.
+ *   unsaved-output-is-bounded: `write` cannot make a step wait, so it throws if the run has too many bytes that are not
+ *     saved yet. Those are held as UTF-8 outside the heap, and each statement sends a bounded part of them.
+ *   refused-chunk-fails-the-attempt: If a chunk is refused, the step's attempt fails even if it catches the error.
  */
 import { queryByIndex } from '../db/planner-settings.ts'
 import { StoredValues } from '../runtime/background/stored-values.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { Lease } from '../queue/kind.ts'
+import { measureBytes, type Serialized } from '../model/serialization/serialize.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { withShortLockWaits } from '../jobs/lock-waits.ts'
 
 const BATCH_MS = 50
 const CHUNKS_MAX = 100_000
+const CHUNK_BYTES_MAX = 16_384
+const UNSAVED_BYTES_MAX = 67_108_864
 
-const { invalidValue, serializeBounded } = new StoredValues('HF_WORKFLOW_INVALID', 16 * 1024)
+/** A chunk counts this many times while an asynchronous schema checks it, because the heap holds several copies. */
+const VALIDATING_WEIGHT = 4
+
+/** The chunk that crosses this limit is included in the statement. */
+const STATEMENT_BYTES_MAX = 524_288
+
+const CHUNK = 'a chunk of the output'
+
+const { invalidValue, serializeNow } = new StoredValues('HF_WORKFLOW_INVALID', CHUNK_BYTES_MAX)
 
 /** Selects the number of the last chunk of the run $1. */
 const SELECT_LAST =
   'select coalesce(max(number), 0) as last from hf.workflow_output where run = $1::uuid'
+
+/** Counts the chunks of the current cycle of the run $1. */
+const COUNT =
+  'select count(*)::int as count from hf.workflow_output where run = $1::uuid and number > 0'
 
 /**
  * Appends a batch of chunks, and fails unless the attempt still owns the run.
@@ -62,9 +80,14 @@ export interface StepOutput {
   count(): number
 }
 
+interface Chunk {
+  readonly step: string
+  /** The JSON text (unsaved-output-is-bounded). */
+  readonly data: Buffer
+}
+
 interface Batch {
-  readonly steps: string[]
-  readonly texts: string[]
+  readonly chunks: Chunk[]
   readonly saved: PromiseWithResolvers<void>
   readonly cancelTimer: () => void
 }
@@ -85,6 +108,7 @@ export class OutputWriter {
   #batch: Batch | undefined
   #writing: Promise<void> = Promise.resolve()
   #last: number | undefined
+  #unsavedBytes = 0
 
   constructor(options: OutputOptions) {
     this.#options = options
@@ -93,46 +117,62 @@ export class OutputWriter {
   open(step: string): StepOutput {
     const { output, name } = this.#options.workflow
     let count = 0
-    let added: Promise<unknown> = Promise.resolve()
+    // The chunks of an asynchronous schema join their batches in the order of the calls.
+    let added: Promise<unknown> | undefined
+    let refusal: { readonly error: unknown } | undefined
     const batches = new Set<Batch>()
     let isClosed = false
+    const refuse = (error: unknown): void => void (refusal ??= { error })
+    const add = ({ text = 'null' }: Serialized): void =>
+      void batches.add(this.#add({ step, data: Buffer.from(text) }))
+    const addLater = (serialized: Serialized | Promise<Serialized>, bytes: number): void => {
+      this.#unsavedBytes += bytes
+      added = Promise.all([serialized, added])
+        .then(([result]) => add(result))
+        .finally(() => (this.#unsavedBytes -= bytes))
+      added.catch(refuse)
+    }
     return {
       write: (chunk) => {
         if (output === undefined)
           throw invalidValue(`'${name}' needs an \`output\` schema to write`)
         if (isClosed) return
-        if ((count += 1) > CHUNKS_MAX) throw tooManyChunks()
-        const serialized = serializeBounded(output, chunk, 'a chunk of the output')
-        added = Promise.all([serialized, added]).then(([{ text = 'null' }]) =>
-          batches.add(this.#add(step, text)),
-        )
-        // This only prevents an unhandled rejection. `close` throws the error.
-        added.catch(() => undefined)
+        if ((count += 1) > CHUNKS_MAX || this.#unsavedBytes >= UNSAVED_BYTES_MAX) {
+          const error = count > CHUNKS_MAX ? tooManyChunks() : tooManyUnsavedBytes()
+          refuse(error)
+          throw error
+        }
+        if (refusal !== undefined) return
+        try {
+          const serialized = serializeNow(output, chunk, CHUNK)
+          if (added === undefined && !(serialized instanceof Promise)) add(serialized)
+          else addLater(serialized, VALIDATING_WEIGHT * measureBytes(output, chunk, 'stored'))
+        } catch (error) {
+          // `close` throws it, because `write` is often called from a callback that cannot handle an error.
+          refuse(error)
+        }
       },
       count: () => count,
       close: async () => {
         isClosed = true
         if (count === 0) return
-        try {
-          await added
-        } finally {
-          this.#flush()
-          await Promise.all([...batches].map(({ saved }) => saved.promise))
-        }
+        await added?.catch(refuse)
+        this.#flush()
+        await Promise.all([...batches].map(({ saved }) => saved.promise))
+        if (refusal !== undefined) throw refusal.error
       },
     }
   }
 
-  #add(step: string, text: string): Batch {
+  #add(chunk: Chunk): Batch {
     const { timers } = this.#options.runtime.world
     this.#batch ??= {
-      steps: [],
-      texts: [],
+      chunks: [],
       saved: Promise.withResolvers(),
       cancelTimer: timers.after(BATCH_MS, () => this.#flush()),
     }
-    this.#batch.steps.push(step)
-    this.#batch.texts.push(text)
+    this.#batch.chunks.push(chunk)
+    this.#unsavedBytes += chunk.data.length
     return this.#batch
   }
 
@@ -145,24 +185,61 @@ export class OutputWriter {
     this.#writing = this.#writing.then(async () => {
       if (this.#batch !== batch) return
       this.#batch = undefined
-      return this.#append(batch).then(batch.saved.resolve, batch.saved.reject)
+      return this.#save(batch.chunks).then(batch.saved.resolve, batch.saved.reject)
     })
   }
 
-  async #append({ steps, texts }: Batch): Promise<void> {
+  /** Saves the chunks and empties the list, which frees them although their steps still refer to the batch. */
+  async #save(chunks: Chunk[]): Promise<void> {
+    try {
+      while (chunks.length > 0) {
+        const count = countForStatement(chunks)
+        await this.#append(chunks.slice(0, count))
+        this.#release(chunks.splice(0, count))
+      }
+    } finally {
+      this.#release(chunks.splice(0))
+    }
+  }
+
+  #release(chunks: readonly Chunk[]): void {
+    for (const { data } of chunks) this.#unsavedBytes -= data.length
+  }
+
+  async #append(chunks: readonly Chunk[]): Promise<void> {
     const { runtime, lease, persist, onSaved } = this.#options
     const { name, tenant, id, owner } = lease
     const database = withShortLockWaits(runtime.database)
-    const query = (text: string, ...params: unknown[]) =>
-      persist(() => queryByIndex<{ last: number }>(database, { text, params }))
-    const last = this.#last ?? (await query(SELECT_LAST, id)).rows[0]?.last ?? 0
-    if (last + texts.length > CHUNKS_MAX) throw tooManyChunks()
-    this.#last = last + texts.length
+    const query = <Row>(text: string, ...params: unknown[]) =>
+      persist(() => queryByIndex<Row>(database, { text, params }))
+    const last = this.#last ?? (await query<{ last: number }>(SELECT_LAST, id)).rows[0]?.last ?? 0
+    if (last + chunks.length > CHUNKS_MAX) {
+      // The chunks that a step has replaced have used numbers, but do not count.
+      const stored = (await query<{ count: number }>(COUNT, id)).rows[0]?.count ?? 0
+      if (stored + chunks.length > CHUNKS_MAX) throw tooManyChunks()
+    }
+    this.#last = last + chunks.length
+    const steps = chunks.map(({ step }) => step)
+    const texts = chunks.map(({ data }) => data.toString())
     await query(APPEND, name, tenant, id, owner, last, steps, texts)
     onSaved()
   }
 }
 
+/** Returns how many of the first chunks one statement sends. */
+function countForStatement(chunks: readonly Chunk[]): number {
+  let bytes = 0
+  const crossing = chunks.findIndex(({ data }) => (bytes += data.length) >= STATEMENT_BYTES_MAX)
+  return crossing === -1 ? chunks.length : crossing + 1
+}
+
 function tooManyChunks(): Error {
   return invalidValue(`a run can write ${CHUNKS_MAX} chunks in a cycle. Write larger ones`)
+}
+
+function tooManyUnsavedBytes(): Error {
+  return invalidValue(
+    `the run has ${UNSAVED_BYTES_MAX} bytes of output that are not saved yet, which is the limit`,
+    { fix: "Divide the output among consecutive steps. A step's chunks are saved before it ends." },
+  )
 }

@@ -22,6 +22,7 @@ import type { Job } from '../model/jobs/job.ts'
 import { type FenceForm, updateGroupSql, updateHeldSql } from '../jobs/lease.ts'
 import { isFailureReason, REJECTED_CODE } from '../jobs/failures.ts'
 import type { Journal } from './journal.ts'
+import { ASSERT_CHUNKS, DELETE_REPLACED_CHUNKS, END_OUTPUT_CYCLE } from './output-sql.ts'
 import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
 import { toSavedBy } from './starts.ts'
@@ -133,25 +134,14 @@ const ARCHIVE = `
   on conflict (run, name) do update
   set entry = excluded.entry`
 
-/**
- * Fails unless the step $2 of the run $1 still has the $3 chunks that it wrote to the output stream. A failover can
- * lose chunks, and the step must then run again (result-needs-all-chunks in `output-writer.ts`).
- */
-const ASSERT_CHUNKS = `
-  select hf.assert_job_held(count(*) >= $3::int)
-  from hf.workflow_output
-  where run = $1::uuid
-    and step = $2`
-
-/** Deletes what the previous cycle of the run $1 has stored outside its row. */
+/** Ends the previous cycle of the run $1 outside its row. $2 is the retention in milliseconds. */
 const BEGIN_CYCLE = `
   with steps as (
     -- Remove the archived entries of the journal.
     delete from hf.workflow_step
     where run = $1::uuid
-  )
-  delete from hf.workflow_output
-  where run = $1::uuid`
+  ),
+  ${END_OUTPUT_CYCLE}`
 
 /** Returns the save of a journal, which it may mark as archived. */
 export function toSave(journal: Journal, options: SaveOptions): Save {
@@ -171,8 +161,9 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
       startedAtMs: Math.max(nowMs, next.wakeAtMs),
       timeoutMs,
       hasEarlierPivot: journal.phase.state === 'committed' || header.hasEarlierPivot,
+      outputEpoch: header.outputEpoch,
     })
-    add(BEGIN_CYCLE, id)
+    add(BEGIN_CYCLE, id, options.job.retentionMs)
   } else if (checkpoint.length > charsMax && recentEntries.length > 0) {
     const names = recentEntries.map((each) => each.name)
     add(ARCHIVE, id, names, recentEntries.map(writeEntry))
@@ -188,12 +179,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
       id,
       takenEvents,
     )
-  if (restartedSteps.length > 0)
-    add(
-      'delete from hf.workflow_output where run = $1::uuid and step = any($2::text[])',
-      id,
-      restartedSteps,
-    )
+  if (restartedSteps.length > 0) add(DELETE_REPLACED_CHUNKS, id, restartedSteps)
   const guard = {
     commits: options.commits,
     seen_wakes: inbox.wakes,
