@@ -20,6 +20,7 @@ import { CANCEL_SQL, setStatusSql } from '../queue/transitions.ts'
 import { describeIssues } from '../model/schema.ts'
 import { capture, captureForKey, writeStored } from '../model/serialization/serialize.ts'
 import { toSchemaInput } from '../model/serialization/validate.ts'
+import { stringifyBounded, TooLargeError, VALUE_BYTES_MAX } from '../model/serialization/size.ts'
 import { withoutMarks } from '../model/serialization/stored-json.ts'
 import { addReceipts, RECEIPTS_MAX } from '../jobs/receipts.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
@@ -29,8 +30,9 @@ import { mayTakeEffectSql } from '../jobs/changes.ts'
 import { insertRuns, toRunRow } from './client.ts'
 import { PHASE_SQL } from './status.ts'
 import type { Journal } from './journal.ts'
+import type { JournalSize } from './journal-size.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
-import { type InputOf, reviveChildren } from './repaired-children.ts'
+import { type InputOf, PAGE_BYTES, reviveChildren } from './repaired-children.ts'
 import type { ChildRequest } from './requests.ts'
 import type { WorkflowEngine } from './engine.ts'
 import { type Children, type PivotState, taskOf } from './states.ts'
@@ -48,6 +50,7 @@ export interface ChildLook extends Action<ChildRequest> {
   readonly hasPassedPivot: boolean
   /** The parent's `wakes` before the transaction. */
   readonly wakes: number
+  readonly journalSize: JournalSize
   /** Receives the error of an item that cannot be started. */
   onInvalid(error: unknown): void
 }
@@ -287,6 +290,7 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
     kind === 'child'
       ? ((await query<{ result: string | null }>(look, READ_RESULT)).rows[0]?.result ?? '')
       : encodeResult({ completed: started + invalid - count, failed: count }, 'the counts')
+  look.journalSize.add(output)
   return { kind: 'ok', output, children }
 }
 
@@ -311,11 +315,13 @@ async function startMore(
 ): Promise<Children> {
   const { items, job, kind } = look.request
   const seen = children.started + children.invalid
-  const inputs =
+  const page =
     typeof items === 'function'
       ? await readPage(look, items, children)
       : items.slice(seen, seen + PAGE_ITEMS)
-  const errors = inputs.length === 0 ? [] : await start(look, access, inputs, children)
+  const { count, errors } =
+    page.length === 0 ? { count: 0, errors: [] } : await start(look, access, page, children)
+  const inputs = page.slice(0, count)
   // An item of a `fanOut` that cannot be started only counts as failed. For a `child` it is a mistake,
   // because the function has computed that one input itself.
   if (kind === 'child' && errors.length > 0) throw invalidValue(describeProblem(errors[0]))
@@ -327,7 +333,7 @@ async function startMore(
   if (typeof items !== 'function')
     return { ...children, ...counts, isExhausted: seen + inputs.length >= items.length }
   const after =
-    inputs.length === 0 ? undefined : { text: textOf(look, inputs.at(-1)), version: job.version }
+    inputs.length === 0 ? undefined : { text: cursorOf(look, inputs.at(-1)), version: job.version }
   return { ...children, ...counts, after, isExhausted: inputs.length === 0 }
 }
 
@@ -352,26 +358,40 @@ async function readPage(
     throw invalidValue(
       `\`items\` must return an array of at most \`limit\` inputs, which is ${PAGE_ITEMS}`,
     )
-  if (
-    after &&
-    inputs.map((each) => withoutMarks(textOf(look, each))).includes(withoutMarks(after.text))
-  )
+  const cursor = after && withoutMarks(after.text)
+  if (cursor !== undefined && inputs.some((each) => isItem(look, each, cursor)))
     throw invalidValue('`items` has returned `after` again. Return only the inputs that follow it')
   return inputs
+}
+
+/** An item that is too large to be a cursor is not the cursor. */
+function isItem(look: ChildLook, item: unknown, cursor: string): boolean {
+  const text = textOf(look, item)
+  return text !== undefined && withoutMarks(text) === cursor
+}
+
+function cursorOf(look: ChildLook, item: unknown): string {
+  const text = textOf(look, item)
+  if (text === undefined) throw workflowValues.tooLarge('the last item of a page')
+  return text
 }
 
 function lenient(_key: string, value: unknown): unknown {
   return typeof value === 'bigint' ? String(value) : value
 }
 
-/** Returns an item as JSON text. It also accepts an invalid item, which may still have to serve as the cursor. */
-function textOf({ request }: ChildLook, item: unknown, copy = capture): string {
+/**
+ * Returns an item as JSON text, or `undefined` if it is far above the limit. It also accepts an invalid item, which may
+ * still have to serve as the cursor.
+ */
+function textOf({ request }: ChildLook, item: unknown, copy = capture): string | undefined {
   const { input } = request.job
   const captured = copy(input, item, 'stored')
   if (captured.issues === undefined) return writeStored(input, captured.json, item) ?? 'null'
   try {
-    return JSON.stringify(item, lenient) ?? 'null'
+    return stringifyBounded(item, VALUE_BYTES_MAX, lenient) ?? 'null'
   } catch (cause) {
+    if (cause instanceof TooLargeError) return undefined
     throw invalidValue(`an input of its child is invalid: ${describeIssues(captured.issues)}`, {
       cause,
     })
@@ -383,7 +403,9 @@ function textOf({ request }: ChildLook, item: unknown, copy = capture): string {
  * equal, and after a restore another item can have the same position.
  */
 function keyOfItem(look: ChildLook, position: number, item: unknown): string {
-  return deriveKey(look.parent.key, position, withoutMarks(textOf(look, item, captureForKey)))
+  // An item without a text gets no child.
+  const text = textOf(look, item, captureForKey) ?? ''
+  return deriveKey(look.parent.key, position, withoutMarks(text))
 }
 
 const ITEMS_CHANGED =
@@ -401,34 +423,35 @@ async function matchItems(
 ): Promise<InputOf> {
   const { items, kind, job, workflow } = look.request
   if (typeof items === 'function' || (kind === 'fanOut' && !children.mayHaveNewItems))
-    return () => undefined
+    return async () => undefined
   if (children.isExhausted && items.length !== children.started + children.invalid)
     throw invalidValue(ITEMS_CHANGED)
   const runs = workflow && look.engine.open(look.runtime, look.tx, workflow)
-  const inputs = new Map<string, string | undefined>()
+  // A row is built again when it is needed, because all inputs together can be too large to keep.
+  const builders = new Map<string, () => Promise<{ readonly input: string | undefined }>>()
   for (const [position, input] of items.entries()) {
     const key = keyOfItem(look, position, input)
+    const build = () => (runs ? toRunRow(runs, input, key) : toJobRow(access, { input }, 0))
     // An invalid item has no child.
-    const row = await (runs ? toRunRow(runs, input, key) : toJobRow(access, { input }, 0)).catch(
-      () => undefined,
-    )
+    const row = await build().catch(() => undefined)
     if (row !== undefined)
-      inputs.set('run_id' in row ? row.run_id : kind === 'child' ? '' : key, row.input)
+      builders.set('run_id' in row ? row.run_id : kind === 'child' ? '' : key, build)
   }
-  return ({ id, idempotencyKey }) => {
+  return async ({ id, idempotencyKey }) => {
     const name = runs ? id : kind === 'child' ? '' : idempotencyKey
-    if (!inputs.has(name)) throw invalidValue(ITEMS_CHANGED)
-    return { input: inputs.get(name), version: job.version }
+    const build = builders.get(name)
+    if (build === undefined) throw invalidValue(ITEMS_CHANGED)
+    return { input: (await build()).input, version: job.version }
   }
 }
 
-/** Returns the errors of the items that were not started. */
+/** Starts the first `count` inputs, up to `PAGE_BYTES`. `errors` are those of the ones among them that were not started. */
 async function start(
   look: ChildLook,
   access: JobAccess,
   inputs: readonly unknown[],
   { started, invalid, mayUndo }: Children,
-): Promise<readonly unknown[]> {
+): Promise<{ readonly count: number; readonly errors: readonly unknown[] }> {
   const { workflow, maxFailures } = look.request
   const parent: JobParent = {
     ...look.parent,
@@ -436,30 +459,35 @@ async function start(
     wakes: maxFailures < Infinity ? 'on-failure' : undefined,
   }
   const errors: unknown[] = []
-  const convert = async <Row>(
+  let count = 0
+  const convert = async <Row extends { readonly input: string | undefined }>(
     toRow: (input: unknown, key: string) => Promise<Row>,
   ): Promise<Row[]> => {
     const rows: Row[] = []
-    for (const [index, input] of inputs.entries()) {
-      const key = keyOfItem(look, started + invalid + index, input)
-      await toRow(input, key).then(
-        (row) => rows.push(row),
-        (error: unknown) => errors.push(error),
-      )
+    for (let bytes = 0; count < inputs.length && bytes < PAGE_BYTES; count += 1) {
+      const key = keyOfItem(look, started + invalid + count, inputs[count])
+      try {
+        const row = await toRow(inputs[count], key)
+        bytes += Buffer.byteLength(row.input ?? '')
+        rows.push(row)
+      } catch (error) {
+        errors.push(error)
+      }
     }
     return rows
   }
   if (workflow === undefined) {
-    const rows = await convert((input, key) =>
-      toJobRow(access, { input }, 0).then(() => ({ input, key })),
-    )
+    const rows = await convert(async (item, key) => {
+      const { input } = await toJobRow(access, { input: item }, 0)
+      return { input, item, key }
+    })
     await enqueueJobs(
       access,
-      rows.map(({ input }) => ({ input })),
+      rows.map(({ item }) => ({ input: item })),
       parent,
       rows.map(({ key }) => key),
     )
-    return errors
+    return { count, errors }
   }
   const runs = look.engine.open(look.runtime, look.tx, workflow)
   const rows = await convert((input, key) => toRunRow(runs, input, key))
@@ -469,7 +497,7 @@ async function start(
       `'${workflow.name}' was already started for the ID '${unqualifyId(id)}'. Each child needs its own ID`,
     ),
   )
-  return [...errors, ...conflicts]
+  return { count, errors: [...errors, ...conflicts] }
 }
 
 async function undo(look: ChildLook, access: JobAccess, children: Children): Promise<StepOutcome> {

@@ -220,6 +220,7 @@ async function listRuns<Result, Input>(
   const page = await findPage<RunRow>(call.store.executor, toSelection(call, filter), {
     ...checkPage(workflowValues, { after, limit, offset }),
     columns: () => RUN_COLUMNS,
+    hasPayloads: true,
   })
   const items = page.items.map((row) =>
     toRunSnapshot<Result, Input>(findDeclared(call, row.name), row),

@@ -1,0 +1,63 @@
+/**
+ * Runs whose items and results are each within the limit, but large together. In virtual time.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { job, workflow } from 'holdfast'
+import { z } from 'zod'
+import { range } from '../../conformance/work-queue/rig.ts'
+import { openWatchRig } from '../watch/rig.ts'
+
+const common = { name: 'large', input: z.string(), id: (id: string) => id }
+const text = 'é'.repeat(500_000)
+
+test('a fan-out starts large items in several transactions, and counts a huge one as failed', async () => {
+  await using rig = await openWatchRig()
+  const seen: number[] = []
+  const store = job({
+    name: 'store',
+    input: z.object({ index: z.int(), texts: z.array(z.string()) }),
+    run: ({ input }) => void seen.push(input.index),
+  })
+  const items = range(7).map((index) => ({
+    index,
+    texts: range(index === 1 ? 10_000 : 1).map(() => text),
+  }))
+  const large = workflow({
+    ...common,
+    run: (w) => w.fanOut('all', store, items, { maxFailures: 1 }),
+  })
+  const worker = await rig.addWorker({ jobs: [store], workflows: [large] })
+  let batches = 0
+  worker.intercept = (statement, send) => {
+    if (statement.includes('.enqueue_jobs(')) batches += 1
+    return send()
+  }
+  await rig.workflows.start(large, 'a')
+  const ended = rig.client.workflows.wait(large, 'a', { timeout: '1m' })
+  await rig.time.advanceThrough(ended)
+
+  assert.deepEqual((await ended)?.result, { completed: 6, failed: 1 })
+  assert.deepEqual(
+    seen.toSorted((one, other) => one - other),
+    [0, 2, 3, 4, 5, 6],
+  )
+  assert.equal(batches, 2)
+})
+
+test('parallel steps whose results exceed the limit of the journal park their run', async () => {
+  await using rig = await openWatchRig()
+  const large = workflow({
+    ...common,
+    async run(w) {
+      await Promise.all(range(17).map((index) => w.step(`read ${index}`, () => text)))
+    },
+  })
+  await rig.addWorker({ workflows: [large] })
+  await rig.workflows.start(large, 'a')
+  await rig.time.advance(1_000)
+
+  const run = await rig.workflows.get(large, 'a')
+  assert.equal(run?.status, 'parked')
+  assert.match(run.error ?? '', /more than 16777216 bytes of results/)
+})
