@@ -13,13 +13,18 @@ import { CANCELED_BY_PARENT, type Query } from './tree.ts'
 
 const PAGE_CHILDREN = 500
 
+/** One transaction starts or continues no further child once their inputs have this size. */
+export const PAGE_BYTES = 4_194_304
+
 /** A child whose repair is due. */
 export interface RepairedChild extends Pick<StoredRow, 'key' | 'id' | 'checkpoint' | 'nowMs'> {
   readonly idempotencyKey: string
 }
 
 /** Returns the new input of a child, or `undefined` if it keeps its input. */
-export type InputOf = (child: RepairedChild) => Pick<Revival, 'input' | 'version'> | undefined
+export type InputOf = (
+  child: RepairedChild,
+) => Promise<Pick<Revival, 'input' | 'version'> | undefined>
 
 /** Locks a page of the children of the step with the key $1 that have a repair. */
 const SELECT_REPAIRED = `
@@ -45,12 +50,16 @@ export async function reviveChildren(
   inputOf: InputOf,
 ): Promise<boolean> {
   const { rows } = await query<RepairedChild>(SELECT_REPAIRED, [stepKey])
-  const revivals = rows.map((child) => {
+  const revivals: Revival[] = []
+  let bytes = 0
+  for (const child of rows) {
+    if (bytes >= PAGE_BYTES) break
     const journal = child.checkpoint === null ? undefined : toJournal(child.checkpoint, null)
     // The input of a later cycle has come from `again`.
-    const input = (journal?.header.cycle ?? 0) === 0 ? inputOf(child) : undefined
-    return Object.assign({ key: child.key, nowMs: child.nowMs, journal }, input)
-  })
+    const input = (journal?.header.cycle ?? 0) === 0 ? await inputOf(child) : undefined
+    bytes += Buffer.byteLength(input?.input ?? '')
+    revivals.push({ key: child.key, nowMs: child.nowMs, journal, ...input })
+  }
   await revive(query, revivals)
-  return rows.length === PAGE_CHILDREN
+  return rows.length === PAGE_CHILDREN || revivals.length < rows.length
 }

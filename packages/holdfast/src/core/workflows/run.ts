@@ -44,6 +44,7 @@ import { withShortLockWaits } from '../jobs/lock-waits.ts'
 import { WriteRetrier } from '../jobs/write-retrier.ts'
 import { findQuietSteps, isChildMistake, lookAtChildren, stopDescendants } from './children.ts'
 import { type Journal, type Notice, ON_COMPENSATED } from './journal.ts'
+import { JournalSize } from './journal-size.ts'
 import {
   type Action,
   type EndedAction,
@@ -201,6 +202,7 @@ export class WorkflowAttempt implements WorkAttempt {
       output,
       progress,
       functions: slot.functions,
+      journalSize: new JournalSize(() => this.#journal),
       keyOf,
       runId,
     }
@@ -701,6 +703,7 @@ export class WorkflowAttempt implements WorkAttempt {
         parent: { name, tenant, id, runId: this.#source.runId, cycle, key },
         hasPassedPivot: this.#journal.phase.state === 'committed',
         wakes: this.#inbox.wakes,
+        journalSize: this.#environment.journalSize,
         onInvalid: (error) => tx.afterCommit(() => this.#reporter.reportError(request.name, error)),
       })
     }

@@ -20,6 +20,7 @@ import type { Calls, SaveReceipts } from '../runtime/calls.ts'
 import { createPrepareContext } from '../transaction/prepare-context.ts'
 import type { WorkflowScope } from '../telemetry/context.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
+import type { JournalSize } from './journal-size.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { OutputWriter } from './output-writer.ts'
 import type { RunProgress } from './progress.ts'
@@ -37,6 +38,7 @@ export interface StepEnvironment {
   readonly output: OutputWriter
   readonly progress: RunProgress
   readonly functions: FunctionHost
+  readonly journalSize: JournalSize
   /** Returns the key of a step in the current cycle (step-keys-survive-a-restore). */
   readonly keyOf: (step: string) => string
 }
@@ -80,7 +82,7 @@ export class StepAttempt {
 
   async #call(request: CallRequest): Promise<StepOutcome> {
     const { entry, isCompensation } = this.action
-    const { calls, saveReceipts, workflowName, keyOf } = this.#environment
+    const { calls, saveReceipts, workflowName, keyOf, journalSize } = this.#environment
     const reference = (isCompensation && request.compensate?.call) || request.operation
     const { operation } = reference
     // A declared compensation repeats the input and the key of the call that it undoes.
@@ -103,9 +105,9 @@ export class StepAttempt {
     if (outcome.kind === 'ok')
       return isCompensation
         ? { kind: 'ok', output: '', undone: outcome.undone }
-        : toCallSuccess(operation.output, outcome.value)
+        : toCallSuccess(operation.output, outcome.value, journalSize)
     // The data is informative. If it cannot be stored, the run must still be compensated.
-    const data = toSuccess(outcome.refusal.data)
+    const data = toSuccess(outcome.refusal.data, journalSize)
     return {
       kind: 'refused',
       code: outcome.refusal.code,
@@ -115,7 +117,7 @@ export class StepAttempt {
 
   async #step(request: FunctionRequest, scope: WorkflowScope): Promise<StepOutcome> {
     const { entry, isCompensation, output } = this.action
-    const { runtime, calls, saveReceipts, workflowName, keyOf } = this.#environment
+    const { runtime, calls, saveReceipts, workflowName, keyOf, journalSize } = this.#environment
     const stepKey =
       entry.generation === 0 ? keyOf(entry.name) : deriveKey(keyOf(entry.name), entry.generation)
     const idempotencyKey = isCompensation ? deriveKey(stepKey, 'compensate') : stepKey
@@ -146,7 +148,8 @@ export class StepAttempt {
     } finally {
       await stream.close()
     }
-    const outcome = outcomeOfScope(scope) ?? toSuccess(isCompensation ? undefined : value)
+    const outcome =
+      outcomeOfScope(scope) ?? toSuccess(isCompensation ? undefined : value, journalSize)
     return outcome.kind === 'ok' ? { ...outcome, chunks: stream.count() } : outcome
   }
 }
@@ -175,9 +178,11 @@ export function outcomeOfScope({ mistake, abortCode }: WorkflowScope): StepOutco
 }
 
 /** The effect has happened, so a result that cannot be stored must not cause a retry. */
-function toSuccess(value: unknown): StepOutcome {
+function toSuccess(value: unknown, journalSize: JournalSize): StepOutcome {
   try {
-    return { kind: 'ok', output: encodeResult(value, 'its result') }
+    const output = encodeResult(value, 'its result')
+    journalSize.add(output)
+    return { kind: 'ok', output }
   } catch (error) {
     const message =
       `${describeProblem(error)}. The step has run, ` +
@@ -187,8 +192,12 @@ function toSuccess(value: unknown): StepOutcome {
 }
 
 /** The output has been parsed, so a replay can parse it again only if that changes nothing. */
-async function toCallSuccess(schema: Schema, value: unknown): Promise<StepOutcome> {
-  const outcome = toSuccess(value)
+async function toCallSuccess(
+  schema: Schema,
+  value: unknown,
+  journalSize: JournalSize,
+): Promise<StepOutcome> {
+  const outcome = toSuccess(value, journalSize)
   if (outcome.kind !== 'ok') return outcome
   const again = await validate(schema, decodeResult(outcome.output))
   const isSame = !again.issues && isSameData(again.value, decodeResult(outcome.output))
