@@ -38,6 +38,8 @@ import { jobValues } from './values.ts'
 export interface JobAccess {
   readonly job: Job
   readonly executor: Executor
+  /** True if the executor commits each statement by itself. */
+  readonly isAutocommit?: boolean
   /** Sends a statement with the transaction's next round trip. Missing if the transaction cannot do that. */
   readonly defer?: (statement: Statement) => Promise<void>
   readonly world: Pick<World, 'clock' | 'random'>
@@ -85,12 +87,23 @@ interface NewJob {
   readonly idempotency_key?: string | undefined
 }
 
+/** A job whose input waits outside the heap until its statement is sent, if it belongs to a large batch. */
+interface HeldJob extends Omit<NewJob, 'input'> {
+  readonly input: string | Buffer | undefined
+}
+
+/** A batch needs several statements, but the executor commits each by itself. Nothing has been written. */
+export class TransactionNeededError extends Error {}
+
 const { checkKey, checkUniqueKey, invalidValue, serializeBounded } = jobValues
 
 const ENTRIES_MAX = 10_000
-const BATCH_CHARS_MAX = 64 * 1024 * 1024
+const BATCH_BYTES_MAX = 67_108_864
 
-/** Enqueues jobs, and returns them in order. @throws HF_JOB_INVALID (effect none) */
+/** The inputs of one statement. Sending it takes several copies of them. */
+const STATEMENT_BYTES_MAX = 8_388_608
+
+/** Enqueues jobs, and returns them in order. @throws HF_JOB_INVALID (effect none), TransactionNeededError */
 export async function enqueueJobs(
   access: JobAccess,
   entries: readonly JobEntry[],
@@ -101,18 +114,25 @@ export async function enqueueJobs(
     throw invalidValue(
       `enqueueMany takes an array of at most ${ENTRIES_MAX} jobs. Call it for each part`,
     )
-  const rows: NewJob[] = []
-  const byTenant = new Map<string, { readonly access: JobAccess; readonly rows: NewJob[] }>()
-  let chars = 0
+  const rows: HeldJob[] = []
+  const byTenant = new Map<string, { readonly access: JobAccess; readonly rows: HeldJob[] }>()
+  let totalBytes = 0
   for (const entry of entries) {
     const own = forTenant(access, entry.tenant, jobValues)
+    const checked = await toRow(own, entry, rows.length)
+    const { input } = checked
+    totalBytes += Buffer.byteLength(input ?? '')
+    if (totalBytes > BATCH_BYTES_MAX)
+      throw invalidValue(
+        `the inputs of enqueueMany have more than ${BATCH_BYTES_MAX} bytes, which is the limit. Call it for each part`,
+      )
+    const isLarge = totalBytes > STATEMENT_BYTES_MAX
+    if (isLarge && access.isAutocommit === true) throw new TransactionNeededError()
     const row = {
-      ...(await toRow(own, entry, rows.length)),
+      ...checked,
+      input: isLarge && input !== undefined ? Buffer.from(input) : input,
       idempotency_key: idempotencyKeys[rows.length],
     }
-    chars += row.input?.length ?? 0
-    if (chars > BATCH_CHARS_MAX)
-      throw invalidValue('the inputs of enqueueMany exceed 64 MiB. Call it for each part')
     rows.push(row)
     const tenant = own.principal?.tenant ?? ''
     const group = byTenant.getOrInsertComputed(tenant, () => ({ access: own, rows: [] }))
@@ -124,7 +144,8 @@ export async function enqueueJobs(
     const isAsked = access.job.run === undefined && hasDuplicates(group.rows)
     const onDuplicate = isAsked ? await readOnDuplicate(access) : access.job.onDuplicate
     const distinct = withoutDuplicates(onDuplicate, group.rows)
-    for (const [key, id] of await insert(group.access, distinct, parent)) holders.set(key, id)
+    for (const part of totalBytes > STATEMENT_BYTES_MAX ? splitByBytes(distinct) : [distinct])
+      for (const [key, id] of await insert(group.access, part, parent)) holders.set(key, id)
   }
   const enqueued = rows.map((row) => {
     const id = holders.get(row.unique_key) ?? row.id
@@ -183,7 +204,7 @@ export function checkStart(
   return { priority, due: delay === undefined ? undefined : toDueTime(delay, values.invalidValue) }
 }
 
-function hasDuplicates(rows: readonly NewJob[]): boolean {
+function hasDuplicates(rows: readonly HeldJob[]): boolean {
   return new Set(rows.map((row) => row.unique_key ?? row.id)).size < rows.length
 }
 
@@ -197,8 +218,8 @@ async function readOnDuplicate({ job, executor }: JobAccess): Promise<string> {
 }
 
 /** Applies `onDuplicate` within a batch. The result is sorted, so that two batches cannot deadlock. */
-function withoutDuplicates(onDuplicate: string, rows: readonly NewJob[]): NewJob[] {
-  const byKey = new Map<string, NewJob>()
+function withoutDuplicates(onDuplicate: string, rows: readonly HeldJob[]): HeldJob[] {
+  const byKey = new Map<string, HeldJob>()
   for (const row of rows) {
     const key = row.unique_key ?? row.id
     const first = byKey.get(key)
@@ -208,10 +229,33 @@ function withoutDuplicates(onDuplicate: string, rows: readonly NewJob[]): NewJob
   return [...byKey].toSorted(([one], [other]) => (one < other ? -1 : 1)).map(([, row]) => row)
 }
 
-/** Inserts the jobs and applies `onDuplicate`. Returns the ID of the job that has each unique key. */
+/**
+ * Yields the rows of each statement. The jobs of a later statement start later, so the parts follow the order of the
+ * batch. Rows with unique keys stay sorted by those instead, so that two batches cannot deadlock.
+ */
+function* splitByBytes(rows: readonly HeldJob[]): Generator<readonly NewJob[]> {
+  const ordered = rows.some((row) => row.unique_key !== undefined)
+    ? rows
+    : rows.toSorted((one, other) => one.position - other.position)
+  let part: NewJob[] = []
+  let partBytes = 0
+  for (const row of ordered) {
+    const bytes = Buffer.byteLength(row.input ?? '')
+    if (partBytes + bytes > STATEMENT_BYTES_MAX) {
+      yield part
+      part = []
+      partBytes = 0
+    }
+    part.push({ ...row, input: row.input?.toString() })
+    partBytes += bytes
+  }
+  yield part
+}
+
+/** Inserts jobs whose inputs are text, and applies `onDuplicate`. Returns the ID of the job that has each unique key. */
 async function insert(
   { job, executor, defer, principal, trace = currentContext()?.trace }: JobAccess,
-  rows: readonly NewJob[],
+  rows: readonly HeldJob[],
   parent: JobParent | undefined,
 ): Promise<ReadonlyMap<string | undefined, string>> {
   const context = JSON.stringify({

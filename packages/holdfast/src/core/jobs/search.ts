@@ -44,6 +44,9 @@ const SAMPLE_RATIO = 0.02
 /** The most rows that are sorted instead of being found in the lanes. */
 const SORTED_ROWS_MAX = 10_000
 
+/** The inputs and results after which a page ends early. The row that crosses the limit is included. */
+const PAGE_BYTES_MAX = 8_388_608
+
 /** The position of a row, as text that sorts like the rows: its creation in microseconds, and its ID. */
 export const CURSOR_SQL = `lpad((extract(epoch from enqueued_at) * 1000000)::bigint::text, 16, '0') || '_' || id::text`
 
@@ -64,6 +67,8 @@ export interface PageRequest {
   readonly after?: string | undefined
   readonly offset?: number | undefined
   readonly isOldestFirst?: boolean
+  /** True if the columns have the input and the result, so that the page must be bounded in bytes. */
+  readonly hasPayloads?: boolean
 }
 
 /** The rows that another index finds for each row `target`. */
@@ -161,6 +166,8 @@ interface Scan extends PageRequest {
   readonly selection: Selection
   readonly shortcut: Shortcut | undefined
   readonly laneRows: number
+  /** What remains of `PAGE_BYTES_MAX`. */
+  readonly bytesMax: number
 }
 
 const orderSql = ({ isOldestFirst }: Scan): string =>
@@ -268,6 +275,24 @@ function candidatesSql(bind: Bind, scan: Scan): string {
     )`
 }
 
+/** Selects the number of rows of `page` with which it reaches its bytes, if it does. No later payload is read. */
+function fullAtSql(scan: Scan): string {
+  if (scan.hasPayloads !== true) return 'select null::bigint as place'
+  return `
+    select place
+    from (
+      select row_number() over earlier as place, sum((
+        select coalesce(octet_length(input::text), 0) + coalesce(octet_length(result::text), 0)
+        from hf.job as job
+        where (job.name, job.tenant, job.id) = (page.name, page.tenant, page.id)
+      )) over earlier as bytes
+      from page
+      window earlier as (order by ${orderSql(scan)} rows unbounded preceding)
+    ) as running
+    where bytes >= ${scan.bytesMax}
+    limit 1`
+}
+
 /** Selects a `Summary` with each item, or once without an item. Both are JSON text. */
 function scanSql(bind: Bind, scan: Scan): string {
   const { selection, shortcut, columns, limit, offset = 0 } = scan
@@ -288,9 +313,11 @@ function scanSql(bind: Bind, scan: Scan): string {
       offset ${offset}
       limit ${limit}
     ),
+    full_at as (${fullAtSql(scan)}),
     summary as (
       select count(*) filter (where is_match) as count, coalesce(sum(cost), 0) as cost,
-        (select ${CURSOR_SQL} from frontier) as frontier
+        (select ${CURSOR_SQL} from frontier) as frontier,
+        (select place from full_at) is not null as "isFull"
       from checked
     )
     select to_json(summary)::text as summary, (
@@ -301,7 +328,12 @@ function scanSql(bind: Bind, scan: Scan): string {
         where (job.name, job.tenant, job.id) = (page.name, page.tenant, page.id)
       ) as item
     ) as item
-    from summary left join page on true
+    from summary left join (
+      select *
+      from page
+      order by ${orderSql(scan)}
+      limit (select place from full_at)
+    ) as page on true
     order by ${orderSql(scan)}`
 }
 
@@ -309,6 +341,8 @@ interface Summary {
   readonly count: number
   readonly cost: number
   readonly frontier: string | null
+  /** True if the page has reached its bytes. */
+  readonly isFull: boolean
 }
 
 /** Runs statements until the page is full, nothing is left, or `rowsMax` rows are examined. A count has no `limit`. */
@@ -323,6 +357,7 @@ async function search<Row>(
   const shortcut = await chooseShortcut(executor, selection)
   const items: Found<Row>[] = []
   let [count, cost] = [0, 0]
+  let bytesMax = PAGE_BYTES_MAX
   const end = (next: string | undefined, stoppedEarly = false) => ({
     items,
     count,
@@ -334,14 +369,20 @@ async function search<Row>(
   for (let wanted = firstRows; ; wanted *= 4) {
     const laneRows = Math.min(wanted, LANE_ROWS_MAX)
     const room = limit - items.length
-    const scan = { ...request, selection, shortcut, laneRows, after, offset, limit: room }
+    const scan = { ...request, selection, shortcut, laneRows, after, offset, limit: room, bytesMax }
     const { text, params } = buildStatement((bind) => scanSql(bind, scan))
     const { rows } = await executor.query<{ summary: string; item: string | null }>(text, params)
     assert(rows[0] !== undefined, 'an aggregate returns a row')
     const summary: Summary = JSON.parse(rows[0].summary)
-    for (const { item } of rows) if (item !== null) items.push(JSON.parse(item))
+    const found = rows.flatMap(({ item }) => item ?? [])
+    for (const item of found) {
+      items.push(JSON.parse(item))
+      bytesMax -= Buffer.byteLength(item)
+    }
     count += summary.count
     cost += summary.cost
+    const mayHaveMore = summary.count > offset + found.length || summary.frontier !== null
+    if (summary.isFull && mayHaveMore) return end(items.at(-1)?.cursor, items.length < limit)
     if (limit > 0 && summary.count > offset + room) return end(items.at(-1)?.cursor)
     if (summary.frontier === null) return end(undefined)
     after = summary.frontier
