@@ -27,6 +27,7 @@ import {
 import { ApplicationOutbox, captureEvent } from '../transaction/outbox/application-outbox.ts'
 import { OUTBOX_CHANNEL } from '../transaction/outbox/next-due.ts'
 import { createJobWriter, type WithJob } from '../jobs/client.ts'
+import { TransactionNeededError } from '../jobs/enqueue.ts'
 import { jobValues } from '../jobs/values.ts'
 import { JOBS_CHANNEL } from '../jobs/engine.ts'
 import { createWorkflowWriter, type WithWorkflow } from '../workflows/verbs.ts'
@@ -164,7 +165,7 @@ export function createHoldfast(backend: Backend): Holdfast {
       return result
     }
   const awaitOwn: AwaitCommits = (subject) => backend.awaitCommits?.(subject)
-  const single = jobsWith(application, committing(autocommit), awaitOwn)
+  const single = jobsWith(application, committing(autocommit), awaitOwn, undefined, true)
   const own = createOwnVerbs(backend, committing(transact))
   const jobs = jobsWith(application, committing(transact), awaitOwn)
   const workflows = workflowsWith(application, committing(transact), awaitOwn)
@@ -175,11 +176,14 @@ export function createHoldfast(backend: Backend): Holdfast {
       ...own.jobs,
       watch: watch.jobs,
       enqueue: single.enqueue.bind(single),
-      enqueueMany: async (job, entries) =>
-        (entries.some?.((each) => each.tenant !== entries[0]?.tenant) ? jobs : single).enqueueMany(
-          job,
-          entries,
-        ),
+      async enqueueMany(job, entries) {
+        if (entries.some?.((each) => each.tenant !== entries[0]?.tenant))
+          return jobs.enqueueMany(job, entries)
+        return single.enqueueMany(job, entries).catch((error: unknown) => {
+          if (error instanceof TransactionNeededError) return jobs.enqueueMany(job, entries)
+          throw error
+        })
+      },
     },
     workflows: { ...workflows, ...own.workflows, watch: watch.workflows },
     emit: outboxes.emitWith(committing(transact)),
@@ -234,6 +238,7 @@ function jobsWith(
   run: Run,
   awaitCommits: AwaitCommits,
   given?: AnyPrincipal,
+  isAutocommit = false,
 ): JobWriter {
   const withJob: WithJob = async (reference, work) => {
     // Only `job` creates references.
@@ -245,6 +250,7 @@ function jobsWith(
       return work({
         job,
         executor,
+        isAutocommit,
         world: CLIENT_WORLD,
         principal,
         trace,

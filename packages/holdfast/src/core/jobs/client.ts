@@ -148,6 +148,7 @@ async function listJobs<Result, Input>(
   const page = await findPage<SnapshotRow>(call.store.executor, toSelection(call, filter), {
     ...checkPage(jobValues, { after, limit, offset }),
     columns: () => SNAPSHOT_COLUMNS,
+    hasPayloads: true,
   })
   const items = page.items.map((row) =>
     toSnapshot<Result, Input>(findDeclared(call, row.name), row),

@@ -49,6 +49,8 @@ export interface StepContext<C extends EventGroup, Tx, Chunk = never>
   /**
    * Appends a chunk of at most 16 KiB to the run's output stream. Chunks are saved in batches, and before the
    * step's result. If the step runs again, it replaces what it has written. An invalid chunk fails the attempt.
+   *
+   * @throws HF_WORKFLOW_INVALID if 64 MiB of the run's chunks are not saved yet. That fails the attempt too.
    */
   readonly write: (chunk: Chunk) => void
 }
