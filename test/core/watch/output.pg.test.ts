@@ -4,8 +4,11 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from 'holdfast'
+import { type TelemetryEvent, workflow } from 'holdfast'
+import { service } from 'holdfast/services'
 import { z } from 'zod'
+import { startHost } from '../../conformance/work-queue/rig.ts'
+import { database, media } from '../jobs/rig.ts'
 import { collect, openWatchRig, textOf } from './rig.ts'
 
 const common = { name: 'chat', input: z.int(), id: () => 'a', output: z.string() }
@@ -72,7 +75,7 @@ test('unsaved-output-is-bounded: too much output fails the attempt, even if the 
     run: (w) =>
       w.step('copy', ({ write, attempt }) => {
         try {
-          for (let count = attempt === 1 ? 2_000 : 1; count > 0; count -= 1) write(chunk)
+          for (let count = attempt === 1 ? 2_000 : 100; count > 0; count -= 1) write(chunk)
         } catch (error) {
           refusals.push(String(error))
         }
@@ -91,7 +94,7 @@ test('unsaved-output-is-bounded: too much output fails the attempt, even if the 
 
   assert.match(refusals.join(), /67108864 bytes of output that are not saved yet/)
   assert.equal((await ended)?.result, 2)
-  assert.ok(statements > 32, `16 MiB were saved in ${statements} statements`)
+  assert.equal(statements, 4, 'each statement has at most 32 of the 100 chunks')
 })
 
 test('the chunks that a step has replaced do not count toward the limit of the cycle', async () => {
@@ -112,4 +115,24 @@ test('the chunks that a step has replaced do not count toward the limit of the c
   await rig.time.advanceThrough(live.ended)
 
   assert.equal(live.text(), 'ab')
+})
+
+test('chunks that a step writes after it has returned are reported once', async () => {
+  await using rig = await openWatchRig()
+  const chat = workflow({
+    ...common,
+    run: (w) =>
+      w.step('speak', ({ write }) => {
+        void rig.time.sleep(100).then(() => ['a', 'b'].forEach((each) => write(each)))
+      }),
+  })
+  const telemetry: TelemetryEvent[] = []
+  const declared = service(media, database, { workflows: [chat], handlers: {} })
+  await startHost(declared, rig.time.createProcess(), telemetry)
+  await rig.workflows.start(chat, 0)
+  await rig.time.advanceUntil(() => telemetry.some(({ type }) => type === 'error'))
+
+  const errors = telemetry.flatMap((each) => (each.type === 'error' ? [String(each.error)] : []))
+  assert.equal(errors.length, 1)
+  assert.match(errors.join(), /step 'speak' has called `write` after it returned/)
 })

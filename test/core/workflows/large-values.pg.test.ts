@@ -25,7 +25,7 @@ test('a fan-out starts large items in several transactions, and counts a huge on
   }))
   const large = workflow({
     ...common,
-    run: (w) => w.fanOut('all', store, items, { maxFailures: 1 }),
+    run: (w) => w.fanOut('all', store, { items, maxFailures: 1 }),
   })
   const worker = await rig.addWorker({ jobs: [store], workflows: [large] })
   let batches = 0
@@ -55,9 +55,10 @@ test('parallel steps whose results exceed the limit of the journal park their ru
   })
   await rig.addWorker({ workflows: [large] })
   await rig.workflows.start(large, 'a')
-  await rig.time.advance(1_000)
+  const ended = rig.client.workflows.wait(large, 'a', { timeout: '2s' })
+  await rig.time.advanceThrough(ended)
 
-  const run = await rig.workflows.get(large, 'a')
+  const run = await ended
   assert.equal(run?.status, 'parked')
   assert.match(run.error ?? '', /more than 16777216 bytes of results/)
 })

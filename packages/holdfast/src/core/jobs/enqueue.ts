@@ -252,7 +252,7 @@ function* splitByBytes(rows: readonly HeldJob[]): Generator<readonly NewJob[]> {
   yield part
 }
 
-/** Inserts jobs whose inputs are text, and applies `onDuplicate`. Returns the ID of the job that has each unique key. */
+/** Inserts jobs whose inputs are text, and applies `onDuplicate`. Returns the ID of the job for each unique key. */
 async function insert(
   { job, executor, defer, principal, trace = currentContext()?.trace }: JobAccess,
   rows: readonly HeldJob[],

@@ -445,7 +445,7 @@ async function matchItems(
   }
 }
 
-/** Starts the first `count` inputs, up to `PAGE_BYTES`. `errors` are those of the ones among them that were not started. */
+/** Starts the first `count` inputs, up to `PAGE_BYTES`. `errors` has one for each that could not be started. */
 async function start(
   look: ChildLook,
   access: JobAccess,

@@ -15,6 +15,7 @@
 import { queryByIndex } from '../db/planner-settings.ts'
 import { StoredValues } from '../runtime/background/stored-values.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { reportError } from '../telemetry/report-error.ts'
 import type { Lease } from '../queue/kind.ts'
 import { measureBytes, type Serialized } from '../model/serialization/serialize.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
@@ -74,8 +75,11 @@ const APPEND = `
 /** The stream of one attempt of a step. */
 export interface StepOutput {
   readonly write: (chunk: unknown) => void
-  /** Resolves when its chunks are saved, and rejects if one is not. Later chunks are ignored. */
-  close(): Promise<void>
+  /**
+   * Resolves when its chunks are saved, and rejects if one is not. Later chunks are not saved. That is reported as an
+   * error if the function `hasReturned`, because no other attempt then writes them.
+   */
+  close(hasReturned: boolean): Promise<void>
   /** The number of chunks that it has written. */
   count(): number
 }
@@ -121,10 +125,12 @@ export class OutputWriter {
     let added: Promise<unknown> | undefined
     let refusal: { readonly error: unknown } | undefined
     const batches = new Set<Batch>()
-    let isClosed = false
+    let state: 'open' | 'returned' | 'closed' = 'open'
     const refuse = (error: unknown): void => void (refusal ??= { error })
-    const add = ({ text = 'null' }: Serialized): void =>
-      void batches.add(this.#add({ step, data: Buffer.from(text) }))
+    let hasOverflowed = false
+    const add = ({ text = 'null' }: Serialized): void => {
+      if (!hasOverflowed) batches.add(this.#add({ step, data: Buffer.from(text) }))
+    }
     const addLater = (serialized: Serialized | Promise<Serialized>, bytes: number): void => {
       this.#unsavedBytes += bytes
       added = Promise.all([serialized, added])
@@ -136,10 +142,17 @@ export class OutputWriter {
       write: (chunk) => {
         if (output === undefined)
           throw invalidValue(`'${name}' needs an \`output\` schema to write`)
-        if (isClosed) return
+        if (state === 'returned') {
+          state = 'closed'
+          reportError(this.#options.runtime, `write the output of ${name}`, lateChunk(step))
+        }
+        if (state === 'closed') return
         if ((count += 1) > CHUNKS_MAX || this.#unsavedBytes >= UNSAVED_BYTES_MAX) {
           const error = count > CHUNKS_MAX ? tooManyChunks() : tooManyUnsavedBytes()
           refuse(error)
+          // The attempt has failed, so its backlog must neither delay that error nor hold up the other steps.
+          if (!hasOverflowed) this.#withdraw(step)
+          hasOverflowed = true
           throw error
         }
         if (refusal !== undefined) return
@@ -153,8 +166,8 @@ export class OutputWriter {
         }
       },
       count: () => count,
-      close: async () => {
-        isClosed = true
+      close: async (hasReturned) => {
+        state = hasReturned ? 'returned' : 'closed'
         if (count === 0) return
         await added?.catch(refuse)
         this.#flush()
@@ -174,6 +187,15 @@ export class OutputWriter {
     this.#batch.chunks.push(chunk)
     this.#unsavedBytes += chunk.data.length
     return this.#batch
+  }
+
+  /** Removes a step's chunks from the batch that has not been sent. */
+  #withdraw(step: string): void {
+    const chunks = this.#batch?.chunks ?? []
+    for (const chunk of chunks.splice(0)) {
+      if (chunk.step === step) this.#release([chunk])
+      else chunks.push(chunk)
+    }
   }
 
   /** Writes the current batch as soon as the previous one has been written. Until then, chunks keep joining it. */
@@ -235,6 +257,15 @@ function countForStatement(chunks: readonly Chunk[]): number {
 
 function tooManyChunks(): Error {
   return invalidValue(`a run can write ${CHUNKS_MAX} chunks in a cycle. Write larger ones`)
+}
+
+function lateChunk(step: string): Error {
+  return invalidValue(
+    `step '${step}' has called \`write\` after it returned, so that output is not saved`,
+    {
+      fix: 'Await the end of the stream before the step returns.',
+    },
+  )
 }
 
 function tooManyUnsavedBytes(): Error {
