@@ -137,6 +137,7 @@ export class StepAttempt {
     const context = createPrepareContext(own, call, this.runner.abort, { runtime, deadline })
     const work = (isCompensation && request.compensate) || request.work
     let value: unknown
+    let hasReturned = false
     try {
       // The function was declared for this workflow's contract and database.
       const run = (): unknown => runAsCaller(request, () => work(context as never))
@@ -144,9 +145,10 @@ export class StepAttempt {
       if (admitted !== undefined) await admitted
       devHooks.beforeStep?.()
       value = endings.accept(await this.runner.run(run, request.timeoutMs))
+      hasReturned = true
       await devHooks.afterStep?.()
     } finally {
-      await stream.close()
+      await stream.close(hasReturned)
     }
     const outcome =
       outcomeOfScope(scope) ?? toSuccess(isCompensation ? undefined : value, journalSize)

@@ -82,7 +82,7 @@ export interface ListOptions {
 export interface Continuation {
   /** Pass it as `after` to continue. It is `undefined` if nothing more matches. */
   readonly next: string | undefined
-  /** True if the search has examined as many rows or read as many bytes as one call may. More can match from `next` on. */
+  /** True if the search has read as many rows or bytes as one call may, so that more can match from `next` on. */
   readonly stoppedEarly: boolean
 }
 
