@@ -54,16 +54,34 @@ export function createWatchVerbs(
     return known.getOrInsertComputed(key, () => create(subject))
   }
   const watchJob = (job: Job, id: string, { after, signal, ...tenant }: WatchOptions = {}) =>
-    toWatch(readers.jobs.get(job, id, tenant), { after, signal }, (found, ended) =>
+    toWatch(readers.jobs.get(job, id, tenant).then(identify), { after, signal }, (found, ended) =>
       watchesOf(job, jobValues).readJob(job, [job.name, found.tenant ?? '', found.id], ended),
     )
   const watchRun = (flow: Workflow, id: string, { after, signal, ...tenant }: WatchOptions = {}) =>
-    toWatch(readers.workflows.get(flow, id, tenant), { after, signal }, (found, ended) => {
-      const key = toKey(flow.job.name, found.tenant ?? '', id)
-      return watchesOf(flow.job, workflowValues).readRun({ output: flow.output, after }, key, ended)
-    })
+    toWatch(
+      readers.workflows.get(flow, id, tenant).then(identify),
+      { after, signal },
+      (found, ended) => {
+        const key = toKey(flow.job.name, found.tenant ?? '', id)
+        return watchesOf(flow.job, workflowValues).readRun(
+          { output: flow.output, after },
+          key,
+          ended,
+        )
+      },
+    )
   // Only `job` and `workflow` create references, and the declaration determines the types of the events.
   return { jobs: watchJob as JobClient['watch'], workflows: watchRun as WorkflowClient['watch'] }
+}
+
+interface Identity {
+  readonly id: string
+  readonly tenant?: string | undefined
+}
+
+/** A watch can last long, so it must not keep the input and the result of a snapshot. */
+function identify(snapshot: Identity | undefined): Identity | undefined {
+  return snapshot && { id: snapshot.id, tenant: snapshot.tenant }
 }
 
 /** The watches on one database. They poll only while one of them waits. */
