@@ -51,7 +51,7 @@ export function encodeResult(value: unknown, what: string): string {
 
 function resultTooLarge(what: string): Error {
   return invalidValue(
-    `${what} has more than ${STORED_BYTES_MAX} bytes, which is the limit. Save it elsewhere, and return its ID`,
+    `${what} has more than ${STORED_BYTES_MAX} bytes (1 MiB). Save it elsewhere, and return its ID`,
   )
 }
 
