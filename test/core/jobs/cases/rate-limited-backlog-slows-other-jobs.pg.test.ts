@@ -44,7 +44,7 @@ test('a job reads at most 120 rows beside 400 runs that wait for a quota', async
   await using rig = await startCountedWorker([mail], { workflows: [ask] })
   for (const n of range(401)) await holdfast.in(rig.db).workflows.start(ask, n)
   await rig.time.notify()
-  const waiting = 'select count(*) from hf.job where priority < 0'
+  const waiting = 'select count(*) from hf.job where quota_id is not null'
   await rig.time.advanceUntil(async () => (await rig.selectNumber(waiting)) === 400)
 
   const rows = await rig.count('seq_tup_read + idx_tup_fetch', async () => {

@@ -204,8 +204,10 @@ export function checkStart(
   return { priority, due: delay === undefined ? undefined : toDueTime(delay, values.invalidValue) }
 }
 
+const keyOf = (row: HeldJob): string => row.unique_key ?? row.id
+
 function hasDuplicates(rows: readonly HeldJob[]): boolean {
-  return new Set(rows.map((row) => row.unique_key ?? row.id)).size < rows.length
+  return new Set(rows.map(keyOf)).size < rows.length
 }
 
 /** Returns the `onDuplicate` of the worker that runs the job, if it has ever started. */
@@ -221,12 +223,12 @@ async function readOnDuplicate({ job, executor }: JobAccess): Promise<string> {
 function withoutDuplicates(onDuplicate: string, rows: readonly HeldJob[]): HeldJob[] {
   const byKey = new Map<string, HeldJob>()
   for (const row of rows) {
-    const key = row.unique_key ?? row.id
+    const key = keyOf(row)
     const first = byKey.get(key)
     if (first === undefined) byKey.set(key, row)
     else if (onDuplicate === 'replace') byKey.set(key, { ...row, id: first.id })
   }
-  return [...byKey].toSorted(([one], [other]) => (one < other ? -1 : 1)).map(([, row]) => row)
+  return [...byKey.values()].toSorted((one, other) => (keyOf(one) < keyOf(other) ? -1 : 1))
 }
 
 /**

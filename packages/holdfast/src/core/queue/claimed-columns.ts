@@ -3,6 +3,7 @@
  */
 import { ATTEMPT_SQL } from './history.ts'
 import type { ClaimedItem, WorkTable } from './kind.ts'
+import { memoize } from './memoize.ts'
 
 /** What all items of one claim have in common. */
 export type ClaimFacts = Pick<ClaimedItem, 'owner' | 'nowMs'>
@@ -29,15 +30,25 @@ export function claimedItemSql({ claimedColumns }: WorkTable): string {
   return `json_build_array(${Object.values({ ...COLUMNS, ...claimedColumns }).join(', ')})`
 }
 
+/**
+ * The fields of a kind's items, and an item to copy. V8 would turn an object that gets this many fields one by one into
+ * a hash table, which takes several times the memory.
+ */
+const layoutOf = memoize(({ claimedColumns }: WorkTable) => {
+  const names = Object.keys({ ...COLUMNS, ...claimedColumns })
+  const blank = Object.fromEntries([...names, 'owner', 'nowMs'].map((name) => [name, null]))
+  return { names, blank }
+})
+
 /** Converts the arrays of `claimedItemSql` to items. */
 export function createItemReader<Item extends ClaimedItem>(
-  { claimedColumns }: WorkTable,
+  kind: WorkTable,
   { owner, nowMs }: ClaimFacts,
 ): (values: readonly unknown[]) => Item {
-  const names = Object.keys({ ...COLUMNS, ...claimedColumns })
+  const { names, blank } = layoutOf(kind)
   return (values) => {
-    const item: Record<string, unknown> = { owner, nowMs }
-    for (const [index, name] of names.entries()) item[name] = values[index]
+    const item: Record<string, unknown> = { ...blank, owner, nowMs }
+    names.forEach((name, index) => (item[name] = values[index]))
     // The columns of the kind determine its type of item.
     return item as Item
   }

@@ -3,10 +3,10 @@
  * have to be built, hashed and compared on every call.
  */
 
-/** Returns a function that builds the text once for each table. */
-export function memoize<Kind extends { readonly table: string }>(
-  build: (kind: Kind) => string,
-): (kind: Kind) => string {
-  const texts = new Map<string, string>()
-  return (kind) => texts.getOrInsertComputed(kind.table, () => build(kind))
+/** Returns a function that builds its result once for each table. */
+export function memoize<Kind extends { readonly table: string }, Result = string>(
+  build: (kind: Kind) => Result,
+): (kind: Kind) => Result {
+  const results = new Map<string, Result>()
+  return (kind) => results.getOrInsertComputed(kind.table, () => build(kind))
 }

@@ -8,6 +8,7 @@
  * Rejected alternative: a heartbeat on another thread. It would need its own connection and credentials, and would
  * keep the leases of a process that never unblocks.
  */
+import { afterMicrotasks } from '../base/world/node.ts'
 import { watchPromises } from '../base/world/promises.ts'
 import type { Platform } from '../runtime/runtime.ts'
 import { captureContext } from '../telemetry/context.ts'
@@ -26,6 +27,7 @@ export class Pacing {
   readonly #extend: () => void
   #runningCount = 0
   #isWatchDue = false
+  #hasChecked = false
   #isExtensionDue = false
   #stopWatching: (() => void) | undefined
 
@@ -68,7 +70,19 @@ export class Pacing {
 
   #watch(): void {
     this.#isWatchDue = false
-    if (this.#needsWatch) this.#stopWatching = watchPromises({ settled: () => this.#check() })
+    if (this.#needsWatch) this.#stopWatching = watchPromises({ settled: () => this.#onSettled() })
+  }
+
+  /** Reading the clock for each promise would be slow. The first one after each timer or I/O callback is enough. */
+  #onSettled(): void {
+    if (this.#hasChecked) return
+    this.#hasChecked = true
+    afterMicrotasks(this.#forgetCheck)
+    this.#check()
+  }
+
+  readonly #forgetCheck = (): void => {
+    this.#hasChecked = false
   }
 
   #check(): void {
