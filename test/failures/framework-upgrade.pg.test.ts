@@ -49,7 +49,10 @@ test('with the protection: the previous version finishes the work, and an older 
   await upgrade(urls.orders, { add })
   await finishWork(urls)
 
-  await upgrade(urls.orders, { add, [`drop_needs_${NEXT}`]: 'alter table hf.job drop checkpoint' })
+  await upgrade(urls.orders, {
+    add,
+    [`drop_needs_${NEXT}`]: 'alter table hf.job drop checkpoint cascade',
+  })
   await assert.rejects(start(urls), { code: 'HF_MIGRATION_INCOMPATIBLE' })
 })
 

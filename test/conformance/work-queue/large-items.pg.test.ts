@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
+import { z } from 'zod'
 import { openQuotaRig } from '../../core/workflows/quota-rig.ts'
 import { range, SECOND } from './rig.ts'
 
@@ -61,6 +62,28 @@ test('the response of a claim is bounded for many inputs that are each small', a
   await rig.time.advanceUntil(() => rig.calls.length === 250)
 
   assert.ok(largest.bytes < 65_536, `${largest.bytes} bytes`)
+})
+
+test('completions-keep-their-slots: large results do not pile up in a worker', async () => {
+  await using rig = await openQuotaRig()
+  const result = 'x'.repeat(1_000_000)
+  const work = job({ name: 'work', concurrency: 3, result: z.string(), run: () => result })
+  const worker = await rig.addWorker({ jobs: [work] })
+  let peak = 0
+  worker.intercept = async (text, send) => {
+    const response = await send()
+    if (!text.includes('job_claim')) return response
+    const { rows } = await rig.db.query(`select from hf.job where status = 'running'`)
+    peak = Math.max(peak, rows.length)
+    return response
+  }
+  await rig.jobs.enqueueMany(
+    work,
+    range(8).map((input) => ({ input })),
+  )
+  await rig.time.notify()
+
+  assert.equal(peak, 3)
 })
 
 test('a run with a large input continues after each wait', async () => {

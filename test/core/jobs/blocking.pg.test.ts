@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Job, job, type Workflow, workflow } from 'holdfast'
+import { type Job, job, quota, type Workflow, workflow } from 'holdfast'
 import { service } from 'holdfast/services'
 import { z } from 'zod'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
@@ -33,7 +33,7 @@ async function start(
     return send()
   }
   const { connections } = process
-  const timers = { ...process.world.timers, nextIteration: setImmediate }
+  const timers = { ...process.world.timers, nextIteration: setImmediate, idleMs: () => 0 }
   const world = { ...process.world, timers }
   await startHost(service(media, database, { ...work, handlers: {} }), { world, connections }, [])
   await time.settle()
@@ -97,4 +97,78 @@ test('a stall extends all leases until the next heartbeat, although no function 
   rig.process.isFrozen = false
   await rig.time.settle()
   assert.equal(await countExtended(), 0)
+})
+
+test('a job starts after one function of another name that blocks, and not after all', async () => {
+  const starts: string[] = []
+  await using rig = await start((block) => ({
+    jobs: ['slow', 'quick'].map((name) =>
+      job(media, database, {
+        ...defaults,
+        name,
+        run() {
+          starts.push(name)
+          if (name === 'slow') block()
+        },
+      }),
+    ),
+  }))
+  for (const each of rig.jobs ?? []) await holdfast.in(rig.db).jobs.enqueueMany(each, entries)
+
+  await rig.time.advanceUntil(() => starts.length === 6)
+
+  assert.ok(starts.indexOf('quick') < starts.lastIndexOf('slow'), starts.join())
+  assert.ok(starts.indexOf('slow') < starts.lastIndexOf('quick'), starts.join())
+})
+
+test('the window of a permit begins when its step is called, and not while it waits for a block', async () => {
+  const rate = quota({ name: 'provider', max: 1, per: '5s' })
+  const callsMs: number[] = []
+  await using rig = await start((block) => ({
+    workflows: [
+      workflow(media, database, {
+        name: 'publish',
+        input: z.string(),
+        id: (input) => input,
+        run: (w) =>
+          Promise.all([
+            w.sleep('rest', '1s').then(() => w.step('later', call, { rate })),
+            w
+              .step('first', () => {})
+              .then(() => Promise.all([w.step('render', block), w.step('ask', call, { rate })])),
+          ]),
+      }),
+    ],
+  }))
+  function call(): void {
+    callsMs.push(rig.time.nowMs)
+  }
+  await holdfast.in(rig.db).workflows.start(rig.workflows?.[0] ?? assert.fail(), 'video')
+
+  await rig.time.advanceUntil(() => callsMs.length === 2)
+
+  assert.ok((callsMs[1] ?? 0) - (callsMs[0] ?? 0) >= 5_000, callsMs.join())
+})
+
+test('a transaction that has timed out while the process was busy is repeated, and its job is not', async () => {
+  const counts = { runs: 0, transactions: 0 }
+  await using rig = await start(() => ({
+    jobs: [
+      job(media, database, {
+        ...defaults,
+        async run({ transaction }) {
+          counts.runs += 1
+          await transaction(async ({ tx }) => {
+            if ((counts.transactions += 1) === 1) await rig.time.sleep(BLOCK_MS)
+            await tx.query('select 1')
+          })
+        },
+      }),
+    ],
+  }))
+  await holdfast.in(rig.db).jobs.enqueue(rig.jobs?.[0] ?? assert.fail(), 'video')
+
+  await rig.time.advanceUntil(() => counts.transactions === 2)
+
+  assert.equal(counts.runs, 1)
 })

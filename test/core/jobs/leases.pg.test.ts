@@ -8,6 +8,7 @@ import { z } from 'zod'
 import { changeJobs } from '../../../packages/holdfast/src/core/jobs/changes.ts'
 import { JOBS } from '../../../packages/holdfast/src/core/jobs/snapshots.ts'
 import { operatorStore } from '../../../packages/holdfast/src/core/jobs/store.ts'
+import { appendStatement } from '../../../packages/holdfast/src/core/operate/overrides/store.ts'
 import { hang, untilAborted } from '../../conformance/attempts/rig.ts'
 import { postgres } from '../../support/databases.ts'
 import { holdfast } from '../../support/holdfast.ts'
@@ -79,6 +80,24 @@ for (const perInstance of [undefined, 20])
     await rig.time.advance(5_000, 10)
     assert.equal(starts, perInstance ?? 21)
   })
+
+test('a function that never returns still counts against an override of the concurrency', async () => {
+  const starts: string[] = []
+  const encode = declareHanging(starts)
+  await using rig = await JobRig.open(postgres, { jobs: [encode] })
+  const startsAtMs = rig.time.wallMs
+  const selector = { target: 'media#encode', tenant: '', caller: '' }
+  const change = { id: crypto.randomUUID(), actor: 'test', reason: '', limits: { concurrency: 1 } }
+  await rig.db.queryAll([
+    appendStatement({ ...selector, ...change, startsAtMs, endsAtMs: startsAtMs + 3_600_000 }),
+  ])
+  await rig.time.advance(5_000)
+  await rig.outside().enqueueMany(encode, [{ input: 'first' }, { input: 'second' }])
+
+  await rig.time.advance(5_000, 10)
+
+  assert.deepEqual(starts, ['first'])
+})
 
 test('a job that saves a checkpoint between its interruptions is never parked', async () => {
   const encode = job(media, database, {

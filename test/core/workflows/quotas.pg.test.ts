@@ -321,6 +321,37 @@ for (const limit of ['max', 'maxPerKey'])
     assert.deepEqual(rig.labels(), ['a', 'waiting'])
   })
 
+test('busy-items-take-turns: a run with a step in flight shares a quota with the backlog of another tenant', async () => {
+  await using rig = await openQuotaRig()
+  const rate = quota({ name: 'provider', max: 1, per: '1s' })
+  const ask = workflow({
+    name: 'ask',
+    ...byId,
+    async run(w, id) {
+      const call = (n: number) => w.step(`call ${n}`, () => rig.call(id.slice(0, 4)), { rate })
+      if (id !== 'wide') return call(0)
+      await Promise.all([w.step('slow', () => rig.time.sleep(MINUTE)), ...range(9).map(call)])
+    },
+  })
+  await rig.addWorker({ workflows: [ask] })
+  await startAll(rig, ask, 'line1 line2 line3 line4 line5')
+  await rig.workflows.start(ask, 'wide', { tenant: 'other' })
+
+  await rig.time.advanceUntil(() => rig.calls.length === 7)
+
+  assert.equal(rig.labels().join(' '), 'line wide line wide line wide line')
+})
+
+test('unused-permits-are-returned: a job that moves to another key uses none of its rate', async () => {
+  await using rig = await openQuotaRig()
+  const options = { name: 'mail', rate: { max: 2, per: '1h' } } as const
+  for (const n of range(2)) await rig.jobs.enqueue(job<number>(options), n)
+
+  await rig.addWorker({ jobs: [job<number>({ ...options, key: String, run: () => rig.call('') })] })
+
+  await rig.time.advanceUntil(() => rig.calls.length === 2)
+})
+
 test('a run that needs two quotas is not kept from one by the backlog of the other', async () => {
   await using rig = await openQuotaRig()
   const busy = quota({ name: 'busy', max: 1, per: '4s' })

@@ -4,6 +4,7 @@
  *
  * A slow statement and a database that has stopped responding both end in a timeout, but only the first is a failure
  * of the work. So a timeout counts only if the application's code has started, and a small write succeeds afterward.
+ * If the process was busy meanwhile, other functions may have used up the time, so the transaction is repeated first.
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { findDatabaseError } from '../db/sqlstate.ts'
@@ -22,6 +23,9 @@ export const TRANSACTION_MS = { default: 5_000, max: 60_000 } as const
 /** The wait for a connection, which does not count toward the time limit. */
 const CONNECT_TIMEOUT_MS = 30_000
 
+/** A transaction that times out is repeated up to `times`, if the event loop was idle for less than this part of it. */
+const BUSY = { idleRatioMax: 0.25, times: 2 }
+
 /** The clients whose own isolation level has turned out to be above read committed. */
 const strictClients = new WeakSet<ClientSource>()
 
@@ -36,7 +40,7 @@ export interface FencedTransaction<T> {
   readonly subject: string
   /** A sentence for that error, which says how to raise the limit. */
   readonly advice: string
-  /** Runs the application's code. It is called again after a serialization conflict. */
+  /** Runs the application's code. It is called again after a serialization conflict, or a timeout in a busy process. */
   readonly work: (tx: Transaction, context: { readonly tx: unknown }) => Promise<T>
   /** Returns the statements that save the result, and that fail unless the attempt still holds the lease. */
   readonly save: (result: T, form: FenceForm) => readonly FinalStatement[]
@@ -50,8 +54,9 @@ export interface FencedTransaction<T> {
 export async function commitFenced<T>(
   runtime: Runtime,
   transaction: FencedTransaction<T>,
+  repeatsLeft: number = BUSY.times,
 ): Promise<T> {
-  const { database, sqlClient } = runtime
+  const { database, sqlClient, world } = runtime
   const { lease, timeoutMs, work, save } = transaction
   // Above read committed, a renewal of the lease during the transaction would be a serialization failure.
   // The transaction therefore locks the row first. The heartbeat skips a locked row, so the lease is extended before.
@@ -59,10 +64,12 @@ export async function commitFenced<T>(
     (runtime.work.db.isolation ?? 'read committed') !== 'read committed' ||
     (sqlClient !== undefined && strictClients.has(sqlClient))
   let hasStarted = false
+  let idleBeforeMs: number | undefined
   const run: typeof work = async (tx, context) => {
     if (!locksFirst && tx.client?.isolation.startsWith('read ') === false) throw new StrictClient()
     if (locksFirst) await tx.queryAll(withFenceSettings([fence(lease, ['lock'])], timeoutMs))
     hasStarted = true
+    idleBeforeMs = world.timers.idleMs?.()
     const result = await work(tx, context)
     // The application's own client skips the settings that an update needs.
     const statements = save(result, locksFirst || tx.client !== undefined ? 'upsert' : 'update')
@@ -81,7 +88,14 @@ export async function commitFenced<T>(
       strictClients.add(sqlClient)
       return commitFenced(runtime, transaction)
     }
-    throw hasStarted ? await explainTimeout(runtime, transaction, error) : toWriteError(error)
+    if (!hasStarted) throw toWriteError(error)
+    const idleMs = (world.timers.idleMs?.() ?? Infinity) - (idleBeforeMs ?? 0)
+    const explained = await explainTimeout(runtime, transaction, error)
+    const isRolledBack =
+      isHoldfastError(explained, 'HF_ATTEMPT_TIMEOUT') && explained.effect === 'none'
+    if (!isRolledBack || idleMs >= BUSY.idleRatioMax * timeoutMs || repeatsLeft === 0)
+      throw explained
+    return commitFenced(runtime, transaction, repeatsLeft - 1)
   }
 }
 

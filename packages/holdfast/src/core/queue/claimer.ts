@@ -9,6 +9,8 @@
  *     slots, so that a worker which is stuck with that lock stops no other line.
  *   fewest-items-first: The lines that run the fewest items come first in a claim, and then those that have waited
  *     longest.
+ *   completions-keep-their-slots: A claim refills no slot whose completion it has to leave for a later claim. Large
+ *     results would otherwise pile up in memory.
  *   completions-are-independent: Each completion has its own fence. One that a claim has not applied, for whatever
  *     reason, takes its slot back and is repeated alone.
  */
@@ -271,13 +273,18 @@ export class Claimer<Item extends ClaimedItem> {
   }
 
   /** Sends one claim, and starts its items. @throws HF_DB_* */
-  async #claim(parts: readonly Part[]): Promise<void> {
+  async #claim(selected: readonly Part[]): Promise<void> {
     const polled = this.#owner.polled() ?? NOTHING_POLLED
+    const completions = takeCompletions(selected)
+    // completions-keep-their-slots
+    const parts = selected.map(({ line, slots }) => ({
+      line,
+      slots: Math.max(0, slots - line.completions.length),
+    }))
     const asked = parts.flatMap(({ line, slots }) => {
       const request = line.request(slots, polled)
       return request === undefined ? [] : { line, request }
     })
-    const completions = takeCompletions(parts)
     const wanted = parts.reduce((sum, { slots }) => sum + slots, 0)
     const number = (this.#claims += 1)
     const request: ClaimRequest = {

@@ -82,8 +82,15 @@ export interface Slot {
   readonly confirmLease: () => Promise<boolean>
   /** The permit that the claim has counted, if the item has waited for a quota. Settle it before `started` resolves. */
   readonly permits: Permits | undefined
-  /** Asks for up to `wanted` permits. @throws HF_DB_*; HF_CONFIG_INVALID if the shards cannot divide the quota */
-  readonly takePermits: (quota: Quota, wanted: number) => Promise<Permits | QuotaUsedUp>
+  /** Asks for permits. @throws HF_DB_*; HF_CONFIG_INVALID if the shards cannot divide the quota */
+  readonly takePermits: (quota: Quota, request: PermitRequest) => Promise<Permits | QuotaUsedUp>
+}
+
+/** What a running item needs from a quota. */
+export interface PermitRequest {
+  readonly wanted: number
+  /** False while it has to keep its slot for another step. */
+  readonly canWaitInLine: boolean
 }
 
 /** What a worker has to know about the application's functions that an attempt calls. */

@@ -25,6 +25,9 @@ const RATE_LIMITED_MS_MAX = 10_000
  */
 const QUOTA_JITTER = { ms: 50, part: 1 / 50 }
 
+/** Longer than any period of a rate. */
+const UNSERVED_MS_MAX = 1e11
+
 /** The attempts with one key that have ended. `failures` counts those after the last success. */
 interface KeyEnds {
   readonly scope: string
@@ -48,6 +51,8 @@ export interface SlotGroup {
   /** The name of its first line. */
   readonly name: string
   readonly running: Set<SlotHolder>
+  /** The items that have given up their slots, although their functions still run. */
+  readonly overdue: Set<SlotHolder>
   isInFlight: boolean
 }
 
@@ -84,13 +89,15 @@ export class Line {
   #limits: Limits
   #quota: Quota | undefined
   readonly #ends = new Map<string, KeyEnds>()
+  /** The monotonic time at which each account with running items has last got a permit without a claim. */
+  readonly #permitsMs = new Map<string, number>()
   #sentEnds: readonly KeyEnds[] = []
 
   /** @throws HF_CONFIG_INVALID if the shards cannot divide a limit. */
   constructor(context: Runtime, queue: QueueDefinition, name: string, group?: SlotGroup) {
     this.name = name
     this.queue = queue
-    this.group = group ?? { name, running: new Set(), isInFlight: false }
+    this.group = group ?? { name, running: new Set(), overdue: new Set(), isInFlight: false }
     this.#context = context
     this.#limits = limitsOf(queue, placementOf(context).databases)
     this.#hasSharedLimits = isShared(this.#limits)
@@ -111,6 +118,21 @@ export class Line {
     this.#limits = limitsOf({ ...this.queue, rate: quota }, placementOf(this.#context).databases)
     this.#quota = quota
     return this.#limits
+  }
+
+  /** Call it when a running item of the account has got a permit. */
+  recordPermit(account: string): void {
+    if (this.#permitsMs.size > this.usedSlots) {
+      const running = this.#countByAccount()
+      for (const each of this.#permitsMs.keys())
+        if (!running.has(each)) this.#permitsMs.delete(each)
+    }
+    this.#permitsMs.set(account, this.#nowMs)
+  }
+
+  /** Returns the time since `recordPermit`, but at most `UNSERVED_MS_MAX`. */
+  unservedMsOf(account: string): number {
+    return Math.min(this.#nowMs - (this.#permitsMs.get(account) ?? -Infinity), UNSERVED_MS_MAX)
   }
 
   /** Call it when starts no longer count against its rate. */
@@ -264,7 +286,7 @@ export class Line {
     this.#fromMs = Math.min(firstMs - 1, nowMs - COMMIT_MARGIN_MS)
     this.hasBacklog = firstMs <= nowMs
     this.hasSuspects = report.hasSuspects
-    const jitterMs = this.#drawJitterMs()
+    const jitterMs = this.drawJitterMs()
     if (pausedUntilMs !== null)
       this.#pausedUntilMs =
         this.#nowMs + Math.min(pausedUntilMs - nowMs, RATE_LIMITED_MS_MAX) + jitterMs
@@ -281,7 +303,8 @@ export class Line {
     this.lookIn(retryInMs)
   }
 
-  #drawJitterMs(): number {
+  /** Returns how much longer to wait for a quota than necessary (`QUOTA_JITTER`). */
+  drawJitterMs(): number {
     const { rate = this.#quota } = this.queue
     if (rate === undefined || this.#limits.quota === undefined) return 0
     const maxMs = Math.min(QUOTA_JITTER.ms, QUOTA_JITTER.part * rate.perMs)
@@ -298,16 +321,16 @@ export class Line {
     )
   }
 
-  #countByAccount(): ReadonlyMap<string, number> {
+  #countByAccount(items: Iterable<SlotHolder> = this.group.running): ReadonlyMap<string, number> {
     const counts = new Map<string, number>()
-    for (const { account } of this.group.running)
-      counts.set(account, (counts.get(account) ?? 0) + 1)
+    for (const { account } of items) counts.set(account, (counts.get(account) ?? 0) + 1)
     return counts
   }
 
   /** Returns how many more items may start for each account that has overrides of its own. */
   #roomByAccount(): readonly (readonly [string, number])[] {
     const { operatorOverrides } = this.#context
+    const { running, overdue } = this.group
     const own = (operatorOverrides?.list(this.#nowMs) ?? NO_OVERRIDES).filter(
       ({ stored }) => stored.tenant !== '' && this.queue.overrideTargets.includes(stored.target),
     )
@@ -315,12 +338,18 @@ export class Line {
       account,
       Math.min(
         this.#slots,
-        this.#overrideRoom(overrides, this.#countByAccount().get(account) ?? 0),
+        this.#overrideRoom(
+          overrides,
+          this.#countByAccount([...running, ...overdue]).get(account) ?? 0,
+        ),
       ),
     ])
   }
 
-  #overrideRoom(overrides: readonly ActiveOverride[], running = this.usedSlots): number {
+  #overrideRoom(
+    overrides: readonly ActiveOverride[],
+    running = this.usedSlots + this.group.overdue.size,
+  ): number {
     return Math.min(...overrides.map((each) => each.room(this.#nowMs, running, this.#rateKey)))
   }
 

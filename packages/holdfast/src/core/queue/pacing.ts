@@ -13,7 +13,7 @@ import { watchPromises } from '../base/world/promises.ts'
 import type { Platform } from '../runtime/runtime.ts'
 import { captureContext } from '../telemetry/context.ts'
 import type { LeaseKeeper } from './heartbeat.ts'
-import type { FunctionHost } from './kind.ts'
+import type { FunctionHost, QueueDefinition } from './kind.ts'
 import { StartPacer } from './start-pacer.ts'
 
 /** The blocks of fewer functions cannot add up. */
@@ -45,7 +45,10 @@ export class Pacing {
     })
   }
 
-  readonly admit: FunctionHost['admit'] = () => this.#pacer.admit()
+  /** See `FunctionHost.admit`. */
+  admit(queue: QueueDefinition): Promise<void> | undefined {
+    return this.#pacer.admit(queue)
+  }
 
   readonly onCalled: FunctionHost['onCalled'] = () => {
     this.#runningCount += 1

@@ -10,10 +10,12 @@
  *   each-step-attempt-has-a-permit: Each attempt of a step with a quota was counted less than a lease before it starts.
  *   lines-precede-direct-permits: A running item gets only the room that the claims of lines have left unused for a
  *     moment. Refusing it all room while others wait would waste the quota when a line lacks slots.
+ *   busy-items-take-turns: An item with a step in flight cannot enter a line. It competes with that line on equal terms
+ *     once each account in it has been served, and then gets up to half of the room.
  *   any-change-leaves-the-line: `quota_id` is set only while an item is ready and has nothing else to do. A trigger
  *     clears it whenever a statement sets the item's status or wakes it, and a poll does so at its `timer_at`.
  *   waiting-keeps-its-place: An item that has left a line without a permit returns to its place, which is `queued_at`.
- *   unused-permits-are-returned: A claim's permit that no step has used stops counting. Otherwise a backlog of runs
+ *   unused-permits-are-returned: A start for which no function was called stops counting. Otherwise a backlog of runs
  *     that have passed their deadlines would use up the quota, and new runs would pass theirs behind it.
  *
  * Rejected alternatives: a timer for each waiting run, which replays the whole backlog in each period; and booking a
@@ -25,7 +27,7 @@ import { isHeldSql } from '../db/bucket-fence.ts'
 import type { Database } from '../db/database.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { PRIORITY_MAX } from '../db/tables/work.ts'
-import type { Quota } from '../model/work-queue.ts'
+import type { Quota, Rate } from '../model/work-queue.ts'
 import type { ClaimedItem } from './kind.ts'
 import { type Limits, quotaScopeOf, rateScopeOf } from './limits.ts'
 import { selectOne } from './poll.ts'
@@ -43,10 +45,10 @@ export function quotaLineOf(name: string, quota: Quota): string {
   return `${name} ${quotaIdOf(quota)}`
 }
 
-/** Returns the scopes in which one permit of an item is counted. */
-export function listPermitScopes(item: ClaimedItem, quota: Quota): readonly string[] {
-  const scope = quotaScopeOf(quota)
-  return [scope ?? [], rateScopeOf(item.name, scope, item)].flat()
+/** Returns the scopes in which one start of an item is counted. */
+export function listStartScopes(item: ClaimedItem, rate: Rate): readonly string[] {
+  const scope = quotaScopeOf(rate)
+  return [scope ?? item.name, rateScopeOf(item.name, scope, item)]
 }
 
 /** Counts up to `wanted` starts of a running item. `confirmStarts` must follow. @throws HF_DB_* */
@@ -61,13 +63,15 @@ export function takePermits(
     readonly limits: Limits
     readonly perMs: number
     readonly wanted: number
+    /** For an item that cannot wait in the line, the time since its account has last had a permit. */
+    readonly unservedMs: number | undefined
   },
-): Promise<{ readonly granted: number; readonly waitMs: number }> {
-  const { owner, leaseMs, line, limits, perMs, wanted } = request
+): Promise<{ readonly granted: number; readonly waitMs: number; readonly hasLine: boolean }> {
+  const { owner, leaseMs, line, limits, perMs, wanted, unservedMs } = request
   const { quota, starts, startsPerKey } = limits
   return selectOne(
     database,
-    `select granted, wait_ms as "waitMs"
+    `select granted, wait_ms as "waitMs", has_line as "hasLine"
     from hf.${table}_take_permits($1::text, $2::float8, $3::text::json, $4::text, $5::int, $6::int)`,
     owner,
     leaseMs,
@@ -77,6 +81,7 @@ export function takePermits(
       rate_max: starts,
       rate_max_per_key: startsPerKey,
       rate_per_ms: perMs,
+      unserved_ms: unservedMs,
     }),
     rateScopeOf(item.name, quota, item),
     item.bucket,

@@ -8,6 +8,7 @@
  *   starts-share-a-slice: No function starts once the starts in a turn of the event loop have taken `SLICE_MS`.
  *   leases-are-renewed-between-slices: The next slice begins after the leases have been renewed, and after a pause in
  *     which the functions that have returned can commit.
+ *   queues-take-turns: A queue whose functions block delays the next start of another by only one of them.
  *   quick-starts-stay-together: Within a slice, only microtasks separate two starts, so quick functions still share
  *     their completion. In a world whose functions take no time, nothing waits.
  *
@@ -30,7 +31,8 @@ const PAUSE = { ratio: 0.1, msMax: 250 }
 export class StartPacer {
   readonly #world: Platform['world']
   readonly #renewLeases: () => Promise<void>
-  readonly #waiting: (() => void)[] = []
+  /** The starts that wait, by their queues, in the order of the turns of those. */
+  readonly #waiting = new Map<object, (() => void)[]>()
   #isAdmitting = false
   /** The monotonic time of the first start in this turn of the event loop. */
   #slice: { readonly startedMs: number } | undefined
@@ -42,11 +44,11 @@ export class StartPacer {
   }
 
   /** Returns a promise that resolves when the next function may start, unless it need not wait. */
-  admit(): Promise<void> | undefined {
+  admit(queue: object): Promise<void> | undefined {
     const { nextIteration } = this.#world.timers
     if (nextIteration === undefined) return undefined
     const { promise, resolve } = Promise.withResolvers<void>()
-    this.#waiting.push(resolve)
+    this.#waiting.getOrInsertComputed(queue, () => []).push(resolve)
     if (!this.#isAdmitting) void this.#admitAll(nextIteration)
     return promise
   }
@@ -54,7 +56,7 @@ export class StartPacer {
   async #admitAll(nextIteration: (run: () => void) => void): Promise<void> {
     const { clock, timers } = this.#world
     this.#isAdmitting = true
-    while (this.#waiting.length > 0) {
+    while (this.#waiting.size > 0) {
       const usedMs = clock.monotonicMs() - (this.#slice?.startedMs ?? Infinity)
       if (usedMs >= SLICE_MS) {
         await this.#renewLeases()
@@ -62,10 +64,19 @@ export class StartPacer {
         this.#slice = undefined
       }
       this.#slice ??= this.#beginSlice(nextIteration)
-      this.#waiting.shift()?.()
+      this.#admitNext()
       for (let count = 0; count < MICROTASKS_PER_START; count += 1) await RESOLVED
     }
     this.#isAdmitting = false
+  }
+
+  #admitNext(): void {
+    const queue = this.#waiting.keys().next().value ?? this
+    const starts = this.#waiting.get(queue) ?? []
+    starts.shift()?.()
+    if (starts.length > 0 && this.#waiting.size === 1) return
+    this.#waiting.delete(queue)
+    if (starts.length > 0) this.#waiting.set(queue, starts)
   }
 
   #beginSlice(nextIteration: (run: () => void) => void): { readonly startedMs: number } {

@@ -17,8 +17,17 @@ import type { BackgroundWorker } from '../runtime/background/background-worker.t
 import type { Runtime } from '../runtime/runtime.ts'
 import { type Claimed, Claimer } from './claimer.ts'
 import { AbandonedFunctions } from './abandoned-functions.ts'
+import { CountedStarts, type UnusedStart } from './counted-starts.ts'
 import { LeaseKeeper } from './heartbeat.ts'
-import type { ClaimedItem, Outcome, Permits, QuotaUsedUp, WorkAttempt, WorkKind } from './kind.ts'
+import type {
+  ClaimedItem,
+  Outcome,
+  PermitRequest,
+  Permits,
+  QuotaUsedUp,
+  WorkAttempt,
+  WorkKind,
+} from './kind.ts'
 import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
 import type { Line, Polled } from './line.ts'
 import { LostClaims } from './lost-claims.ts'
@@ -26,11 +35,10 @@ import { LostTurns } from './lost-turns.ts'
 import { Pacing } from './pacing.ts'
 import { BATCH_ROWS, type Poll, poll, selectNextWork } from './poll.ts'
 import { purge } from './purge.ts'
-import { confirmStarts } from './rates.ts'
 import { SweepPace } from './sweep-pace.ts'
 import { RENEWAL_MS_MAX } from './transitions.ts'
 import type { Quota } from '../model/work-queue.ts'
-import { listPermitScopes, quotaLineOf, returnPermits, takePermits } from './quotas.ts'
+import { quotaLineOf } from './quotas.ts'
 import { assert } from '../base/errors/assert.ts'
 
 /** The first interval between the looks that follow an empty notification. */
@@ -45,12 +53,6 @@ const POLL_MS_MIN = 20
 /** The time for handing over the attempts that have not finished by the end of a shutdown's grace period. */
 const HANDOVER_MS = 4_000
 
-interface UnusedPermit {
-  readonly line: Line
-  readonly item: ClaimedItem
-  readonly quota: Quota
-}
-
 /** Claims and runs the items of a kind. */
 export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   readonly #context: Runtime
@@ -60,6 +62,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   readonly #leases: LeaseKeeper
   readonly #abandoned: AbandonedFunctions
   readonly #pacing: Pacing
+  readonly #starts: CountedStarts
   readonly #lostClaims: LostClaims
   readonly #lostTurns: LostTurns
   readonly #sweepPace = new SweepPace()
@@ -91,7 +94,6 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   #lookedMs = -Infinity
   #isPolling = false
   #endedAttempts = 0
-  #permitRequests = 0
 
   constructor(context: Runtime, kind: WorkKind<Item>) {
     this.#context = context
@@ -99,6 +101,11 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     this.#leases = new LeaseKeeper(context, kind)
     this.#abandoned = new AbandonedFunctions(context, kind)
     this.#pacing = new Pacing(context.world, this.#leases)
+    this.#starts = new CountedStarts(context, kind, {
+      id: () => this.#id,
+      spawn: (task) => this.#loop.spawn(task),
+      onReturned: () => this.#claimer.wake(),
+    })
     this.#lostClaims = new LostClaims(context, kind)
     this.#lostTurns = new LostTurns(context, kind)
     this.#loop = new BackgroundLoop(context, {
@@ -325,27 +332,37 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       })
     const runs: Promise<void>[] = []
     const rated: WorkAttempt[] = []
-    const unused: UnusedPermit[] = []
-    const { admit, onCalled, onReturned } = this.#pacing
+    const unused = new Set<UnusedStart>()
     const start = (line: Line, item: Item): void => {
       const quota = quotas.get(line)
+      const rate = quota ?? line.queue.rate
+      const counted = rate && { line, item, rate }
+      if (counted !== undefined) unused.add(counted)
       const attempt: WorkAttempt = this.#kind.createAttempt(item, {
         claimedMs,
         shouldYield: () =>
           line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
         complete: (json) => this.#complete(line, item, json),
-        functions: { admit, onCalled, onReturned, onOverdue: () => this.#onOverdue(line, item) },
+        functions: {
+          admit: () => this.#pacing.admit(line.queue),
+          onCalled: () => {
+            if (counted !== undefined && quota === undefined) unused.delete(counted)
+            this.#pacing.onCalled()
+          },
+          onReturned: this.#pacing.onReturned,
+          onOverdue: () => this.#onOverdue(line, item),
+        },
         confirmLease: () => this.#leases.confirm(attempt),
         permits: quota && {
           quota,
           count: 1,
           untilMs: claimedMs + leaseMsOf(this.#context),
-          settle: (used) => used === 0 && unused.push({ line, item, quota }),
+          settle: (used) => used > 0 && counted !== undefined && unused.delete(counted),
         },
-        takePermits: (wanted, count) => this.#takePermits(item, wanted, count),
+        takePermits: (wanted, request) => this.#takePermits(item, wanted, request),
       })
       if (this.#isDraining || !mayRun) attempt.interrupt('handover')
-      if ((quota ?? line.queue.rate) !== undefined) rated.push(attempt)
+      if (counted !== undefined) rated.push(attempt)
       runs.push(this.#run(line, item, attempt, claimedMs))
     }
     for (const [line, own] of items) for (const item of own) start(line, item)
@@ -353,38 +370,15 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     if (rated[0] !== undefined) {
       const { owner } = rated[0].lease
       const started = Promise.all(rated.map((attempt) => attempt.started))
-      this.#loop.spawn(started.then(() => this.#settleStarts(owner, unused)))
+      this.#loop.spawn(started.then(() => this.#starts.settle(owner, [...unused])))
     }
     await Promise.all(runs)
   }
 
-  async #takePermits(item: Item, quota: Quota, wanted: number): Promise<Permits | QuotaUsedUp> {
+  #takePermits(item: Item, quota: Quota, request: PermitRequest): Promise<Permits | QuotaUsedUp> {
     const line = this.#claimer.findLine(item.name, quotaLineOf(item.name, quota))
     assert(line !== undefined, 'only the items of declared queues are claimed')
-    const limits = line.applyQuota(quota)
-    const owner = `${this.#id}/permits-${(this.#permitRequests += 1)}`
-    const leaseMs = leaseMsOf(this.#context)
-    const untilMs = this.#nowMs + leaseMs
-    const request = { owner, leaseMs, line: line.name, limits, perMs: quota.perMs, wanted }
-    const { database } = this.#context
-    const { granted, waitMs } = await takePermits(database, this.#kind.table, item, request)
-    if (granted === 0) return { waitMs }
-    const settle = (used: number): void => {
-      const unused = Array.from({ length: granted - used }, () => ({ line, item, quota }))
-      this.#loop.spawn(this.#settleStarts(owner, unused))
-    }
-    return { quota, count: granted, untilMs, settle }
-  }
-
-  /** Begins the windows of the starts that an owner has counted, and takes back those that were not used. */
-  async #settleStarts(owner: string, unused: readonly UnusedPermit[]): Promise<void> {
-    const { database } = this.#context
-    await confirmStarts(database, this.#kind.table, owner)
-    if (unused.length === 0) return
-    const scopes = unused.flatMap(({ item, quota }) => listPermitScopes(item, quota))
-    await returnPermits(database, this.#kind.table, owner, scopes)
-    for (const { line } of unused) line.resume()
-    this.#claimer.wake()
+    return this.#starts.takePermits(line, item, quota, request)
   }
 
   async #run(line: Line, item: Item, attempt: WorkAttempt, claimedMs: number): Promise<void> {
@@ -409,16 +403,18 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   }
 
   #free(line: Line, item: Item, outcome: Outcome | undefined): void {
+    line.group.overdue.delete(item)
     if (this.#claimer.free(line, item, outcome)) this.#lookUnlessNotified(line)
   }
 
   /**
    * A function that may never return gives up its slot, so that a few of them cannot stop the worker. It keeps a slot
-   * that the application has asked for as a limit.
+   * that the application has asked for as a limit, and it still counts against an override.
    */
   #onOverdue(line: Line, item: Item): void {
-    if (line.queue.concurrency.perInstance === undefined)
-      this.#free(line, item, { status: 'running', isFailure: true })
+    if (line.queue.concurrency.perInstance !== undefined || line.group.overdue.has(item)) return
+    this.#free(line, item, { status: 'running', isFailure: true })
+    line.group.overdue.add(item)
   }
 
   #complete(line: Line, item: Item, json: string): Promise<boolean> {

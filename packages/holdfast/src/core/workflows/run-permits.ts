@@ -8,44 +8,71 @@
 import type { Quota } from '../model/work-queue.ts'
 import type { Permits, Slot } from '../queue/kind.ts'
 import type { Action } from './outcomes.ts'
-import { countUnder, type Next, type Plan } from './plan.ts'
+import { type Next, type Plan, quotaOf } from './plan.ts'
 
 /** A run that needs several quotas asks the others again after this share of its wait so far, but at least `msMin`. */
 const RECHECK = { ratio: 0.5, msMin: 1_000 }
 
-/** Call `settle` after each plan that was accepted, and when the attempt ends. */
+/** Allows one attempt of a step to start. */
+export interface StepPermit {
+  /** The monotonic time before which its function has to be called. */
+  readonly untilMs: number
+  /** Call it as soon as the function has been called, or will not be. Only the first call counts. */
+  readonly settle: (isUsed: boolean) => void
+}
+
+const NO_PERMITS: ReadonlyMap<Action, StepPermit> = new Map()
+
+/** Call `assign` after each plan that was accepted, and when the attempt ends. */
 export class RunPermits {
   /** By the name of the quota. */
   readonly held: Map<string, Permits> = new Map()
   /** For each quota that was used up, when it may have room again, by the database's clock. */
   readonly #refusedUntilMs = new Map<string, number>()
   readonly #take: Slot['takePermits']
+  #firstSettled: Promise<void> | undefined
 
   constructor(claimed: Permits | undefined, take: Slot['takePermits']) {
     if (claimed !== undefined) this.held.set(claimed.quota.quota, claimed)
     this.#take = take
   }
 
-  /** True if one of these attempts would start too long after it was counted. `nowMs` is a monotonic time. */
-  haveExpired(actions: readonly Action[], nowMs: number): boolean {
-    return [...this.held.values()].some(
-      ({ quota, untilMs }) => nowMs >= untilMs && countUnder(actions, quota) > 0,
-    )
+  /** Gives up all permits. Returns those for the steps that are about to start, which must settle them. */
+  assign(actions: readonly Action[]): ReadonlyMap<Action, StepPermit> {
+    if (this.held.size === 0) return NO_PERMITS
+    const assigned = new Map<Action, StepPermit>()
+    for (const { quota, untilMs, settle } of this.held.values()) {
+      const uses = actions
+        .filter((action) => quotaOf(action)?.quota === quota.quota)
+        .map((action) => {
+          const { promise, resolve } = Promise.withResolvers<boolean>()
+          assigned.set(action, { untilMs, settle: resolve })
+          return promise
+        })
+      const settled = Promise.all(uses).then((all) => settle(all.filter(Boolean).length))
+      this.#firstSettled ??= settled
+    }
+    this.held.clear()
+    return assigned
   }
 
-  /** Gives up all permits, of which these attempts have used some. */
-  settle(started: readonly Action[]): void {
-    for (const { quota, settle } of this.held.values()) settle(countUnder(started, quota))
-    this.held.clear()
+  /** Calls `run` when the permit of the claim is settled, if there was one. */
+  afterFirstSettled(run: () => void): void {
+    if (this.#firstSettled === undefined) run()
+    else void this.#firstSettled.then(run)
   }
 
   /** Asks for the permits that a plan lacks, except those just refused. Returns false if there were none to ask for. */
-  async request(wanted: readonly Quota[], nowMs: () => number): Promise<boolean> {
+  async request(
+    wanted: readonly Quota[],
+    nowMs: () => number,
+    canWaitInLine: boolean,
+  ): Promise<boolean> {
     const askedMs = nowMs()
     const due = wanted.filter((each) => this.#untilMs(each) <= askedMs)
     for (const [name, same] of Map.groupBy(due, ({ quota }) => quota)) {
       // A group is never empty.
-      const response = await this.#take(same[0] as Quota, same.length)
+      const response = await this.#take(same[0] as Quota, { wanted: same.length, canWaitInLine })
       if ('waitMs' in response) this.#refusedUntilMs.set(name, nowMs() + response.waitMs)
       else {
         this.#refusedUntilMs.delete(name)

@@ -69,7 +69,7 @@ import { toJournal } from './stored-journal.ts'
 import { stepKeysOf } from './tree.ts'
 import { describeProblem, encodeResult } from './values.ts'
 import { savingReceipts } from '../jobs/receipts.ts'
-import { RunPermits } from './run-permits.ts'
+import { RunPermits, type StepPermit } from './run-permits.ts'
 
 /** A plan that is ready to be saved. */
 interface Prepared extends Plan {
@@ -179,8 +179,8 @@ export class WorkflowAttempt implements WorkAttempt {
     this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
     this.#retrier = new WriteRetrier(runtime, runId)
     this.#shouldYield = slot.shouldYield
-    this.#permits = new RunPermits(slot.permits, (quota, wanted) =>
-      this.#retrier.persist(() => slot.takePermits(quota, wanted)),
+    this.#permits = new RunPermits(slot.permits, (quota, request) =>
+      this.#retrier.persist(() => slot.takePermits(quota, request)),
     )
     const output = new OutputWriter({
       runtime,
@@ -236,8 +236,8 @@ export class WorkflowAttempt implements WorkAttempt {
         return await this.#giveUp(error)
       } finally {
         this.#retrier.close()
-        this.#permits.settle([])
-        this.#start.resolve()
+        this.#permits.assign([])
+        this.#permits.afterFirstSettled(this.#start.resolve)
       }
     })
   }
@@ -270,20 +270,24 @@ export class WorkflowAttempt implements WorkAttempt {
       // A key can expire during a slow save or a pause. The next claim then halts its step (no-resend-after-key-expiry
       // in `planner.ts`).
       if (this.#now().latestMs >= saved.startByMs) throw new LeaseLost()
-      if (this.#permits.haveExpired(saved.actions, this.#nowMs)) throw new LeaseLost()
-      for (const action of saved.actions) if (!isTransactional(action)) this.#launch(action)
-      this.#permits.settle(saved.actions)
+      const permits = this.#permits.assign(saved.actions)
+      for (const action of saved.actions)
+        if (!isTransactional(action)) this.#launch(action, saved.startByMs, permits.get(action))
       this.#interruptUnneeded()
       // A run that gave up its slot after only asking for a permit might never start its step.
       this.#hasActed ||= saved.actions.length > 0 || saved.proposal !== undefined
-      this.#start.resolve()
+      this.#permits.afterFirstSettled(this.#start.resolve)
       const transaction = saved.actions.find(isTransactional)
       // Each transaction plans the next one, so a series of them has to be interrupted for the run to see an event.
       const mustRefresh = committed !== undefined && this.#isInboxStale
       committed = undefined
       if (saved.proposal !== undefined) committed = await this.#decide(saved.proposal)
       else if (transaction === undefined) {
-        const hasAsked = await this.#permits.request(saved.wanted, () => this.#now().earliestMs)
+        const hasAsked = await this.#permits.request(
+          saved.wanted,
+          () => this.#now().earliestMs,
+          this.#inFlight.size === 0,
+        )
         if (!hasAsked) await this.#waitForChange(saved.next.wakeAtMs)
       } else if (!mustRefresh) committed = await this.#transact(transaction)
       saved = committed ?? (await this.#save())
@@ -581,13 +585,18 @@ export class WorkflowAttempt implements WorkAttempt {
     this.#isInboxStale ||= wakeAtMs <= this.#now().latestMs
   }
 
-  #launch(action: Action): void {
+  #launch(action: Action, startByMs: number, permit: StepPermit | undefined): void {
     const startedMs = this.#nowMs
-    const step = new StepAttempt(action, this.#environment, (error) =>
-      this.#onOverdue(action, error, startedMs),
-    )
+    const step = new StepAttempt(action, this.#environment, {
+      isLate: () =>
+        (permit !== undefined && this.#nowMs >= permit.untilMs) ||
+        (startByMs < Infinity && this.#now().latestMs >= startByMs),
+      onCalled: () => permit?.settle(true),
+      onOverdue: (error) => this.#onOverdue(action, error, startedMs),
+    })
     const run = async (): Promise<void> => {
       const { outcome, traceId } = await this.#reporter.inStep(action, (scope) => step.run(scope))
+      permit?.settle(false)
       this.#inFlight.delete(step)
       if (step.runner.state === 'abandoned') this.#abandonedSteps.push(step.runner.returned)
       this.#ended.push(this.#toEnded(action, outcome, startedMs, traceId))

@@ -45,24 +45,30 @@ export interface StepEnvironment {
 
 const READ_MS = 60_000
 
+/** What a run has to know about the function of one step. */
+export interface StepLaunch {
+  /** True if its permit or its idempotency key may have expired, so that it must not be called. */
+  readonly isLate: () => boolean
+  readonly onCalled: () => void
+  readonly onOverdue: (error: HoldfastError) => void
+}
+
 /** One attempt. Call `run` once. */
 export class StepAttempt {
   readonly action: Action
   /** A call has the deadline of its edge and always follows its signal, so it uses only the runner's signal. */
   readonly runner: FunctionRunner
   readonly #environment: StepEnvironment
+  readonly #launch: StepLaunch
 
-  constructor(
-    action: Action,
-    environment: StepEnvironment,
-    onOverdue: (error: HoldfastError) => void,
-  ) {
+  constructor(action: Action, environment: StepEnvironment, launch: StepLaunch) {
     this.action = action
+    this.#launch = launch
     this.runner = new FunctionRunner(
       environment.runtime,
       `step '${action.entry.name}'`,
       environment.runId,
-      { ...environment.functions, onOverdue },
+      { ...environment.functions, onOverdue: launch.onOverdue },
     )
     this.#environment = environment
   }
@@ -140,9 +146,14 @@ export class StepAttempt {
     let hasReturned = false
     try {
       // The function was declared for this workflow's contract and database.
-      const run = (): unknown => runAsCaller(request, () => work(context as never))
+      const run = (): unknown => {
+        this.#launch.onCalled()
+        return runAsCaller(request, () => work(context as never))
+      }
       const admitted = this.#environment.functions.admit()
       if (admitted !== undefined) await admitted
+      // The next plan asks for another permit, or halts the step.
+      if (this.#launch.isLate()) this.runner.interrupt('handover')
       devHooks.beforeStep?.()
       value = endings.accept(await this.runner.run(run, request.timeoutMs))
       hasReturned = true

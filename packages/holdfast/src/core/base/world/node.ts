@@ -5,6 +5,7 @@
  * `afterMicrotasks` avoid globals, because fake timers would otherwise stop all I/O.
  */
 import { getRandomValues } from 'node:crypto'
+import * as perfHooks from 'node:perf_hooks'
 import * as timers from 'node:timers'
 import { devHooks } from './dev-hooks.ts'
 import { randomHex } from './random.ts'
@@ -13,6 +14,9 @@ import type { Clock, Network, Random, Timers, World } from './world.ts'
 
 /** Importing `node:process` would evaluate its lazy properties, which opens standard input and takes 2 ms. */
 const nextTick = process.nextTick.bind(process)
+
+/** Fake timers replace the global `performance` by an object without this. */
+const { nodeTiming } = perfHooks.performance
 
 /** The maximum delay of a Node.js timer, in ms. A longer delay would fire immediately. */
 const DELAY_MS_MAX = 2_147_483_647
@@ -90,6 +94,7 @@ export function createNodeTimerWheel(): Timers {
     at: (atMs, due) => wheel.at(atMs, due),
     afterUnref,
     nextIteration: afterIo,
+    idleMs: () => nodeTiming.idleTime,
   }
 }
 

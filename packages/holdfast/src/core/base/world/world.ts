@@ -47,6 +47,8 @@ export interface Timers {
    * code blocks other work, as it does on an event loop.
    */
   readonly nextIteration?: (run: () => void) => void
+  /** Returns how long the event loop has had nothing to do so far. It exists only with `nextIteration`. */
+  readonly idleMs?: () => number
 }
 
 /**

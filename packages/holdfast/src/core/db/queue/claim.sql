@@ -117,9 +117,9 @@ end $$;
 
 
 
--- This also drops the functions that use the types. The two others have had fewer arguments in version 0.4.
+-- This also drops the functions that use the types. The others have had fewer arguments in version 0.4.
 drop type if exists hf.KIND_request, hf.KIND_progress cascade;
-drop function if exists hf.KIND_claim, hf.KIND_rate_usage;
+drop function if exists hf.KIND_claim, hf.KIND_rate_usage, hf.KIND_take_permits;
 
 -- What a worker asks for one line. A limit that is null does not apply.
 create type hf.KIND_request as (
@@ -670,44 +670,62 @@ end $$;
 
 -- Counts up to "wanted" further starts of a running item against a quota. "given" has the quota's fields of a
 -- KIND_request, and the line in which the item would wait. If fewer are granted, "wait_ms" is the time until the quota
--- may have room again.
+-- may have room again. "has_line" is true if items wait in that line.
 --
 -- The items that wait in lines come first (lines-precede-direct-permits in core/queue/quotas.ts), so this grants only
--- the room that their claims have left unused for "precedence_ms".
+-- the room that their claims have left unused for "precedence_ms". An item that cannot wait in its line sets
+-- "unserved_ms" in "given". It is its turn if the line has served each account within that time
+-- (busy-items-take-turns).
 create or replace function hf.KIND_take_permits(
   claim_owner text, lease_ms float8, given json, rate_scope text, bucket int, wanted int,
-  out granted int, out wait_ms float8
+  out granted int, out wait_ms float8, out has_line boolean
 ) language plpgsql set search_path = pg_catalog, pg_temp set enable_seqscan = off as $$
 declare
   request hf.KIND_request := json_populate_record(null::hf.KIND_request, given);
   claim hf.KIND_progress;
   precedence_ms float8 := least(request.rate_per_ms / 20, 100);
+  served_at timestamptz := now() - (given ->> 'unserved_ms')::float8 * interval '1 ms';
+  -- Claims renew the turns of a line at least once in each period.
+  since timestamptz := now() - (request.rate_per_ms + 60000) * interval '1 ms';
   total record;
   own record;
 begin
   claim.owner := claim_owner;
   claim.lease_ms := lease_ms;
   perform hf.KIND_lock_limits(request.quota, may_wait => true);
-  -- Claims renew the turns of a line at least once in each period.
   perform
   from hf.KIND_turn
   where list = request.line
-    and turn_at > now() - (request.rate_per_ms + 60000) * interval '1 ms'
+    and turn_at > since
   order by turn_at desc
   limit 1;
-  if found then
+  has_line := found;
+  if has_line then
     precedence_ms := least(request.rate_per_ms, 1000);
+  end if;
+  if served_at is not null
+    and not exists (select from hf.KIND_turn where list = request.line and turn_at between since and served_at)
+  then
+    precedence_ms := 0;
   end if;
 
   -- A limit that is null has no starts, and "least" ignores it.
   total := hf.KIND_rate_usage(request.quota, request.rate_max, request.rate_per_ms, precedence_ms);
   own := hf.KIND_rate_usage(rate_scope, request.rate_max_per_key, request.rate_per_ms, precedence_ms);
-  granted := greatest(0, least(wanted, total.max - total.starts, own.max - own.starts));
+  granted := greatest(0, least(
+    wanted,
+    hf.share_of(total.max - total.starts, others => (has_line and precedence_ms = 0)::int),
+    own.max - own.starts
+  ));
   wait_ms := 1 + 1000 * date_part('epoch', greatest(
     case when total.starts >= total.max then total.free_at end,
     case when own.starts >= own.max then own.free_at end,
     clock_timestamp()
   ) - clock_timestamp());
+  if served_at is not null then
+    -- It may be the item's turn by the time that the quota has room.
+    wait_ms := greatest(wait_ms - precedence_ms, least(precedence_ms, 100));
+  end if;
 
   if granted > 0 and request.rate_max is not null then
     perform hf.KIND_count_starts(claim, request.quota, request.rate_per_ms, array_fill(-2, array[granted]), 0);
