@@ -15,7 +15,7 @@ import { database, defaults, media } from './rig.ts'
 
 const BLOCK_MS = 6_000
 
-/** Starts a worker in a world that has an event loop. `order` has its blocks and its renewals. */
+/** Starts a worker in a world that has an event loop. `order` has its blocks, its renewals and the confirmations of starts. */
 async function start(
   declare: (block: () => void) => { jobs?: Job<string>[]; workflows?: Workflow<string>[] },
 ) {
@@ -30,6 +30,7 @@ async function start(
   const process = time.createProcess()
   process.intercept = (text, send) => {
     if (text.includes('Extend each lease') && order.at(-1) === 'block') order.push('renew')
+    if (/update hf.job_start\s+set expires_at/.test(text)) order.push('confirm')
     return send()
   }
   const { connections } = process
@@ -121,33 +122,26 @@ test('a job starts after one function of another name that blocks, and not after
   assert.ok(starts.indexOf('slow') < starts.lastIndexOf('quick'), starts.join())
 })
 
-test('the window of a permit begins when its step is called, and not while it waits for a block', async () => {
-  const rate = quota({ name: 'provider', max: 1, per: '5s' })
-  const callsMs: number[] = []
+test('the window of a quota begins when its steps have been called, and not while they wait', async () => {
+  const rate = quota({ name: 'provider', max: 2, per: '5s' })
   await using rig = await start((block) => ({
     workflows: [
       workflow(media, database, {
         name: 'publish',
         input: z.string(),
         id: (input) => input,
-        run: (w) =>
-          Promise.all([
-            w.sleep('rest', '1s').then(() => w.step('later', call, { rate })),
-            w
-              .step('first', () => {})
-              .then(() => Promise.all([w.step('render', block), w.step('ask', call, { rate })])),
-          ]),
+        run: (w) => Promise.all(range(2).map((n) => w.step(`render ${n}`, block, { rate }))),
       }),
     ],
   }))
-  function call(): void {
-    callsMs.push(rig.time.nowMs)
-  }
   await holdfast.in(rig.db).workflows.start(rig.workflows?.[0] ?? assert.fail(), 'video')
 
-  await rig.time.advanceUntil(() => callsMs.length === 2)
+  await rig.time.advanceUntil(() => rig.order.includes('confirm'))
 
-  assert.ok((callsMs[1] ?? 0) - (callsMs[0] ?? 0) >= 5_000, callsMs.join())
+  assert.deepEqual(
+    rig.order.filter((each) => each !== 'renew'),
+    ['block', 'block', 'confirm'],
+  )
 })
 
 test('a transaction that has timed out while the process was busy is repeated, and its job is not', async () => {
