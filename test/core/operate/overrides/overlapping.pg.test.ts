@@ -91,7 +91,7 @@ test('clearing ends temporary overrides before a lasting one, and can select a l
     (await clear()).notes.join(' '),
     /keeps 'concurrency 2, rate 5\/s' by the application/,
   )
-  await clear({ only: 'rate' })
+  assert.match((await clear({ only: 'rate' })).notes.join(' '), /clears 'rate 5\/s'/)
   await assertInForce('concurrency 2')
 
   const id = (await list())[0]?.id

@@ -28,6 +28,7 @@ import {
   type LimitName,
   LIMITS_OF_PART,
   namesOf,
+  omitLimits,
   type PartChange,
   planLasting,
   planOverride,
@@ -142,7 +143,10 @@ async function set(call: OperationCall): Promise<OverrideChange> {
   const { override, notes } = await append(call, state, { selector, parts, action })
   const others = describeOutcomes(inForce, parts, 'replaces')
   if (partOf(limits) === 'limits' && filterByLimits(inForce, namesOf(limits)).some(isLasting))
-    others.push('The lowest value of a limit applies.')
+    others.push(
+      'The lowest value of a limit applies. To raise a lasting limit, clear the temporary one, ' +
+        'then clear the lasting one, and set the new value.',
+    )
   const effect =
     (limits.pause ?? limits.concurrency ?? limits.rate ?? limits.deadlineMs) === undefined
       ? []
@@ -157,12 +161,18 @@ function describeOutcomes(
   parts: readonly PartChange[],
   verb: 'replaces' | 'clears',
 ): string[] {
-  return inForce.map((each) => {
+  return inForce.flatMap((each) => {
     const continuation = parts.find(({ continued }) => continued === each)
     const isEnded = continuation === undefined && parts.some(({ part }) => part === each.part)
-    const text = describeLimits({ ...each, ...continuation })
-    const until = isLasting(each) && !isEnded ? ', which lasts until it is cleared' : ''
-    return `It ${isEnded ? verb : 'keeps'} '${text}' by ${each.actor}${until}.`
+    const kept = isEnded ? {} : (continuation ?? each).limits
+    const ended = omitLimits(each.limits, namesOf(kept))
+    const quote = (limits: OverrideLimits): string =>
+      `'${describeLimits({ ...each, limits })}' by ${each.actor}`
+    const until = isLasting(each) ? ', which lasts until it is cleared' : ''
+    return [
+      ...(namesOf(ended).length > 0 ? [`It ${verb} ${quote(ended)}.`] : []),
+      ...(isEnded ? [] : [`It keeps ${quote(kept)}${until}.`]),
+    ]
   })
 }
 
@@ -254,8 +264,8 @@ async function clear(call: OperationCall): Promise<OverrideChange> {
   if (override !== undefined) {
     const parts = planRemoval(cleared, names)
     const { notes } = await append(call, state, { selector, parts, action })
-    const hasOthers = inForce.length > 1 || parts.some(({ continued }) => continued !== undefined)
-    const outcomes = hasOthers ? describeOutcomes(inForce, parts, 'clears') : []
+    const isSelective = inForce.length > 1 || only !== undefined
+    const outcomes = isSelective ? describeOutcomes(inForce, parts, 'clears') : []
     return { override, notes: [...outcomes, ...notes] }
   }
   // A shard that is down may be the only one that has the override. Only whole parts can be cleared without seeing it.

@@ -56,7 +56,8 @@ export function filterByLimits(
   return overrides.filter(({ limits }) => names.some((name) => limits[name] !== undefined))
 }
 
-function omit(limits: OverrideLimits, names: readonly LimitName[]): OverrideLimits {
+/** Returns the limits without those that are named. */
+export function omitLimits(limits: OverrideLimits, names: readonly LimitName[]): OverrideLimits {
   const kept = namesOf(limits).filter((name) => !names.includes(name))
   return Object.fromEntries(kept.map((name) => [name, limits[name]]))
 }
@@ -67,7 +68,7 @@ export function planRemoval(
   names: readonly LimitName[],
 ): PartChange[] {
   return filterByLimits(overrides, names).map((each) => {
-    const [part, limits] = [each.part ?? null, omit(each.limits, names)]
+    const [part, limits] = [each.part ?? null, omitLimits(each.limits, names)]
     if (namesOf(limits).length === 0) return { part, limits, endsAtMs: 0 }
     return { part, limits, endsAtMs: each.endsAtMs, continued: each }
   })
@@ -99,13 +100,13 @@ export function planLasting(
   const lasting = { part, limits, endsAtMs: NO_EXPIRY_MS }
   if (current === undefined) return [lasting, ...others]
   if (isLasting(current)) {
-    const kept = omit(current.limits, [...removed, ...namesOf(limits)])
+    const kept = omitLimits(current.limits, [...removed, ...namesOf(limits)])
     return [{ ...lasting, limits: { ...limits, ...kept } }, ...others]
   }
   // The temporary override moves to another part (lasting-parts-have-no-number).
   const moved = {
     part: findFreePart(part, inForce),
-    limits: omit(current.limits, removed),
+    limits: omitLimits(current.limits, removed),
     endsAtMs: current.endsAtMs,
     continued: current,
   }
