@@ -179,3 +179,18 @@ test('the command line dismisses failures with a reason, and audits that', async
     { kind: 'workflow', action: 'dismiss', reason: 'closed' },
   ])
 })
+
+test('a bulk change leaves out a run whose retention has ended, even before the purge', async (t) => {
+  const { worker, workflows, order, age, operate } = await open(t)
+  for (const id of ['dismissed', 'failed']) await workflows.start(order, id)
+  await worker.settle()
+  await workflows.dismiss(order, 'dismissed')
+  await age('2 hours')
+
+  const selected = await operate('workflows.list', { name: 'order', bulk: true })
+
+  assert.deepEqual(
+    selected.map(({ id }) => id),
+    ['failed'],
+  )
+})

@@ -54,7 +54,7 @@ import { describeLeftOver } from './pending-events.ts'
 import { checkRuns, type ReleaseCheck } from './releases.ts'
 import type { RepairReport } from './repair-report.ts'
 import { type Assumption, listRepeatable } from './repair-request.ts'
-import { RUNS_FOR_OPERATORS } from './snapshots.ts'
+import { RUNS, RUNS_FOR_OPERATORS } from './snapshots.ts'
 import type { Task } from './states.ts'
 import { withCurrentName } from './stored-names.ts'
 import { explainSteps } from './timeline.ts'
@@ -167,10 +167,14 @@ function readSelection({ parameters }: OperationCall): Selection {
     parameters.optionalText(each),
   )
   const status = parameters.oneOf('status', RUN_FILTERS)
+  const isBulk = parameters.flag('bulk') === true
   return {
-    kind: RUNS_FOR_OPERATORS,
+    // No change finds a run whose retention has ended.
+    kind: isBulk
+      ? { ...RUNS_FOR_OPERATORS, isRetainedSql: RUNS.isRetainedSql }
+      : RUNS_FOR_OPERATORS,
     // A bulk change lists a run on every shard that has a copy, because no shard owns it at one point of a move.
-    bucketSql: parameters.flag('bulk') === true ? 'true' : isOwnedSql(),
+    bucketSql: isBulk ? 'true' : isOwnedSql(),
     names: name === undefined ? undefined : [WORKFLOW_JOB_PREFIX + name],
     ids: id === undefined ? undefined : [id],
     statuses: status && [status],
