@@ -161,6 +161,7 @@ function messageOf(event: TelemetryEvent): string {
     return `${event.type} ${event.change}`
   if (event.type === 'event.delivery_failed' && event.retryInMs === undefined)
     return 'event dead-lettered'
+  if (event.type === 'schedule.skipped' && event.isKept) return 'schedule missed'
   if (event.type === 'request.completed' && event.code !== undefined) return 'request failed'
   if (event.type === 'call.completed' && event.code !== undefined) return 'call failed'
   return event.type.replaceAll(/[._]/g, ' ')
