@@ -115,12 +115,81 @@ for (const engine of engines) {
       await rig.outside('one').retry(bill, { status: ['failed'] })
       await rig.time.advanceUntil(async () => (await listFailed(rig)).length === 2)
       const [, rest] = await listFailed(rig)
+      const [listed] = (await operate(rig, 'schedules.search')).items
       ledger.isDown = false
       await rig.outside('one').retry(bill, { status: ['failed'] })
       await rig.time.advanceUntil(() => ledger.ages.length === 6)
 
       assert.match(rest?.error ?? '', rangeOf(4, 2))
+      assert.deepEqual([listed?.status, listed?.missedWork?.id], ['failing', rest?.id])
       assert.deepEqual(ledger.ages.toSorted(), [0, 1, 2, 3, 4, 5])
+    })
+
+    for (const kind of ['job', 'run'])
+      for (const actor of ['the application', 'an operator'])
+        test(`cancellation-ends-one-slot: ${actor} cancels a ${kind}, and the later ones remain`, async () => {
+          const { ledger, bill, flow } = declare()
+          const declared = { jobs: [bill], workflows: [flow] }
+          await using rig = await JobRig.open(engine, declared)
+          const { jobs, workflows } = holdfast.in(rig.db)
+          const retry = () =>
+            kind === 'job'
+              ? jobs.retry(bill, { status: ['failed'] })
+              : workflows.retry(flow, { status: ['failed'] })
+          if (kind === 'job') await jobs.schedule(bill, 'id', yearly)
+          else await workflows.schedule(flow, 'id', yearly)
+          await miss(rig, 4)
+          await rig.time.advanceUntil(() => ledger.ages.length === 2)
+          const id = (await listFailed(rig))[0]?.id ?? ''
+          await rig.stop()
+          await rig.addInstance({ jobs: [] })
+          await retry()
+
+          if (kind === 'run')
+            await assert.rejects(
+              operate(rig, 'workflows.abandon', { name: 'flow', id }),
+              /stands for missed occurrences/,
+            )
+          if (actor === 'the application')
+            await (kind === 'job' ? jobs.cancel(bill, id) : workflows.cancel(flow, id))
+          else if (kind === 'job') await operate(rig, 'jobs.cancel', { name: 'bill', id })
+          else await operate(rig, 'workflows.cancel', { name: 'flow', id })
+          await rig.addInstance(declared)
+          await rig.time.advanceUntil(async () =>
+            (await listFailed(rig)).some(({ error }) => rangeOf(3, 2).test(error)),
+          )
+          await retry()
+          await rig.time.advanceUntil(() => ledger.ages.length === 4)
+
+          assert.deepEqual(ledger.ages, [1, 0, 3, 2])
+        })
+
+    test('an occurrence that gives way runs before later ones that were missed first', async () => {
+      const { ledger, bill } = declare('1d')
+      ledger.isDown = true
+      await using rig = await JobRig.open(engine, { jobs: [bill] })
+      await rig.outside().schedule(bill, 'id', yearly)
+      await miss(rig, 4)
+      await rig.time.advanceUntil(() => rig.count('retrying') === 1)
+      // The failing job now belongs to the slot before the missed ones.
+      await rig.db.query(`update hf.job
+        set context = jsonb_set(context, '{missed,ranges,0,untilMs}', '${Date.UTC(YEAR - 3)}')
+        where status = 'failed'`)
+      await rig.db.query(`update hf.job_schedule
+        set last_slot_at = '${YEAR - 5}-01-01Z', slot_at = '${YEAR - 2}-01-01Z', next_at = now()`)
+      ledger.isDown = false
+
+      await rig.time.advanceUntil(() => ledger.ages.length === 2)
+      const [failed] = await listFailed(rig)
+      await rig.outside().retry(bill, { status: ['failed'] })
+      await rig.time.advanceUntil(() => ledger.ages.length === 6)
+
+      assert.match(failed?.error ?? '', rangeOf(5, 2))
+      assert.deepEqual(ledger.ages, [1, 0, 5, 4, 3, 2])
+      const keys = await rig.db.query(
+        `select distinct context->>'idempotencyKey' from hf.job where status = 'completed'`,
+      )
+      assert.equal(keys.rows.length, 6)
     })
 
     test('only an explicit option drops occurrences, also in a row of version 0.4', async () => {

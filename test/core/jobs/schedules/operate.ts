@@ -1,5 +1,5 @@
 /**
- * Runs the operator actions on schedules and overrides in the first instance of a rig.
+ * Runs the operator actions on schedules, jobs, runs and overrides in the first instance of a rig.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -14,13 +14,23 @@ import {
   OVERRIDE_OPERATIONS,
   type OverrideResults,
 } from '../../../../packages/holdfast/src/core/operate/overrides/operations.ts'
+import {
+  JOB_OPERATIONS,
+  type JobResults,
+} from '../../../../packages/holdfast/src/core/jobs/admin-operations.ts'
+import {
+  WORKFLOW_OPERATIONS,
+  type WorkflowResults,
+} from '../../../../packages/holdfast/src/core/workflows/admin-operations.ts'
 import type { JobRig } from '../rig.ts'
 
-type Results = ScheduleResults & OverrideResults
+type Results = ScheduleResults & OverrideResults & JobResults & WorkflowResults
 
 const OPERATIONS: AdminOperations<Results> = {
   ...SCHEDULE_OPERATIONS,
   ...OVERRIDE_OPERATIONS,
+  ...JOB_OPERATIONS,
+  ...WORKFLOW_OPERATIONS,
 }
 
 /** Runs one action. */

@@ -4,7 +4,8 @@
 import { toDeclaredName } from '../../core/model/worker-name.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import { jobOperation, scheduleOperation } from '../../core/model/jobs/job.ts'
+import { jobOperation, scheduleOperation, WORKFLOW_JOB_PREFIX } from '../../core/model/jobs/job.ts'
+import { toIdArguments } from '../../core/runtime/tenant-id.ts'
 import type { Service } from '../../services/model/service.ts'
 import type { System } from '../../services/model/system.ts'
 import type { OperationResults } from '../../serve/extensions.ts'
@@ -173,6 +174,14 @@ function needsAttention({ status }: ScheduleStatus): boolean {
   return status === 'failing' || status === 'overdue'
 }
 
+function printMissed({ name, id }: NonNullable<ScheduleStatus['missedWork']>): void {
+  const [command, target] = name.startsWith(WORKFLOW_JOB_PREFIX)
+    ? ['workflows', `${name.slice(WORKFLOW_JOB_PREFIX.length)} ${toIdArguments(id)}`]
+    : ['jobs', `${name} ${id}`]
+  print(escapeText(`    To run the missed occurrences: holdfast ${command} retry ${target}`))
+  print(escapeText(`    To drop them: holdfast ${command} dismiss ${target} --reason <text>`))
+}
+
 function printSchedule(schedule: ScheduleStatus): void {
   const { service, name, tenant, id, status, cron, timeZone, declared, lastError } = schedule
   const title = `${id ? `${name} ${id}` : toDeclaredName(scheduleOperation(service, name))}${tenant && ` (tenant ${tenant})`}`
@@ -183,6 +192,7 @@ function printSchedule(schedule: ScheduleStatus): void {
   print(`    last enqueued ${schedule.lastAt ?? 'never'}${next}`)
   if (schedule.unfinishedJob !== null) print(`    Job ${schedule.unfinishedJob} has not finished.`)
   if (lastError !== null) print(`    ${escapeText(lastError)}`)
+  if (schedule.missedWork !== undefined) printMissed(schedule.missedWork)
   if (declared === null) return
   print(
     `    This release declares '${declared.cron}' ${declared.timeZone}, which takes effect when only its instances are running.`,

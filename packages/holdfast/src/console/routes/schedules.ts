@@ -19,6 +19,7 @@ export const SCHEDULE_ROUTES: Handlers<ScheduleRoutes> = {
       next: 'show',
       items: {
         lastWork: { name: 'show', id: 'show' },
+        missedWork: { name: 'show', id: 'show' },
         service: 'show',
         name: 'show',
         tenant: 'show',

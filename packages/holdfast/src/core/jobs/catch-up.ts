@@ -8,6 +8,8 @@
  *   missed-slots-run-in-turn: The slots run in order and one at a time, however many there are.
  *   failure-stops-the-catch-up: If a slot fails or is parked, its follower becomes failed work again. A retry during an
  *     outage therefore adds one failed job, and not one for each slot.
+ *   cancellation-ends-one-slot: A cancellation ends one slot, and the later ones become failed work again. A job that
+ *     still has them in its context is therefore only asked to end, and this attempt moves them first.
  */
 import type { Transaction } from '../db/database.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
@@ -21,7 +23,7 @@ import type { AttemptOptions, ClaimedJob } from './attempt.ts'
 import { IN_ERROR_INDEX, IS_UNRESOLVED_SQL } from './failures.ts'
 import { TRANSACTION_MS } from './fenced-commit.ts'
 import { firstSlotOf, type MissedSlots, withoutFirst } from './missed-slots.ts'
-import { failAsMissed, MISSED_CHECKPOINT_SQL } from './missed-store.ts'
+import { failAsMissed, MISSED_CHECKPOINT_SQL, type MissedJob } from './missed-store.ts'
 import { ON_EXISTING_RUN_SQL } from './schedule-store.ts'
 import { identifySlot } from './slot-target.ts'
 import { WriteRetrier } from './write-retrier.ts'
@@ -32,9 +34,11 @@ const RECHECK_AT = inMs('60000')
 /** In each statement, $1 to $3 are the primary key of a job. */
 const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::uuid)'
 
+const IS_CANCELED = '(is_canceled or cancel_reason is not null)'
+
 /** Locks a job if the claim $4 still owns it. */
 const LOCK_OWNED = `
-  select is_canceled as "isCanceled"
+  select ${IS_CANCELED} as "isCanceled"
   from hf.job
   where ${HAS_KEY}
     and owner = $4
@@ -43,7 +47,7 @@ const LOCK_OWNED = `
 const SELECT_STATE = `
   select case
     when expires_at is null and status <> 'parked' then 'unfinished'
-    when status = 'parked' or ${IN_ERROR_INDEX} and ${IS_UNRESOLVED_SQL} then 'failed'
+    when status = 'parked' or ${IN_ERROR_INDEX} and ${IS_UNRESOLVED_SQL} or ${IS_CANCELED} then 'stopped'
   end as state
   from hf.job
   where ${HAS_KEY}`
@@ -85,6 +89,13 @@ const START = `
   where ${HAS_KEY}
   returning status`
 
+/** Makes a schedule report a failed job. $1 to $3 are the schedule's primary key, and $4 is the job's name and ID. */
+const SET_MISSED_JOB = `
+  update hf.job_schedule
+  set context = context || jsonb_build_object('missedJob', $4::text::jsonb)
+  where (name, tenant, id) = ($1, $2, $3)
+    and ${isHeldSql()}`
+
 /** The attempt of a job or a run that has missed slots in its context. */
 export class CatchUpAttempt implements WorkAttempt {
   readonly lease: Lease
@@ -125,27 +136,41 @@ export class CatchUpAttempt implements WorkAttempt {
       (await queryByIndex<Row>(tx, { text, params: [name, tenant, ...params] })).rows[0]
     const owned = await query<{ isCanceled: boolean }>(LOCK_OWNED, id, owner)
     if (owned === undefined) return undefined
+    if (owned.isCanceled) {
+      const rest = await this.#insertFollower(tx)
+      if (rest !== undefined) await this.#stopAt(tx, rest)
+      return (await query<Outcome>(START, id, '{}'))?.status
+    }
     const previous = after && (await query<{ state: string | null }>(SELECT_STATE, after))
     const state = previous ? previous.state : null
-    // `WAIT` ends a job that has been canceled.
-    if (owned.isCanceled || state === 'unfinished') return (await query<Outcome>(WAIT, id))?.status
-    if (state === 'failed') {
-      await failAsMissed(tx, name, [{ id, missed: this.#missed }])
+    if (state === 'unfinished') return (await query<Outcome>(WAIT, id))?.status
+    if (state === 'stopped') {
+      await this.#stopAt(tx, { id, missed: this.#missed })
       return 'failed'
     }
     const follower = await this.#insertFollower(tx)
-    return (await query<Outcome>(START, id, JSON.stringify({ follower })))?.status
+    return (await query<Outcome>(START, id, JSON.stringify({ follower: follower?.id })))?.status
   }
 
-  /** Returns the ID of the follower, if a slot is left. A slot whose run already exists is left out. */
-  async #insertFollower(tx: Transaction): Promise<string | undefined> {
+  /** Turns the slots that are left into failed work, which makes their schedule `failing`. */
+  async #stopAt(tx: Transaction, rest: MissedJob): Promise<void> {
+    const { name } = this.lease
+    const { source } = rest.missed
+    await failAsMissed(tx, name, [rest])
+    const params = [source.name, source.tenant, source.id, JSON.stringify({ name, id: rest.id })]
+    await queryByIndex(tx, { text: SET_MISSED_JOB, params })
+  }
+
+  /** Returns the follower, if a slot is left. A slot whose run already exists is left out. */
+  async #insertFollower(tx: Transaction): Promise<MissedJob | undefined> {
     const { name, tenant, id: after } = this.lease
     for (let rest = withoutFirst(this.#missed); rest !== undefined; rest = withoutFirst(rest)) {
       const slot = identifySlot(this.#runtime.world, rest.source, firstSlotOf(rest))
       const { id, runId = null, slotMs, idempotencyKey } = slot
       const context = JSON.stringify({ slotMs, idempotencyKey, missed: { ...rest, after } })
       const params = [name, tenant, after, id, runId, context]
-      if ((await queryByIndex(tx, { text: INSERT_FOLLOWER, params })).rows.length > 0) return id
+      if ((await queryByIndex(tx, { text: INSERT_FOLLOWER, params })).rows.length > 0)
+        return { id, missed: rest }
     }
     return undefined
   }

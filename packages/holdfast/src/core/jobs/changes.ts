@@ -17,7 +17,6 @@ import type { Executor } from '../db/connection.ts'
 import { inMs } from '../db/sql-times.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
 import {
-  CANCEL_SQL,
   IS_OUTCOME_UNKNOWN_SQL,
   IS_STILL_RUNNING_SQL,
   RETRY_SQL,
@@ -34,6 +33,7 @@ import {
   RETAIN_CANCELED_SQL,
 } from './expiry.ts'
 import { CAN_DISMISS_SQL } from './failures.ts'
+import { HAS_MISSED_SLOTS_SQL } from './missed-slots.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
 import {
   describeRisks,
@@ -174,11 +174,19 @@ export const mayTakeEffectSql = (isSingle: string): string => `(${IS_OUTCOME_UNK
 /** True for a canceled job whose function has not stopped. */
 const IS_CANCELED_IN_VAIN = `(is_canceled and ${IS_STILL_RUNNING_SQL})`
 
-/** Like `CANCEL_SQL`, but an operator who repeats a cancellation in vain ends the job without its function. */
-const OPERATOR_CANCEL_SQL = `is_canceled = true,
-  status = case when status = 'running' and not ${IS_CANCELED_IN_VAIN} then 'running' else 'canceled' end,
-  owner = case when not ${IS_CANCELED_IN_VAIN} then owner end,
-  expires_at = case when status <> 'running' or ${IS_CANCELED_IN_VAIN} then ${inMs('retention_ms')} end`
+/**
+ * Returns the assignments that cancel a job, like `CANCEL_SQL`. If `isForced` holds, the job ends without its function.
+ * A job with missed slots is left to a worker (cancellation-ends-one-slot in `catch-up.ts`).
+ */
+function cancelSql(isForced: string): string {
+  const endsNow = `(status <> 'running' and not ${HAS_MISSED_SLOTS_SQL} or ${isForced})`
+  return `is_canceled = is_canceled or not ${HAS_MISSED_SLOTS_SQL},
+    status = case when ${endsNow} then 'canceled' when status = 'running' then 'running' else 'ready' end,
+    owner = case when not ${isForced} then owner end,
+    wake_at = case when ${endsNow} or status in ('ready', 'running') then wake_at else clock_timestamp() end,
+    expires_at = case when ${endsNow} then ${inMs('retention_ms')} end,
+    ${NOTE_CANCELLATION_SQL}`
+}
 
 /** What can be done to a job. */
 export type JobAction =
@@ -197,7 +205,8 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
   cancel: {
     statuses: ['unfinished'],
     refusalSql: () => `case when ${IS_CANCELED_IN_VAIN} then null ${HAS_ENDED} end`,
-    assignmentsSql: () => `${OPERATOR_CANCEL_SQL}, ${NOTE_CANCELLATION_SQL}`,
+    // An operator who repeats a cancellation in vain ends the job.
+    assignmentsSql: () => cancelSql(IS_CANCELED_IN_VAIN),
     tells: 'canceled',
   },
   // The application's `cancel`. Where that comes too late, `changeSql` still notes it.
@@ -206,7 +215,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     refusalSql: (bind, _, { singleAttempts = [] }) => `case ${HAS_ENDED}
       when ${mayTakeEffectSql(`job.name = any(${listSql(bind, singleAttempts)})`)} then 'unknown'
     end`,
-    assignmentsSql: () => `${CANCEL_SQL}, ${NOTE_CANCELLATION_SQL}`,
+    assignmentsSql: () => cancelSql('false'),
     tells: 'canceled',
   },
   retry: {
@@ -374,6 +383,8 @@ export async function changeBatch(
     for (const [name, group] of Map.groupBy(changed, (each) => each.name)) {
       const ended = group.flatMap(({ id, status }) => (status === 'canceled' ? id : []))
       await tx.onChange(name, tells, ended)
+      if (tells === 'canceled' && group.some(({ status }) => status === 'ready'))
+        await tx.onChange(name, 'enqueued', [])
     }
   return jobs
 }

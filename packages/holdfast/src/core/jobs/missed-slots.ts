@@ -30,16 +30,26 @@ export interface MissedSlots {
 /** Bounds the size of a context. A schedule whose work always outlasts its period leaves a gap after every run. */
 export const RANGES_MAX = 200
 
-/** Joins two lists of ranges, and merges those that have no other slot between them. */
+/** True for a row of `hf.job` that stands for missed slots. */
+export const HAS_MISSED_SLOTS_SQL = `(context->'missed' is not null)`
+
+/**
+ * Adds ranges in the order of time, and merges those that have no other slot between them. A slot whose job was
+ * replaced can precede slots that were missed while that job ran.
+ */
 export function joinRanges(
   name: string,
-  earlier: readonly SlotRange[],
-  later: readonly SlotRange[],
+  known: readonly SlotRange[],
+  added: readonly SlotRange[],
 ): SlotRange[] {
-  const ranges = [...earlier]
-  for (const range of later) {
+  const sorted = [...known, ...added].toSorted((one, other) => one.fromMs - other.fromMs)
+  const ranges: SlotRange[] = []
+  for (const [index, range] of sorted.entries()) {
     const last = ranges.at(-1)
+    // Evaluating an expression is slow, and the known ranges are merged already.
+    const isNewPair = added.some((each) => each === range || each === sorted[index - 1])
     const isAdjacent =
+      isNewPair &&
       last?.cron === range.cron &&
       last.timeZone === range.timeZone &&
       slotsOfStored(name, last).nextAfter(last.untilMs) === range.fromMs

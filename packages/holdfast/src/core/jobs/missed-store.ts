@@ -21,7 +21,7 @@ import {
   withoutFirst,
 } from './missed-slots.ts'
 import { enqueueSlots, MISSED_JOB, type SlotTarget } from './schedule-store.ts'
-import { identifySlot } from './slot-target.ts'
+import { identifySlot, toSlotContext } from './slot-target.ts'
 
 const CODE: Code = 'HF_SCHEDULE_MISSED'
 
@@ -38,7 +38,7 @@ export interface ScheduleGap {
 }
 
 /** A job or a run, and the slots for which it stands. */
-interface MissedJob {
+export interface MissedJob {
   readonly id: string
   readonly missed: MissedSlots
 }
@@ -48,7 +48,7 @@ const FAIL = `
   with given as (
     -- The rows to change.
     select *
-    from json_to_recordset($2::text::json) as given(tenant text, id uuid, missed jsonb, message text)
+    from json_to_recordset($2::text::json) as given(tenant text, id uuid, fields jsonb, message text)
   ),
   patterns as materialized (
     -- Computing a pattern is slow, and after an outage most schedules have the same message.
@@ -62,7 +62,7 @@ const FAIL = `
     error_pattern = pattern,
     error_code = '${CODE}',
     setback_at = now(),
-    context = context || jsonb_build_object('missed', missed),
+    context = context || fields,
     checkpoint = case when run_id is null then ${MISSED_CHECKPOINT_SQL} else json_strip_nulls(json_build_object(
       'cycle', 0,
       'timeoutMs', checkpoint->'timeoutMs',
@@ -88,7 +88,11 @@ export async function failAsMissed(
   const rows = jobs.map(({ id, missed: { source, ranges } }) => ({
     tenant: source.tenant,
     id,
-    missed: { source, ranges },
+    // An earlier slot may have joined. That never happens to a run, whose ID has its slot, because none is replaced.
+    fields: {
+      ...toSlotContext(source, firstSlotOf({ source, ranges })),
+      missed: { source, ranges },
+    },
     message: describeMissed({ source, ranges }),
   }))
   await queryByIndex(tx, { text: FAIL, params: [name, JSON.stringify(rows)] })

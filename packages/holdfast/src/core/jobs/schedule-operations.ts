@@ -51,10 +51,12 @@ export interface ScheduleStatus extends Pick<
   readonly lastAt: string | null
   readonly unfinishedJob: string | null
   readonly lastError: string | null
+  /** The failed job or run whose retry runs the missed occurrences. */
+  readonly missedWork?: ScheduledWork
 }
 
-/** The retained job or run of a schedule's last slot. `name` is the stored one. */
-interface LastWork {
+/** A retained job or run of a schedule. `name` is the stored one. */
+interface ScheduledWork {
   readonly name: string
   readonly id: string
 }
@@ -68,7 +70,7 @@ export interface ScheduleResults {
     readonly next: string | null
   }
   /** The stored schedules of all names and tenants. `text` is a part of a name, a tenant or an ID. */
-  'schedules.search': SearchResult<ScheduleStatus & { readonly lastWork: LastWork | null }>
+  'schedules.search': SearchResult<ScheduleStatus & { readonly lastWork: ScheduledWork | null }>
   /** It refuses a `requestId` that has already triggered the schedule, while the audit log has that entry. */
   'schedules.trigger': { readonly scheduledAt: string }
   'schedules.backfill': { readonly occurrences: number }
@@ -152,7 +154,7 @@ async function searchSchedules(call: OperationCall): Promise<ScheduleResults['sc
   const rowsMax = needsAttention || text !== '' ? SCAN_ROWS : PAGE_ROWS
   const params = [...parsePosition(parameters.optionalText('after')), rowsMax + 1]
   const results = await onEachDatabase(call, (each) =>
-    queryByIndex<StoredSchedule & { lastWork: LastWork | null }>(each, { text: SCAN, params }),
+    queryByIndex<StoredSchedule & { lastWork: ScheduledWork | null }>(each, { text: SCAN, params }),
   )
   const scanned = toSchedulePage(
     results.flatMap(({ rows }) => rows),
@@ -198,6 +200,7 @@ function describe(work: Work, stored: StoredSchedule, paused: readonly string[])
     lastAt: lastSlotMs === null ? null : formatTimestamp(lastSlotMs),
     unfinishedJob: stored.unfinished?.id ?? null,
     lastError: stored.error,
+    ...(stored.missedWork !== null && { missedWork: stored.missedWork }),
   }
 }
 

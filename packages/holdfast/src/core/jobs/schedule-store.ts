@@ -10,8 +10,8 @@ import { queryByIndex } from '../db/planner-settings.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
 import type { Job } from '../model/jobs/job.ts'
-import { IN_ERROR_INDEX, IS_UNRESOLVED_SQL } from './failures.ts'
-import type { MissedSlots } from './missed-slots.ts'
+import { CAN_DISMISS_SQL, IN_ERROR_INDEX, IS_UNRESOLVED_SQL } from './failures.ts'
+import { HAS_MISSED_SLOTS_SQL, type MissedSlots } from './missed-slots.ts'
 import { HAS_REPLACED_SLOT_SQL, type ReplacedTiming } from './replaced-timing.ts'
 
 const BATCH_ROWS = 500
@@ -52,6 +52,8 @@ export interface StoredSchedule {
   } | null
   /** Why the expression cannot be evaluated, why the last slot's job is failing, or which slots were missed. */
   readonly error: string | null
+  /** The failed job or run that stands for missed slots, until it is resolved. `name` is the stored one. */
+  readonly missedWork: { readonly name: string; readonly id: string } | null
   readonly nowMs: number
 }
 
@@ -95,6 +97,12 @@ export const SELECT_SCHEDULES: string = `
     ${epochMs('last_slot_at')} as "lastSlotMs",
     ${epochMs('now()')} as "nowMs",
     ${SCHEDULE_ERROR_SQL} as error,
+    case when context->'missedJob' is not null then (
+      select case when ${CAN_DISMISS_SQL} and ${HAS_MISSED_SLOTS_SQL}
+        then json_build_object('name', job.name, 'id', coalesce(run_id, job.id::text))
+      end
+      from ${MISSED_JOB}
+    ) end as "missedWork",
     context->'keepsOnlyLatest' is not null as "keepsOnlyLatest",
     case when ${HAS_REPLACED_SLOT_SQL} then context->'replaced' end as replaced,
     (

@@ -46,13 +46,22 @@ export function toSlotSource(
   return { service: owner.service, name: owner.name, tenant, id, bucket, run }
 }
 
+/** Returns the fields that a slot gives to the context of its job or run. */
+export function toSlotContext(
+  { service, name, tenant, id, bucket }: SlotSource,
+  slotMs: number,
+): Pick<SlotJob, 'slotMs' | 'idempotencyKey'> {
+  return { slotMs, idempotencyKey: deriveKey(service, name, tenant, id, bucket, slotMs) }
+}
+
 /** Identifies a new job or run for a slot. Its idempotency key, and the ID of a run, depend only on the slot. */
 export function identifySlot(
   { random, clock }: Pick<World, 'random' | 'clock'>,
-  { service, name, tenant, id, bucket, run }: SlotSource,
+  source: SlotSource,
   slotMs: number,
 ): Omit<SlotJob, 'location'> {
-  const slot = { slotMs, idempotencyKey: deriveKey(service, name, tenant, id, bucket, slotMs) }
+  const { tenant, run } = source
+  const slot = toSlotContext(source, slotMs)
   if (run === undefined) return { ...slot, id: uuid(random, clock.wallMs()) }
   const runId = qualifyId(tenant || undefined, run.idPrefix + formatTimestamp(slotMs))
   return { ...slot, id: deriveKey(run.name, runId), runId }

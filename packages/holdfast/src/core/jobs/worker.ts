@@ -101,7 +101,7 @@ export function createJobWorker(
       const runtime = bucket >= 0 ? placement.runtimeFor(keyless, { bucket }) : keyless
       const options = { runtime, calls, job, claimed, claimedMs: slot.claimedMs, statistics }
       const { missed } = claimed.context
-      if (missed !== undefined && !claimed.isUnwanted) return new CatchUpAttempt(options, missed)
+      if (missed !== undefined) return new CatchUpAttempt(options, missed)
       if (job.workflow === undefined) return new Attempt(options, slot)
       statistics?.countStart(claimed, claimed.attempt === 1 && claimed.commits === 0)
       return createRunAttempt(options, slot)

@@ -34,6 +34,7 @@ import { ERASE_SQL } from '../jobs/changes.ts'
 import { eraseKeysSql } from '../jobs/erase-keys.ts'
 import { DISMISS_SQL } from '../jobs/expiry.ts'
 import { CAN_DISMISS_SQL, IS_EXPIRED_SQL } from '../jobs/failures.ts'
+import { HAS_MISSED_SLOTS_SQL } from '../jobs/missed-slots.ts'
 import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
 import { HAS_CHANGED } from '../jobs/revisions.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
@@ -365,7 +366,16 @@ export function abandonRun(
     lockChildren: lockUnfinished,
     async apply(query, row) {
       if (hasRunEnded(row)) throw alreadyEnded(run, row.status)
-      await query(`update hf.job set ${CANCEL_SQL} where ${HAS_NAME}`, [run.name, run.id])
+      const { rowCount } = await query(
+        `update hf.job set ${CANCEL_SQL} where ${HAS_NAME} and not ${HAS_MISSED_SLOTS_SQL}`,
+        [run.name, run.id],
+      )
+      if (rowCount === 0)
+        throw refuse(
+          run,
+          'has not started, and stands for missed occurrences',
+          'Cancel it. The later occurrences then become a failed run, which you can dismiss.',
+        )
       const journal = toJournal(row.checkpoint, row.archive)
       const children = await abandonDescendants(query, journal)
       const remaining = journal.entries
