@@ -197,8 +197,7 @@ export class GatedDatabase implements AsyncDisposable {
 
   async #settle(): Promise<void> {
     while (!(await this.#isSettled()));
-    const [error] = this.#errors.splice(0)
-    if (error !== undefined) throw error
+    for (const error of this.#errors.splice(0)) assert.ifError(error)
     // Two operations that wait for each other would be a deadlock, which this resolves too.
     const [, second] = this.#sessions.filter(({ waitsFor }) => waitsFor !== undefined)
     if (second !== undefined) await this.cancel(second)

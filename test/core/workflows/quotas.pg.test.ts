@@ -360,10 +360,10 @@ test('a run that needs two quotas is not kept from one by the backlog of the oth
     name: 'ask',
     ...byId,
     async run(w, id) {
-      const ask = (rate: Quota) =>
+      const call = (rate: Quota) =>
         w.step(rate.quota, () => rig.call(`${id} ${rate.quota}`), { rate })
       const rates = { first: [spare], racer: [busy, spare] }[id] ?? [busy]
-      await Promise.race(rates.map(ask))
+      await Promise.race(rates.map(call))
     },
   })
   await rig.addWorker({ workflows: [ask] })

@@ -122,7 +122,10 @@ for (const engine of engines) {
 
       assert.match(rest?.error ?? '', rangeOf(4, 2))
       assert.deepEqual([listed?.status, listed?.missedWork?.id], ['failing', rest?.id])
-      assert.deepEqual(ledger.ages.toSorted(), [0, 1, 2, 3, 4, 5])
+      assert.deepEqual(
+        ledger.ages.toSorted((one, other) => one - other),
+        [0, 1, 2, 3, 4, 5],
+      )
     })
 
     for (const kind of ['job', 'run'])

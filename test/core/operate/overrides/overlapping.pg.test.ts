@@ -18,11 +18,11 @@ async function open(t: TestContext) {
     overview: () => jobs.overview(sync),
     set: (given: object) => operate('overrides.set', { target, ...given }),
     clear: (given: object = {}) => operate('overrides.clear', { target, ...given }),
-    async assertInForce(...expected: string[]): Promise<void> {
+    assertInForce: async (...expected: string[]): Promise<void> => {
       assert.deepEqual((await list()).map(describeLimits).toSorted(), expected)
     },
     /** Lets time pass, and makes a change, which deletes the changes that are past their retention. */
-    async age(interval: string): Promise<void> {
+    age: async (interval: string): Promise<void> => {
       await database.query(
         `update hf.override
          set starts_at = starts_at - $1::interval,

@@ -40,11 +40,14 @@ const layoutOf = memoize(({ claimedColumns }: WorkTable) => {
   return { names, blank }
 })
 
+/** Creates the item of one array. */
+export type ItemReader<Item> = (values: readonly unknown[]) => Item
+
 /** Converts the arrays of `claimedItemSql` to items. */
 export function createItemReader<Item extends ClaimedItem>(
   kind: WorkTable,
   { owner, nowMs }: ClaimFacts,
-): (values: readonly unknown[]) => Item {
+): ItemReader<Item> {
   const { names, blank } = layoutOf(kind)
   return (values) => {
     const item: Record<string, unknown> = { ...blank, owner, nowMs }

@@ -43,7 +43,7 @@ test('an undeclared field does not count toward the limit', () => {
   })
 })
 
-test('counted-size-is-a-lower-bound: a value that has exactly the limit is not stopped', () => {
+test('counted-size-is-a-lower-bound: a value that has exactly the limit is not stopped', async () => {
   const Data = z.object({ data: z.unknown() })
   const schemas = [
     z.unknown(),
@@ -53,7 +53,7 @@ test('counted-size-is-a-lower-bound: a value that has exactly the limit is not s
   const withoutPrototypeKey = fc
     .jsonValue()
     .filter((each) => !JSON.stringify(each).includes('__proto__'))
-  fc.assert(
+  await fc.assert(
     fc.property(withoutPrototypeKey, fc.boolean(), (data, isPlainData) => {
       const json = JSON.stringify({ data })
       const bytesMax = Buffer.byteLength(json)

@@ -18,9 +18,10 @@ test('emit rejects an unknown option and lists the valid ones', () => {
 test('emit bounds the bytes of a transaction, and a rollback to a savepoint frees them', () => {
   const payload = 'é'.repeat(499_000)
   for (const schema of [z.string(), z.string().refine(async () => true)]) {
-    const { emit, mark } = createEmitter(contract('shop', { sold: event({ payload: schema }) }))
+    const emitter = createEmitter(contract('shop', { sold: event({ payload: schema }) }))
+    const { emit } = emitter
     for (let count = 0; count < 15; count += 1) emit['sold']?.(payload)
-    const rollBack = mark()
+    const rollBack = emitter.mark()
     emit['sold']?.(payload)
 
     assert.throws(() => emit['sold']?.(payload), /more than 16777216 bytes of payloads/)
