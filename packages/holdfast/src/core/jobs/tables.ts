@@ -285,7 +285,7 @@ end $$;
 const QUOTA_COLUMNS = `
 alter table hf.job add column quota_id int, add column queued_at timestamptz, add column timer_at timestamptz;
 comment on column hf.job.quota_id  is 'Set while a ready run waits for a quota. It is a hash of the name of that quota';
-comment on column hf.job.queued_at is 'The place to which a run returns if it leaves the line of a quota without a permit';
+comment on column hf.job.queued_at is 'The place of a run in the line of a quota, to which it can return';
 comment on column hf.job.timer_at  is 'When a run leaves the line of a quota, because one of its timers is due';
 `
 

@@ -9,7 +9,7 @@ import type { QueueLimits, Quota } from '../model/work-queue.ts'
 export interface WorkTable {
   /** A table in Holdfast's schema, with `WORK_COLUMNS`, `workTablesSql` and `queueSql`. */
   readonly table: string
-  /** The SQL of each field that a claimed item has besides those of `ClaimedItem`. `ready_at` is when it became ready. */
+  /** The SQL of each field besides those of `ClaimedItem`. `ready_at` is when the item became ready. */
   readonly claimedColumns: Readonly<Record<string, string>>
   /** True while a finished item must be kept although its retention has ended. */
   readonly isNeededSql: string

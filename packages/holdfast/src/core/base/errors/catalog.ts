@@ -626,7 +626,9 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'a schedule has missed more occurrences than its `maxCatchUp`',
-    fix: "Retry this job or run to run them in order, or dismiss it. If only the latest one matters, set `missed: 'latest'`.",
+    fix:
+      'Retry this job or run to run them in order, or dismiss it. ' +
+      "If only the latest one matters, set `missed: 'latest'`.",
   },
   HF_WORKFLOW_INVALID: {
     effect: 'none',
