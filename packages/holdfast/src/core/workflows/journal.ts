@@ -45,6 +45,8 @@ export interface Header {
   /** The number of failed attempts. It is kept here so that a list of runs does not read their archived entries. */
   readonly failures?: number | undefined
   readonly lastFailedAtMs?: number | undefined
+  /** When an operator has last retried interrupted steps. Earlier interruptions no longer count. */
+  readonly retriedAtMs?: number | undefined
   /** Increases when a step replaces its part of the output stream. */
   readonly outputEpoch?: number | undefined
   /** The parent of the cycle's spans, if the run was started outside of any span (`reporter.ts`). */
