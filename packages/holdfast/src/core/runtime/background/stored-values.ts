@@ -85,11 +85,14 @@ export class StoredValues {
     throw this.tooLarge(what)
   }
 
-  /** Returns the error for a value that exceeds the limit. */
+  /** Returns the error for a value that exceeds the limit. Its detail has the remedy, because only that is stored. */
   readonly tooLarge = (what: string): HoldfastError =>
-    this.invalidValue(`${what} has more than ${this.#bytesMax} bytes, which is the limit`, {
-      fix: 'Store the data elsewhere, and pass its ID.',
-    })
+    this.invalidValue(
+      `${what} has more than ${this.#bytesMax} bytes, which is the limit. Save it elsewhere, and use its ID`,
+      {
+        fix: 'Store the data elsewhere, such as in a table or an object store. The limit applies to its JSON in UTF-8.',
+      },
+    )
 
   /** Upcasts a stored value to the current version and parses it. */
   readonly parseStored = async (
