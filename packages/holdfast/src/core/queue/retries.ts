@@ -112,7 +112,7 @@ export function park(state: Pick<RetryState, 'retryingMs' | 'jitter'>, cause: un
   return {
     status: 'parked',
     due: { inMs: state.jitter * recheckMs(state) },
-    error: describeError(cause),
+    error: describeError(unwrapError(cause)),
     code: errorCodeOf(cause),
   }
 }
