@@ -3,7 +3,7 @@
  */
 import { catalog } from '../base/errors/catalog.ts'
 import type { Code } from '../base/errors/code.ts'
-import { type HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { findDatabaseError } from '../db/sqlstate.ts'
 import { isOverridden, unwrapOverride } from '../runtime/active-overrides.ts'
 
@@ -74,7 +74,6 @@ const TURNED_AWAY: ReadonlySet<Code> = new Set([
 export function classifyError(thrown: unknown, origin: ErrorOrigin = 'function'): ErrorClass {
   const error = unwrapError(thrown)
   if (!isHoldfastError(error)) return 'failed'
-  if (isFenced(error)) return 'interrupted'
   return CLASSES[error.code] ?? (isWaiting(error, origin) ? 'waiting' : 'failed')
 }
 
@@ -98,16 +97,22 @@ export function isInterruption(code: Code): boolean {
   return CLASSES[code] === 'interrupted'
 }
 
-/** Returns the error of the database or of an override that a library has wrapped, or else the value itself. */
+/**
+ * Returns the error of the database or of an override that a library has wrapped, or else the value itself. The error
+ * of a fence becomes an interruption, because nothing is wrong with its statement.
+ */
 export function unwrapError(thrown: unknown): unknown {
   const error = unwrapOverride(thrown)
+  if (isFenced(error))
+    return new HoldfastError('HF_JOB_INTERRUPTED', {
+      detail: 'it was canceled or has lost its lease, so it could save nothing more',
+    })
   return findDatabaseError(error) ?? error
 }
 
 /** Returns the code under which a thrown value is stored and reported. */
 export function errorCodeOf(thrown: unknown): Code {
   const error = unwrapError(thrown)
-  if (isFenced(error)) return 'HF_JOB_INTERRUPTED'
   return isHoldfastError(error) ? error.code : 'HF_HANDLER_FAILED'
 }
 

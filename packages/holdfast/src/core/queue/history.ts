@@ -15,7 +15,7 @@ import type { Code } from '../base/errors/code.ts'
 import { redactStack } from '../telemetry/redact.ts'
 import { describeError, toStorableLines } from '../runtime/background/stored-values.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { errorCodeOf, unwrapError } from './classify-error.ts'
+import { errorCodeOf, isFenced, unwrapError } from './classify-error.ts'
 
 const RECORDS = { max: 10, first: 3 }
 
@@ -48,10 +48,10 @@ export function originOf(
   thrown: unknown,
   traceId: string | undefined,
 ): AttemptOrigin {
-  // Work can poll with `retryAfter` many times, and nothing has gone wrong there.
-  const isPolling = errorCodeOf(thrown) === 'HF_RETRY_REQUESTED'
+  // Work can poll with `retryAfter` many times. Nothing has gone wrong there, or in a statement that is fenced.
+  const isExpected = errorCodeOf(thrown) === 'HF_RETRY_REQUESTED' || isFenced(thrown)
   // A simulated process has no `settings`. The paths in a stack would make its run differ between machines.
-  const frames = isPolling || settings === undefined ? '' : redactStack(thrown)
+  const frames = isExpected || settings === undefined ? '' : redactStack(thrown)
   const stack = toStorableLines(frames) || undefined
   return { worker: settings?.name, release: settings?.release, stack, traceId }
 }
