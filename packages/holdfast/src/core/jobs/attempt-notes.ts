@@ -6,6 +6,7 @@ import type { Database } from '../db/database.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { outsideTransaction } from '../db/transaction-context.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
+import { GRACE_MS } from '../queue/function-runner.ts'
 import type { Lease } from '../queue/kind.ts'
 import { withShortLockWaits } from './lock-waits.ts'
 
@@ -35,8 +36,8 @@ export function countInterruption(stored: AttemptCount | undefined, attempt: num
   return { attempt: interrupted, count: stored?.attempt === interrupted - 1 ? stored.count + 1 : 1 }
 }
 
-/** Shows an error on a job whose attempt goes on, even if the job has been canceled. @throws HF_DB_* */
-export async function noteError(
+/** Shows the error of an overdue function on its job, even if the job has been canceled. @throws HF_DB_* */
+export async function noteOverdue(
   database: Database,
   { name, tenant, id, owner }: Lease,
   error: string,
@@ -45,7 +46,7 @@ export async function noteError(
     update hf.job
     set ${setErrorSql('$5::text')},
       setback_at = now(),
-      retrying_since = coalesce(retrying_since, now())
+      retrying_since = coalesce(retrying_since, now() - interval '${GRACE_MS} milliseconds')
     where (name, tenant, id) = ($1, $2, $3::uuid)
       and owner = $4`
   const params = [name, tenant, id, owner, error]

@@ -54,7 +54,7 @@ import { createLogger } from '../telemetry/logger.ts'
 import { errorTypeOf } from '../telemetry/tracer.ts'
 import type { FailedWork, JobChange } from '../telemetry/events.ts'
 import { parseTraceparent } from '../telemetry/trace-context.ts'
-import { type AttemptCounts, countInterruption, noteError, setCountSql } from './attempt-notes.ts'
+import { type AttemptCounts, countInterruption, noteOverdue, setCountSql } from './attempt-notes.ts'
 import { findKeyChange, type KeyChange } from './current-key.ts'
 import type { JobParent } from './enqueue.ts'
 import { commitFenced, toWriteError, TRANSACTION_MS } from './fenced-commit.ts'
@@ -367,7 +367,7 @@ export class Attempt implements WorkAttempt {
     this.#operation.report(reason, { code: reason.code })
     this.#slot.functions.onOverdue()
     // The next report tries again.
-    noteError(database, this.lease, describeError(reason)).catch(() => undefined)
+    noteOverdue(database, this.lease, describeError(reason)).catch(() => undefined)
   }
 
   /** Stores and returns the number of interrupted attempts in a row. `code` says how the last attempt has ended. */

@@ -46,7 +46,8 @@ const updateSql = ({ table }: WorkTable, assignments: string): string => `
   where item.ctid = locked.ctid
     and ${isHeldSql('item.bucket')}`
 
-const RENEW = renewSql('item', '"leaseMs"')
+/** Each renewal is a setback, so that the item counts as stuck if its function goes on for long. */
+const RENEW = `${renewSql('item', '"leaseMs"')}, setback_at = now()`
 
 /** The item keeps its place, as after any handover. */
 const END = setStatusSql(`'ready'`, 'started_at')

@@ -44,12 +44,17 @@ interface InterruptionRule {
   readonly result: 'kept' | 'kept-unless-observed' | 'discarded'
 }
 
-const GRACE_MS = 30_000
+/** The grace period after which a function is overdue. */
+export const GRACE_MS = 30_000
 
 /** A function that obeys its signal returns within this time after its timeout. Any other is then logged. */
 const LATE_MS = 1_000
 
-/** An overdue function is reported this often. Its item then also counts as stuck. */
+/**
+ * An overdue function is reported this often. Each report is a setback of its item, and the first one is dated
+ * `GRACE_MS` back, to the interruption. The second one therefore makes the item stuck (`STUCK_AFTER_SQL`), even if the
+ * first write was slow or the timer is early by the database's clock.
+ */
 const REPORT_MS = 600_000
 
 /** The part of an error that says that its function has not stopped. */
