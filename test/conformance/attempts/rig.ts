@@ -11,6 +11,11 @@ import type { Executor } from '../../../packages/holdfast/src/core/db/connection
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import { executeTransaction } from '../../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
 import type { AttemptRecord } from '../../../packages/holdfast/src/core/queue/history.ts'
+import { measureQueues } from '../../../packages/holdfast/src/core/queue/measure.ts'
+import {
+  timelineOf,
+  type TimelineStep,
+} from '../../../packages/holdfast/src/core/workflows/timeline.ts'
 import { changeJobs } from '../../../packages/holdfast/src/core/jobs/changes.ts'
 import { JOBS } from '../../../packages/holdfast/src/core/jobs/snapshots.ts'
 import { retryRun, showRun } from '../../../packages/holdfast/src/core/workflows/admin.ts'
@@ -145,6 +150,8 @@ export class AttemptRig implements AsyncDisposable {
   readonly db: Database
   readonly telemetry: TelemetryEvent[] = []
   readonly warnings: LogRecord[] = []
+  /** The errors that only `onError` receives. */
+  readonly hookErrors: unknown[] = []
   /** The `attempt` that each start has seen. */
   readonly starts: (number | undefined)[] = []
   readonly workers: { readonly process: VirtualProcess; readonly host: ServiceHost }[] = []
@@ -214,6 +221,7 @@ export class AttemptRig implements AsyncDisposable {
     const host = await startHost(this.#declaration.declared, process, this.telemetry, {
       worker,
       logs,
+      errorHook: ({ error }) => this.hookErrors.push(error),
     })
     this.workers.push({ process, host })
     await this.time.settle()
@@ -256,6 +264,16 @@ export class AttemptRig implements AsyncDisposable {
       await retryRun(operatorStore(this.db), { ...RUN, allow }, operator)
     else await changeJobs(operatorStore(this.db), 'retry', filter, { allow })
     await this.time.notify()
+  }
+
+  /** Returns the value of `holdfast.jobs.stuck`. */
+  async countStuck(): Promise<number | undefined> {
+    return (await measureQueues(this.db, 'job', [], 5 * SECOND))[0]?.stuck
+  }
+
+  /** Returns the first step of the run, as `holdfast workflows show` lists it. */
+  async showStep(): Promise<TimelineStep | undefined> {
+    return timelineOf(await showRun(this.db, RUN))[0]
   }
 
   lines(): Promise<string[]> {

@@ -264,15 +264,18 @@ for (const kind of ['job', 'step'] as const)
 
     test('is parked after six shutdowns in a row, until an operator retries it', async () => {
       await using rig = await startRig(kind, {
-        run: (context, start) => (start <= 6 ? untilAborted(context) : undefined),
+        run: (context, start) => (start <= 7 ? untilAborted(context) : undefined),
       })
       for (let count = 0; count < 6; count += 1) await rig.restart()
 
       await rig.assertState({ status: 'parked', starts: 6 })
       const reason = /interrupted 6 times in a row.* `drain`.* retry it/
       assert.match((await rig.read()).error ?? '', reason)
+      assert.equal(String(rig.hookErrors.at(-1)).match(/an attempt has to stop/g)?.length, 1)
       await rig.retry([])
-      await rig.assertState({ status: 'completed', starts: 7 })
+      // The count has started again.
+      await rig.restart()
+      await rig.assertState({ status: 'completed', starts: 8 })
     })
 
     test('can return `fail` after its timeout, but a deploy fails nothing', async () => {
@@ -302,6 +305,19 @@ for (const kind of ['job', 'step'] as const)
       await rig.assertState({ status: 'completed', starts: 2 })
     })
   })
+
+test('a job that is canceled just before it returns has no database error', async () => {
+  const finish = Promise.withResolvers<void>()
+  await using rig = await startRig('job', { run: () => finish.promise })
+  await rig.db.query('update hf.job set is_canceled = true')
+  finish.resolve()
+  await rig.wait(1)
+
+  const { status, error, history } = await rig.read()
+  assert.equal(status, 'canceled')
+  assert.match(error ?? '', /^HF_JOB_INTERRUPTED: .* was canceled/)
+  assert.deepEqual([history[0]?.message, history[0]?.stack], [error, undefined])
+})
 
 for (const run of [chargeCard, hang])
   test(`a job with one attempt is parked if \`complete\` fails (${run.name}), and no broad retry repeats it`, async () => {

@@ -50,7 +50,7 @@ export async function startHost(
   service: Service,
   { world, connections }: Pick<VirtualProcess, 'world' | 'connections'>,
   telemetry: TelemetryEvent[],
-  options: Pick<HostOptions, 'worker' | 'logs'> = {},
+  options: Pick<HostOptions, 'worker' | 'logs' | 'errorHook'> = {},
 ): Promise<ServiceHost> {
   const host = assembleHost({
     ...options,

@@ -45,6 +45,22 @@ test('a fan-out starts large items in several transactions, and counts a huge on
   assert.equal(batches, 2)
 })
 
+test('a fan-out that fails for a large item names the limit and the remedy', async () => {
+  await using rig = await openWatchRig()
+  const store = job({ name: 'store', input: z.string(), run() {} })
+  const large = workflow({
+    ...common,
+    run: (w) => w.fanOut('all', store, { items: [text + text] }),
+  })
+  await rig.addWorker({ jobs: [store], workflows: [large] })
+  await rig.workflows.start(large, 'a')
+  const ended = rig.client.workflows.wait(large, 'a', { timeout: '2s' })
+  await rig.time.advanceThrough(ended)
+
+  const reason = /could not start 1 item: .* more than 1048576 bytes.* Save it elsewhere/
+  assert.match((await ended)?.failure?.message ?? '', reason)
+})
+
 test('parallel steps whose results exceed the limit of the journal park their run', async () => {
   await using rig = await openWatchRig()
   const large = workflow({

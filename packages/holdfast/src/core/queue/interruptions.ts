@@ -5,6 +5,7 @@
  * Invariants:
  *   interruptions-are-bounded: After `INTERRUPTIONS_MAX` interrupted starts in a row, work waits for an operator.
  *   progress-forgives-interruptions: A new checkpoint, or another step of the run that ends, starts the count again.
+ *     So does an operator's retry of the parked work.
  *   only-starts-are-interrupted: Work whose function has not been called has no record, and so counts nothing.
  */
 import type { Code } from '../base/errors/code.ts'

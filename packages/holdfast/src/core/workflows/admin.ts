@@ -47,8 +47,7 @@ import type { RepairReport } from './repair-report.ts'
 import { RepairRefused, type RepairRequest, type RunRepairOptions } from './repair-request.ts'
 import {
   assertAwaited,
-  IN_FLIGHT,
-  IN_FLIGHT_FIX,
+  explainHeld,
   lockLevels,
   readTree,
   ROW_COLUMNS,
@@ -490,7 +489,10 @@ export function retryRun(
       if (revision?.startsWith(`${row.revision}_`) === false) throw changed()
       if (row.isErased) throw refuse(run, 'was erased', 'Start a run with another ID.')
       if (hasRunEnded(row)) await assertAwaited(query, row)
-      else if (row.isHeld) throw refuse(run, IN_FLIGHT, IN_FLIGHT_FIX)
+      else if (row.isHeld) {
+        const { problem, fix } = explainHeld(row)
+        throw refuse(run, problem, fix)
+      }
       const { tree } = await readTree(query, row, { repeat, locks: true })
       const { repairs, report, risks } = planAllowing(tree, { ...run, nowMs: row.nowMs })
       // A name that is meant for many runs need not occur in each of them.

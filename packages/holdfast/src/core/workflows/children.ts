@@ -296,12 +296,15 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
 
 function describeFailure(
   { request }: ChildLook,
-  { invalid }: Children,
+  { invalid, firstProblem }: Children,
   last: FailedChild | undefined,
 ): string {
   const { name, job } = request
-  if (last === undefined)
-    return `Step '${name}' has ${invalid} items that are invalid, or whose IDs are in use`
+  if (last === undefined) {
+    const items = invalid === 1 ? '1 item' : `${invalid} items`
+    const cause = firstProblem ?? 'it is invalid, or its ID is in use'
+    return `Step '${name}' could not start ${items}${invalid === 1 ? '' : '. The first one'}: ${cause}`
+  }
   return (
     `The child '${job.workflow ?? job.name}' ${unqualifyId(last.id)} of step '${name}' ` +
     `ended as ${last.status}${last.error ? `: ${last.error}` : ''}`
@@ -326,7 +329,9 @@ async function startMore(
   // because the function has computed that one input itself.
   if (kind === 'child' && errors.length > 0) throw invalidValue(describeProblem(errors[0]))
   if (errors.length > 0) look.onInvalid(errors[0])
+  const isFirstProblem = errors.length > 0 && children.invalid === 0
   const counts = {
+    ...(isFirstProblem && { firstProblem: describeProblem(errors[0]) }),
     started: children.started + inputs.length - errors.length,
     invalid: children.invalid + errors.length,
   }

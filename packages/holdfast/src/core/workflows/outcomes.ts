@@ -23,6 +23,7 @@ import {
   toAttemptRecord,
 } from '../queue/history.ts'
 import { type ErrorClass, errorCodeOf, isInterruption } from '../queue/classify-error.ts'
+import { GRACE_MS } from '../queue/function-runner.ts'
 import {
   INTERRUPTIONS_MAX,
   interruptedTooOftenError,
@@ -39,6 +40,7 @@ import {
   type Entry,
   hasEnded,
   isInFlight,
+  isOverdue,
   type Setback,
   type StoredFailure,
   taskOf,
@@ -184,10 +186,11 @@ export function recordInterruptions(
     }
     // A query has no `sentAtMs`, and no effect.
     const wasSent = taskOf(before).sentAtMs !== undefined
-    const entry = withRecord(
-      wasSent ? withAttempts(before, { effect: 'possible' }) : before,
-      record,
-    )
+    let entry = withRecord(wasSent ? withAttempts(before, { effect: 'possible' }) : before, record)
+    const { setback } = taskOf(before)
+    // The next attempt must not look as if its own function were overdue.
+    if (setback !== undefined && isOverdue(taskOf(before)))
+      entry = withAttempts(entry, { setback: { ...setback, error: message, code } })
     if (startsOnlyOnce(entry))
       halt(journal, entry, nowMs, parkUnknown(code).error, 'HF_OUTCOME_UNKNOWN')
     else if (!isRetriedAfterCrashes(crashes, code) && isInterruptedTooOften(journal, entry))
@@ -202,6 +205,7 @@ function isInterruptedTooOften(journal: Journal, entry: Entry): boolean {
   if (latest.length < INTERRUPTIONS_MAX || !latest.every(({ code }) => isInterruption(code)))
     return false
   const sinceMs = latest[0]?.startedAtMs ?? 0
+  if (sinceMs < (journal.header.retriedAtMs ?? 0)) return false
   return !journal.entries.map(taskOf).some((task) => hasEnded(task) && task.endedAtMs > sinceMs)
 }
 
@@ -217,7 +221,7 @@ function recordOverdue(
   atMs: number,
   { message, code }: Extract<StepOutcome, { kind: 'overdue' }>,
 ): void {
-  const earlier = taskOf(entry).setback ?? { failures: 0, sinceMs: atMs, retriedMs: 0 }
+  const earlier = taskOf(entry).setback ?? { failures: 0, sinceMs: atMs - GRACE_MS, retriedMs: 0 }
   const setback = { ...earlier, error: message, code, retryAtMs: atMs }
   journal.set(withAttempts(entry, { setback }))
 }

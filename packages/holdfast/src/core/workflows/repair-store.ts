@@ -11,7 +11,7 @@
  *     for it and is not canceled.
  */
 import { epochMs } from '../db/sql-times.ts'
-import { RETRY_SQL } from '../queue/transitions.ts'
+import { IS_STILL_RUNNING_SQL, RETRY_SQL } from '../queue/transitions.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { JOB_RISKS_SQL } from '../jobs/risks.ts'
@@ -31,9 +31,20 @@ import { quoteStoredId, toIdArguments } from '../runtime/tenant-id.ts'
 /** The end of the refusal for a run that a worker holds. It is usually over within a moment. */
 export const IN_FLIGHT = 'has an attempt in flight'
 
-/** What to do about `IN_FLIGHT`. */
-export const IN_FLIGHT_FIX =
-  'Try again. If it keeps running, pause the workflow with `holdfast overrides set`.'
+/** Says why a run that a worker holds cannot be repaired, and what to do. */
+export function explainHeld({ isStillRunning }: StoredRow): { problem: string; fix: string } {
+  if (isStillRunning)
+    return {
+      problem: 'has a step whose function has ignored `signal` and is still running',
+      fix:
+        'Restart the worker that `holdfast workflows show` names, and the run continues. ' +
+        'To give the run up instead, use `holdfast workflows abandon`.',
+    }
+  return {
+    problem: IN_FLIGHT,
+    fix: 'Try again. If it keeps running, pause the workflow with `holdfast overrides set`.',
+  }
+}
 
 /** The most descendants that one repair holds in memory. */
 const DESCENDANTS_MAX = 200_000
@@ -42,6 +53,8 @@ const PAGE_ROWS = 1_000
 /** A run or a job as `ROW_COLUMNS` selects it. */
 export interface StoredRow extends Omit<RunTree, 'journal' | 'children'>, EndedJob {
   readonly isHeld: boolean
+  /** True if it is held for a function that is overdue or abandoned. */
+  readonly isStillRunning: boolean
   readonly parent: JobParent | null
   /** Null for a job. */
   readonly checkpoint: string | null
@@ -56,6 +69,7 @@ export const ROW_COLUMNS: string = `json_build_array(name, tenant, id) as key,
   ${PHASE_SQL} as status,
   ${REVISION_SQL} as revision,
   status = 'running' as "isHeld",
+  ${IS_STILL_RUNNING_SQL} as "isStillRunning",
   is_canceled as "isCanceled",
   started_at is not null as "hasStarted",
   cancel_reason as "cancelReason",
@@ -245,8 +259,10 @@ export async function assertAwaited(query: Query, run: StoredRow): Promise<void>
         `${subject}, which does not wait for it now`,
         `Repair it through that run: \`holdfast workflows retry ${row.name} ${toIdArguments(row.id)}${repeat}\`.`,
       )
-    if (row.isHeld && link === run.parent)
-      throw new RepairRefused(`${subject}, which ${IN_FLIGHT}`, IN_FLIGHT_FIX)
+    if (row.isHeld && link === run.parent) {
+      const { problem, fix } = explainHeld(row)
+      throw new RepairRefused(`${subject}, which ${problem}`, fix)
+    }
     link = row.parent
   }
 }

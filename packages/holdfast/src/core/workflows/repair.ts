@@ -19,6 +19,7 @@ import { assert } from '../base/errors/assert.ts'
 import type { Risk } from '../model/jobs/work-filter.ts'
 import { stepGroupOf } from '../model/workflows/workflow.ts'
 import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
+import { isInterruption } from '../queue/classify-error.ts'
 import {
   assertNoPivotFollows,
   assumeOutcome,
@@ -153,6 +154,11 @@ function hasThrownOnce({ kind, step }: Entry): boolean {
   return kind === 'step' && failures === 1 && retryAtMs === undefined && hasThrown
 }
 
+function wasInterrupted(entry: Entry): boolean {
+  const code = taskOf(entry).history?.at(-1)?.code
+  return code !== undefined && isInterruption(code)
+}
+
 /** Plans one run. Every decision reads the journal as it was, and every change goes to a copy. */
 class RepairPlanner {
   readonly #run: RunTree
@@ -205,6 +211,8 @@ class RepairPlanner {
       assumed === undefined || isCorrection || this.#hasFailed
         ? selected
         : selected.filter((each) => each === assumed || this.#isRepeated(each))
+    if (reopened.some(wasInterrupted))
+      journal.setHeader({ retriedAtMs: Math.floor(this.#request.nowMs) })
     this.#rewind(reopened)
     this.#expectStanding(reopened)
     for (const entry of this.#entries) {

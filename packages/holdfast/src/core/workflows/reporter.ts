@@ -5,6 +5,7 @@
  * Each attempt of a step is a child of the span in which the run was started (ADR 0047). If there was none, the first
  * worker records an empty span in its place, and saves its IDs with the journal.
  */
+import { catalog } from '../base/errors/catalog.ts'
 import type { Code } from '../base/errors/code.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
@@ -182,10 +183,10 @@ export class RunReporter {
       )
     else if (!isRecentMisfit(next.reason)) {
       const fix = replay.misfit === undefined ? undefined : MISFIT_FIX
-      const error = new HoldfastError(next.code ?? 'HF_WORKFLOW_INVALID', {
-        detail: next.reason,
-        fix,
-      })
+      const code = next.code ?? 'HF_WORKFLOW_INVALID'
+      // The reason can quote the stored error of a step, whose title the new error already has.
+      const detail = next.reason.replace(`${code}: ${catalog[code].title}: `, '')
+      const error = new HoldfastError(code, { detail, fix })
       this.reportError(undefined, error, { hasOwnEvent: true })
     }
     this.report({ change: 'parked', detail: next.reason, code: next.code })

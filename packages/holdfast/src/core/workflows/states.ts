@@ -6,6 +6,7 @@
  * database's clock.
  */
 import type { Code } from '../base/errors/code.ts'
+import { STILL_RUNNING } from '../queue/function-runner.ts'
 import type { AttemptRecord } from '../queue/history.ts'
 import type { WorkflowFailure } from '../model/workflows/workflow-client.ts'
 import type { StepKind } from '../telemetry/events.ts'
@@ -164,6 +165,8 @@ export interface Children {
   readonly started: number
   /** The number of items that could not be started. */
   readonly invalid: number
+  /** Why the first of them could not be started. */
+  readonly firstProblem?: string | undefined
   /** True once the step has read all of its items. */
   readonly isExhausted: boolean
   /** True if completed workflows among them are compensated with this step. */
@@ -218,6 +221,11 @@ export function hasEnded(task: Task | undefined): task is Extract<Task, Ending> 
 /** True if an attempt of a step or of its compensation is in flight. */
 export function isInFlight(entry: Entry): boolean {
   return taskOf(entry).state === 'running'
+}
+
+/** True if the function of a task's attempt in flight is overdue. Its setback then only shows that error. */
+export function isOverdue({ state, setback }: Task): boolean {
+  return state === 'running' && setback?.error.includes(STILL_RUNNING) === true
 }
 
 /** Returns the saved result of a step, if it has one. */

@@ -12,6 +12,7 @@ import type { StoredEvent } from './value-schemas.ts'
 import {
   type Entry,
   hasEnded,
+  isOverdue,
   needsOutcome,
   savedOutputOf,
   type Setback,
@@ -97,7 +98,7 @@ function explainStep(step: TimelineStep): WaitReason | undefined {
 function toStep(entry: Entry, run: WorkflowDetails): TimelineStep {
   const isOpen = run.phase === 'running' && needsOutcome(entry)
   const { name, kind, target = kind, isPivot = false, startedAtMs, step } = entry
-  const setback = isOpen ? step.setback : undefined
+  const setback = isOpen && !isOverdue(step) ? step.setback : undefined
   const waits = step.state === 'sleeping' || entry.children !== undefined
   return {
     name,
@@ -160,8 +161,10 @@ function noteOf(
 function toCompensation(entry: Entry, { phase }: WorkflowDetails): TimelineStep {
   const { name, kind, target = kind, compensation = 'function' } = entry
   const task = taskOf(entry)
+  const setback = phase === 'abandoned' || isOverdue(task) ? undefined : task.setback
   const unfinished =
-    phase === 'abandoned' ? 'unknown' : (setbackStatusOf(task.setback) ?? 'compensating')
+    phase === 'abandoned' ? 'unknown' : (setbackStatusOf(setback) ?? 'compensating')
+  const overdue = isOverdue(task) ? task.setback?.error : undefined
   return {
     name,
     kind,
@@ -173,7 +176,7 @@ function toCompensation(entry: Entry, { phase }: WorkflowDetails): TimelineStep 
     status: hasEnded(task) ? 'compensated' : unfinished,
     startedAtMs: undefined,
     endedAtMs: hasEnded(task) ? task.endedAtMs : undefined,
-    setback: phase === 'abandoned' ? undefined : task.setback,
-    note: hasEnded(task) && task.isAssumed ? 'An operator recorded that it was undone' : undefined,
+    setback,
+    note: hasEnded(task) && task.isAssumed ? 'An operator recorded that it was undone' : overdue,
   }
 }
