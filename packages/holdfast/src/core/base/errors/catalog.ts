@@ -572,13 +572,17 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 500,
     title: 'an attempt has to stop',
-    fix: 'Let this error end the function, and pass its `signal` to everything that takes long.',
+    fix:
+      'Let this error end the function, and pass its `signal` to everything that takes long. ' +
+      'If the work is parked, give it more time or divide it, and retry it.',
   },
   HF_ATTEMPT_TIMEOUT: {
     effect: 'none',
     status: 500,
     title: 'an attempt exceeded its time limit',
-    fix: 'Raise the `timeout` that the message names, or split the work.',
+    fix:
+      'Raise the `timeout` that the message names, or split the work. ' +
+      'If the function is still running, restart its worker, and pass `signal` to what it awaits.',
   },
   HF_LEASE_EXPIRED: {
     effect: 'unknown',
