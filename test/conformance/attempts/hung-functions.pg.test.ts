@@ -14,14 +14,13 @@ for (const kind of ['job', 'step'] as const)
       if (cause === 'shutdown') await rig.time.advanceThrough(rig.worker.host.drain())
       await rig.time.advance(10_000, 5)
       assert.equal(await rig.countStuck(), 0)
+      // The database can see less than ten minutes between two reports, so the first one is dated back.
+      const isDatedBack = `select from hf.job where setback_at - retrying_since >= interval '30 seconds'`
+      if (cause === 'timeout') assert.equal((await rig.db.query(isDatedBack)).rowCount, 1)
 
       await rig.time.advance(60_000, 11)
       await rig.assertState({ status: 'running', starts: 1 })
       assert.equal(await rig.countStuck(), 1)
-      if (cause === 'shutdown') return
-      // A slow write or an early timer shortens the time between two reports, as the database sees it.
-      const span = `select setback_at - retrying_since > interval '610 seconds' as "hasMargin" from hf.job`
-      assert.deepEqual((await rig.db.query(span)).rows, [{ hasMargin: true }])
     })
 
 test('a step that ignores its timeout is shown as running, and a retry says what helps', async () => {
