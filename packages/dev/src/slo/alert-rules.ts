@@ -148,7 +148,9 @@ function jobAlerts(system: string): readonly Rule[] {
       labels: { severity: 'ticket' },
       annotations: {
         summary: `${jobs} keep failing or postponing themselves`,
-        description: `Run ${listCommand(' --status retrying')} to see their last errors.`,
+        description:
+          `Run ${listCommand(' --status retrying')} to see their last errors. ` +
+          'A job whose function does not stop has the status `running`.',
         runbook: runbook('jobs-are-stuck'),
       },
     },

@@ -165,7 +165,7 @@ for (const ending of ['throws', 'fails', 'hangs'])
         async run({ fail }) {
           runs += 1
           await sleep(ending === 'hangs' ? 50_000 : 2_000)
-          if (ending === 'throws') throw new Error('rejected')
+          if (ending !== 'fails') throw new Error('rejected')
           return fail('rejected')
         },
       })
