@@ -74,6 +74,8 @@ export type Observation = Pick<Interval, 'name' | 'atMs'> & Partial<Interval>
 export class IntervalSet {
   readonly #widthMs: number
   readonly #intervals = new Map<string, Interval>()
+  /** The interval that was asked for last. The items of a claim usually share it, and then need no key. */
+  #latest: Interval | undefined
 
   constructor(widthMs: number) {
     this.#widthMs = widthMs
@@ -87,6 +89,7 @@ export class IntervalSet {
   containing(name: string, exactMs: number): Interval {
     const widthMs = this.#widthMs
     const atMs = startOf(exactMs, widthMs)
+    if (this.#latest?.atMs === atMs && this.#latest.name === name) return this.#latest
     let interval = this.get(name, atMs)
     if (interval === undefined) {
       interval = {
@@ -101,6 +104,7 @@ export class IntervalSet {
       }
       this.#intervals.set(`${atMs} ${name}`, interval)
     }
+    this.#latest = interval
     return interval
   }
 
@@ -123,6 +127,7 @@ export class IntervalSet {
   take(): Interval[] {
     const all = [...this.#intervals.values()].toSorted((one, other) => one.atMs - other.atMs)
     this.#intervals.clear()
+    this.#latest = undefined
     return all
   }
 }
