@@ -31,7 +31,7 @@ export interface LineReport {
   /** The number of items that it has taken. */
   readonly taken: number
   readonly nowMs: number
-  /** The first turn that remains, and the first one after `nowMs`. */
+  /** The first turn that remains, and the first one after `nowMs`. The second is null with `hasMore`. */
   readonly firstMs: number | null
   readonly laterMs: number | null
   /** Set if `rate.max` is used up. */

@@ -794,7 +794,9 @@ begin
     lines := lines || json_build_object(
       'taken', cardinality(claim.chosen) - before,
       'firstMs', hf.KIND_first_turn_ms(request, to_timestamp(request.from_ms / 1000)),
-      'laterMs', hf.KIND_first_turn_ms(request, clock_timestamp() + interval '1 us'),
+      'laterMs', case
+        when not claim.has_more then hf.KIND_first_turn_ms(request, clock_timestamp() + interval '1 us')
+      end,
       'nowMs', date_part('epoch', clock_timestamp()) * 1000,
       'pausedUntilMs', date_part('epoch', served.paused_until) * 1000,
       'hasMore', claim.has_more,

@@ -73,23 +73,22 @@ export type Observation = Pick<Interval, 'name' | 'atMs'> & Partial<Interval>
 /** Collects observations in intervals of one width. */
 export class IntervalSet {
   readonly #widthMs: number
-  readonly #intervals = new Map<string, Interval>()
-  /** The interval that was asked for last. The items of a claim usually share it, and then need no key. */
-  #latest: Interval | undefined
+  /** By their starts and names. A key of both would have to be built three times for each job. */
+  readonly #intervals = new Map<number, Map<string, Interval>>()
+  #size = 0
 
   constructor(widthMs: number) {
     this.#widthMs = widthMs
   }
 
   get size(): number {
-    return this.#intervals.size
+    return this.#size
   }
 
   /** Returns the interval that contains a time, and creates it if necessary. */
   containing(name: string, exactMs: number): Interval {
     const widthMs = this.#widthMs
     const atMs = startOf(exactMs, widthMs)
-    if (this.#latest?.atMs === atMs && this.#latest.name === name) return this.#latest
     let interval = this.get(name, atMs)
     if (interval === undefined) {
       interval = {
@@ -102,9 +101,9 @@ export class IntervalSet {
         backlog: null,
         backlogMax: null,
       }
-      this.#intervals.set(`${atMs} ${name}`, interval)
+      this.#intervals.getOrInsertComputed(atMs, () => new Map()).set(name, interval)
+      this.#size += 1
     }
-    this.#latest = interval
     return interval
   }
 
@@ -120,14 +119,14 @@ export class IntervalSet {
   }
 
   get(name: string, atMs: number): Interval | undefined {
-    return this.#intervals.get(`${atMs} ${name}`)
+    return this.#intervals.get(atMs)?.get(name)
   }
 
   /** Returns the intervals, oldest first, and forgets them. */
   take(): Interval[] {
-    const all = [...this.#intervals.values()].toSorted((one, other) => one.atMs - other.atMs)
+    const all = [...this.#intervals.values()].flatMap((byName) => [...byName.values()])
     this.#intervals.clear()
-    this.#latest = undefined
-    return all
+    this.#size = 0
+    return all.toSorted((one, other) => one.atMs - other.atMs)
   }
 }

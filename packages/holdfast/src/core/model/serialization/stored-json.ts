@@ -105,7 +105,7 @@ function escapeCharacter(character: string): string {
 
 /** False if the text certainly has no mark. */
 export function mayHaveMarks(text: string): boolean {
-  return /\\u00(?:[3-7]|2d)/.test(text)
+  return text.includes('\\') && /\\u00(?:[3-7]|2d)/.test(text)
 }
 
 /**
