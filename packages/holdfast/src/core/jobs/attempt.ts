@@ -193,7 +193,8 @@ export class Attempt implements WorkAttempt {
     this.#commits = claimed.commits
     this.#failures = claimed.failures
     this.#runner = new FunctionRunner(runtime, `job '${job.name}'`, claimed.id, {
-      ...slot.functions,
+      onCalled: slot.functions.onCalled,
+      onReturned: slot.functions.onReturned,
       onOverdue: (error) => this.#onOverdue(error),
     })
     this.#retrier = new WriteRetrier(runtime, claimed.id)

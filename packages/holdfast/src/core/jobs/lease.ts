@@ -197,5 +197,14 @@ export function updateGroupSql(columns: string, assignments: string, condition: 
 /** Returns the argument of `hf.job_complete` for one job. `result` is JSON. */
 export function toCompletion(lease: JobLease, result: string | null): string {
   const { name, tenant, id, owner, commits, progress } = lease
-  return JSON.stringify({ name, tenant, id, owner, commits, progress, result })
+  // The server takes longer to parse a null than to miss a field.
+  return JSON.stringify({
+    name,
+    tenant,
+    id,
+    owner,
+    commits,
+    progress: progress ?? undefined,
+    result: result ?? undefined,
+  })
 }

@@ -46,7 +46,9 @@ export const JOB_TABLE: WorkTable = {
     wakes: 'wakes',
     error: 'error',
     lastRecord: 'case when run_id is not null then attempt_history -> -1 end',
-    enqueuedAtMs: epochMs('enqueued_at'),
+    // The keys of a run depend on the exact value. A job needs no slow decimal arithmetic.
+    enqueuedAtMs: `case when run_id is null then floor(date_part('epoch', enqueued_at) * 1000)
+      else ${epochMs('enqueued_at')} end`,
     queuedAtMs: epochMs('queued_at'),
   },
   isNeededSql: IS_NEEDED_SQL,

@@ -49,9 +49,13 @@ export function createItemReader<Item extends ClaimedItem>(
   { owner, nowMs }: ClaimFacts,
 ): ItemReader<Item> {
   const { names, blank } = layoutOf(kind)
+  const common = { ...blank, owner, nowMs }
   return (values) => {
-    const item: Record<string, unknown> = { ...blank, owner, nowMs }
-    names.forEach((name, index) => (item[name] = values[index]))
+    const item: Record<string, unknown> = { ...common }
+    // Most values are null, as they are in the copy already.
+    names.forEach((name, index) => {
+      if (values[index] !== null) item[name] = values[index]
+    })
     // The columns of the kind determine its type of item.
     return item as Item
   }

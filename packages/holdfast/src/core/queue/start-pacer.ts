@@ -31,7 +31,7 @@ const PAUSE = { ratio: 0.1, msMax: 250 }
 export class StartPacer {
   readonly #world: Platform['world']
   readonly #renewLeases: () => Promise<void>
-  /** The starts that wait, by their queues, in the order of the turns of those. */
+  /** The starts that wait, by their queues. */
   readonly #waiting = new Map<object, (() => void)[]>()
   #isAdmitting = false
   /** The monotonic time of the first start in this turn of the event loop. */
@@ -56,27 +56,21 @@ export class StartPacer {
   async #admitAll(nextIteration: (run: () => void) => void): Promise<void> {
     const { clock, timers } = this.#world
     this.#isAdmitting = true
-    while (this.#waiting.size > 0) {
-      const usedMs = clock.monotonicMs() - (this.#slice?.startedMs ?? Infinity)
-      if (usedMs >= SLICE_MS) {
-        await this.#renewLeases()
-        await sleep(timers, Math.min(usedMs * PAUSE.ratio, PAUSE.msMax))
-        this.#slice = undefined
+    // A round also reaches the queues that are added during it.
+    while (this.#waiting.size > 0)
+      for (const [queue, starts] of this.#waiting) {
+        const usedMs = clock.monotonicMs() - (this.#slice?.startedMs ?? Infinity)
+        if (usedMs >= SLICE_MS) {
+          await this.#renewLeases()
+          await sleep(timers, Math.min(usedMs * PAUSE.ratio, PAUSE.msMax))
+          this.#slice = undefined
+        }
+        this.#slice ??= this.#beginSlice(nextIteration)
+        starts.shift()?.()
+        if (starts.length === 0) this.#waiting.delete(queue)
+        for (let count = 0; count < MICROTASKS_PER_START; count += 1) await RESOLVED
       }
-      this.#slice ??= this.#beginSlice(nextIteration)
-      this.#admitNext()
-      for (let count = 0; count < MICROTASKS_PER_START; count += 1) await RESOLVED
-    }
     this.#isAdmitting = false
-  }
-
-  #admitNext(): void {
-    const queue = this.#waiting.keys().next().value ?? this
-    const starts = this.#waiting.get(queue) ?? []
-    starts.shift()?.()
-    if (starts.length > 0 && this.#waiting.size === 1) return
-    this.#waiting.delete(queue)
-    if (starts.length > 0) this.#waiting.set(queue, starts)
   }
 
   #beginSlice(nextIteration: (run: () => void) => void): { readonly startedMs: number } {
