@@ -27,7 +27,13 @@ import { describeError } from '../runtime/background/stored-values.ts'
 import { lazyFunction } from '../runtime/lazy.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { awaitQueries } from '../transaction/own-client.ts'
-import { afterAttempt, park, parkUnknown, type RetryState } from '../queue/retries.ts'
+import {
+  afterAttempt,
+  park,
+  parkOnlyStart,
+  parkUnknown,
+  type RetryState,
+} from '../queue/retries.ts'
 import { type AttemptRecord, originOf, toAttemptRecord } from '../queue/history.ts'
 import type { ClaimedItem, Outcome, Slot, WorkAttempt } from '../queue/kind.ts'
 import { classifyError, errorCodeOf, isFenced, isInterruption } from '../queue/classify-error.ts'
@@ -41,6 +47,7 @@ import {
   isRetriedAfterCrashes,
 } from '../queue/interruptions.ts'
 import { release, type Release } from '../queue/transitions.ts'
+import { KEY_EXPIRED, keyExpiryMs, unansweredAfter } from '../queue/unanswered.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import type { AttemptEnding } from '../model/attempt-ending.ts'
 import type { EventGroup } from '../model/event.ts'
@@ -65,6 +72,7 @@ import type { StatisticsRecorder } from './overview/recorder.ts'
 import { decodeValue, encodeProgress, encodeValue, fillInput, jobValues } from './values.ts'
 import { correctRetention } from './retention.ts'
 import { RELEASE_KEY_SQL } from './unique-keys.ts'
+import { CANCELED_UNANSWERED } from './unknown-outcome.ts'
 import { WriteRetrier } from './write-retrier.ts'
 import { savingReceipts } from './receipts.ts'
 import type { Call } from '../model/service-types.ts'
@@ -98,6 +106,8 @@ export interface ClaimedJob extends ClaimedItem {
   readonly finalError: string | null
   /** True if a cancellation has come too late for an earlier attempt. */
   readonly isUnwanted: boolean
+  /** The start of the first attempt without an answer that nothing has settled. */
+  readonly unansweredSinceMs: number | null
   readonly runId: string | null
   readonly wakes: number
   readonly error: string | null
@@ -175,11 +185,14 @@ export class Attempt implements WorkAttempt {
   #started: PromiseWithResolvers<void> | undefined
   #progress: string | null = null
   #commits: number
+  #checkpoint: string | null
   /** The failures that are stored in the job's row. */
   #failures: number
   /** The milliseconds from the claim until the start of the work that the next record of the history describes. */
   #recordedMs = 0
-  #hasAdvanced = false
+  /** The time from the claim until the last new checkpoint. */
+  #advancedMs: number | undefined
+  #unansweredSinceMs: number | null
   #isUnconfirmed = false
   /** True if the function has returned something invalid. Running it again would repeat its effects in vain. */
   #isResultInvalid = false
@@ -191,7 +204,9 @@ export class Attempt implements WorkAttempt {
     this.options = options
     this.#slot = slot
     this.#commits = claimed.commits
+    this.#checkpoint = claimed.checkpoint
     this.#failures = claimed.failures
+    this.#unansweredSinceMs = this.#isOneTransaction ? null : claimed.unansweredSinceMs
     this.#runner = new FunctionRunner(runtime, `job '${job.name}'`, claimed.id, {
       onCalled: slot.functions.onCalled,
       onReturned: slot.functions.onReturned,
@@ -270,11 +285,23 @@ export class Attempt implements WorkAttempt {
     this.#started?.resolve()
   }
 
-  /** A schedule without a prepare phase is one transaction, so an interrupted start of it has had no effect. */
+  /** True for a schedule without a prepare phase. An attempt of it that does not complete has had no effect. */
+  get #isOneTransaction(): boolean {
+    const { schedule } = this.options.job
+    return schedule !== undefined && schedule.handler.prepare === undefined
+  }
+
   get #startsOnlyOnce(): boolean {
-    const { retry, schedule } = this.options.job
+    return this.options.job.retry.maxAttempts === 1 && !this.#isOneTransaction
+  }
+
+  /** See no-resend-after-key-expiry in `queue/unanswered.ts`. */
+  get #hasKeyExpired(): boolean {
+    const { job, claimed } = this.options
+    const sinceMs = this.#unansweredSinceMs
     return (
-      retry.maxAttempts === 1 && (schedule === undefined || schedule.handler.prepare !== undefined)
+      sinceMs !== null &&
+      claimed.nowMs + this.#elapsedMs() >= keyExpiryMs(sinceMs, job.keyRetentionMs)
     )
   }
 
@@ -289,7 +316,10 @@ export class Attempt implements WorkAttempt {
       isInterruption(lastCode)
     ) {
       const detail = `the only attempt of job '${job.name}' has ended with ${lastCode}`
-      return this.#park(parkUnknown(lastCode), new HoldfastError('HF_OUTCOME_UNKNOWN', { detail }))
+      return this.#park(
+        parkOnlyStart(lastCode),
+        new HoldfastError('HF_OUTCOME_UNKNOWN', { detail }),
+      )
     }
     let input: unknown
     let checkpoint: unknown
@@ -310,6 +340,8 @@ export class Attempt implements WorkAttempt {
     if (keyChange !== undefined) return this.#release(keyChange.release, keyChange.assignment)
     if (claimed.finalError !== null)
       return this.#fail(input, { status: 'failed', error: claimed.finalError })
+    if (claimed.isUnwanted && this.#unansweredSinceMs !== null)
+      return this.#parkUnknown(CANCELED_UNANSWERED)
     if (claimed.isUnwanted) return this.#release({ status: 'canceled' })
     if (interruptions >= INTERRUPTIONS_MAX) return this.#parkInterrupted()
     const admitted = this.#slot.functions.admit()
@@ -318,6 +350,7 @@ export class Attempt implements WorkAttempt {
     const isDraining = admitted !== undefined && runtime.shutdown?.deadline !== undefined
     if (isLate || isDraining || this.#runner.interruptions.size > 0)
       return this.#release({ status: 'ready' })
+    if (this.#hasKeyExpired) return this.#parkUnknown(KEY_EXPIRED)
     try {
       const returned = this.#endings.accept(await this.#call(input, checkpoint))
       await (returned instanceof Completion
@@ -391,6 +424,10 @@ export class Attempt implements WorkAttempt {
       { status: 'parked', error: describeError(error), code: error.code },
       setCountSql('interruptions', { attempt: claimed.attempt - 1, count: 0 }),
     )
+  }
+
+  #parkUnknown(detail: string): Promise<Outcome> {
+    return this.#park(parkUnknown(detail), new HoldfastError('HF_OUTCOME_UNKNOWN', { detail }))
   }
 
   /** Parks a job whose function cannot start. Workers try it again periodically, so only a new reason is reported. */
@@ -513,7 +550,8 @@ export class Attempt implements WorkAttempt {
   /** Records the final failure. If `onFailed` throws, the job is parked, and only `onFailed` runs again. */
   async #fail(input: unknown, failure: Release): Promise<Outcome> {
     const { job, claimed } = this.options
-    const subject = { id: claimed.id, tenant: claimed.tenant || undefined, input }
+    const isOutcomeUnknown = this.#unansweredSinceMs !== null
+    const subject = { id: claimed.id, tenant: claimed.tenant || undefined, input, isOutcomeUnknown }
     const { onFailed } = job
     if (onFailed === undefined && claimed.finalError === null) return this.#release(failure)
     const { error = '', record } = failure
@@ -627,7 +665,7 @@ export class Attempt implements WorkAttempt {
 
   /** Commits a transaction of the running function. After a timeout or at a shutdown, it can still save its work. */
   async #transaction<T>(given: Work<T>, options: JobTransactionOptions | undefined): Promise<T> {
-    const { runtime, job, claimed } = this.options
+    const { runtime, job } = this.options
     const runner = this.#runner
     assertOutsideTransaction("the job's `transaction` or `saveCheckpoint`")
     if (runner.state !== 'running' || runner.interruptions.has('lost')) throw runner.refuse()
@@ -660,7 +698,7 @@ export class Attempt implements WorkAttempt {
           runner.interruptions.size === 0,
       )
       this.#commits += 1
-      this.#hasAdvanced ||= kind === 'checkpoint' && json !== claimed.checkpoint
+      if (kind === 'checkpoint' && json !== this.#checkpoint) this.#noteProgress(json)
       this.#report(kind === 'checkpoint' ? 'checkpointed' : 'committed')
       // The transaction that has committed has assigned it.
       return value as T
@@ -670,6 +708,13 @@ export class Attempt implements WorkAttempt {
       this.interrupt('lost')
       throw this.#unknownCommit ?? runner.createError()
     }
+  }
+
+  /** See checkpoints-settle-earlier-attempts in `unknown-outcome.ts`. */
+  #noteProgress(checkpoint: string | null): void {
+    this.#checkpoint = checkpoint
+    this.#advancedMs = this.#elapsedMs()
+    this.#unansweredSinceMs = null
   }
 
   /** Commits the transaction that ends the job. A repetition first stores its cause, which also checks the lease. */
@@ -706,7 +751,7 @@ export class Attempt implements WorkAttempt {
     const { job, claimed, runtime } = this.options
     const { retryingMs, retriedMs } = claimed
     const isFirst =
-      (retryingMs === null || this.#hasAdvanced) && this.#failures === claimed.failures
+      (retryingMs === null || this.#advancedMs !== undefined) && this.#failures === claimed.failures
     return {
       retry: job.retry,
       failures: this.#failures,
@@ -717,9 +762,13 @@ export class Attempt implements WorkAttempt {
     }
   }
 
+  /** Notes whether the attempt has had an answer, and returns its record. */
   #toRecord(error: unknown): AttemptRecord {
-    const { runtime, claimed } = this.options
-    return toAttemptRecord(
+    const { runtime, job, claimed } = this.options
+    const sentAtMs = claimed.nowMs + (this.#advancedMs ?? 0)
+    if (!this.#isOneTransaction)
+      this.#unansweredSinceMs = unansweredAfter(this.#unansweredSinceMs, error, sentAtMs)
+    const record = toAttemptRecord(
       error,
       {
         attempt: claimed.attempt,
@@ -728,6 +777,8 @@ export class Attempt implements WorkAttempt {
       },
       originOf(runtime, error, this.#operation.traceId),
     )
+    const { keyRetentionMs } = job
+    return { ...record, unansweredSinceMs: this.#unansweredSinceMs, keyRetentionMs }
   }
 
   #elapsedMs(): number {

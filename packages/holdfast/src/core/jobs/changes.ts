@@ -55,6 +55,13 @@ import { IS_ERASED_SQL } from './snapshots.ts'
 import { ChangeTally, type Store, type StoreTransaction } from './store.ts'
 import { IS_SUPERSEDED_SQL } from './superseded.ts'
 import { UNIQUE_KEY_SQL } from './unique-keys.ts'
+import {
+  AWAITS_REPETITION_SQL,
+  HAS_UNKNOWN_OUTCOME_SQL,
+  PARK_UNWANTED_SQL,
+  SETTLE_DUPLICATE_SQL,
+  settleSql,
+} from './unknown-outcome.ts'
 
 /** Why a job is left as it is. */
 export const REFUSALS = {
@@ -70,7 +77,8 @@ export const REFUSALS = {
   needed: 'The run that has started it still needs it. Erase that run when it has ended.',
   superseded: 'A later job has its unique key. Retry that job, or enqueue a new one.',
   unstarted: 'It has never started. Name it by its ID, or use `runNow`.',
-  unknown: 'Its only attempt may have taken effect, so only an operator can cancel it.',
+  unknown:
+    'It may have taken effect, so it gets no further attempt, but is not canceled without `force`.',
   known: 'It is not parked with an unknown outcome.',
   resolved: 'It has not failed, or was already dismissed, canceled or erased.',
 } as const
@@ -111,6 +119,8 @@ export const ERASE_SQL: string = `${BEGIN_RETENTION_SQL},
 export interface ChangeOptions extends RepairOptions {
   /** For `withdraw`, the names that are declared with `maxAttempts: 1`. */
   readonly singleAttempts?: readonly string[]
+  /** For `withdraw`, true to cancel a job even if it may have taken effect. */
+  readonly isForced?: boolean
   /** For `assumeSucceeded`, the result as JSON text. */
   readonly result?: string | undefined
   /** True to report what would change. */
@@ -212,8 +222,10 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
   // The application's `cancel`. Where that comes too late, `changeSql` still notes it.
   withdraw: {
     statuses: ['unfinished', 'failed'],
-    refusalSql: (bind, _, { singleAttempts = [] }) => `case ${HAS_ENDED}
+    refusalSql: (bind, _, { singleAttempts = [], isForced = false }) => `case ${HAS_ENDED}
+      when ${isForced} then null
       when ${mayTakeEffectSql(`job.name = any(${listSql(bind, singleAttempts)})`)} then 'unknown'
+      when ${HAS_UNKNOWN_OUTCOME_SQL} and final_error is null then 'unknown'
     end`,
     assignmentsSql: () => cancelSql('false'),
     tells: 'canceled',
@@ -222,7 +234,9 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     statuses: ['scheduled', 'ready', 'retrying', 'parked', 'failed'],
     refusalSql: retryRefusalSql,
     // A job that has only its `onFailed` left does not need its key.
-    assignmentsSql: () => `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL}, cancel_reason = null,
+    assignmentsSql: (_, { allow }) => `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL},
+      cancel_reason = null,
+      ${allow?.includes('duplicate') ? SETTLE_DUPLICATE_SQL : settleSql('false')},
       ${RESTORE_RETENTION_SQL},
       unique_key = case when final_error is null then ${UNIQUE_KEY_SQL} else unique_key end`,
     tells: 'enqueued',
@@ -238,6 +252,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     statuses: ['parked'],
     refusalSql: assumptionRefusalSql,
     assignmentsSql: () => `${setStatusSql(`'ready'`)}, context = ${RETRIED_CONTEXT_SQL},
+      ${settleSql()},
       final_error = 'An operator recorded that it failed', error_code = 'HF_FAIL_REQUESTED'`,
     tells: 'enqueued',
   },
@@ -336,6 +351,19 @@ function changeSql(
         and is_match
         and refusal is not null
         and status <> 'completed'
+        and not ${AWAITS_REPETITION_SQL}
+        and ${isHeldSql('job_bucket')}
+    ),
+    parked as (
+      -- See unknown-jobs-are-parked-not-canceled in unknown-outcome.ts.
+      update hf.job
+      set ${NOTE_CANCELLATION_SQL}, ${PARK_UNWANTED_SQL}
+      from batch
+      where ${action === 'withdraw'}
+        and (name, tenant, id) = (job_name, job_tenant, job_id)
+        and is_match
+        and refusal is not null
+        and ${AWAITS_REPETITION_SQL}
         and ${isHeldSql('job_bucket')}
     ),
     cooled as (

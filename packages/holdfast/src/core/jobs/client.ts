@@ -13,6 +13,7 @@ import type {
   WorkPage,
 } from '../model/jobs/work-filter.ts'
 import type {
+  CancelOptions,
   EnqueueOptions,
   JobFilter,
   JobReader,
@@ -96,13 +97,20 @@ export function createJobWriter(
       withCall(withStore, jobs, (call) =>
         changeJobs(call.store, action, toChangeSelection(call, target, options)),
       )
-  const cancel = (jobs: unknown, target: string | JobFilter, options: TenantOption = {}) =>
+  const cancel = (
+    jobs: unknown,
+    target: string | JobFilter,
+    { force, ...options }: TenantOption & CancelOptions = {},
+  ) =>
     withCall(withStore, jobs, async (call) => {
       const singleAttempts = [...call.jobs, ...call.store.declared].flatMap(({ name, retry }) =>
         retry.maxAttempts === 1 ? name : [],
       )
       const selection = toChangeSelection(call, target, options)
-      const report = await changeJobs(call.store, 'withdraw', selection, { singleAttempts })
+      const report = await changeJobs(call.store, 'withdraw', selection, {
+        singleAttempts,
+        isForced: force === true,
+      })
       return typeof target === 'string' ? describeCancellation(report) : report
     })
   return {

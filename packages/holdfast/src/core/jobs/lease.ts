@@ -7,7 +7,7 @@
  *     transaction commits before it or not at all.
  *   lost-transaction-aborts-the-attempt: It also aborts if a failover has lost an earlier transaction of the attempt.
  */
-import { inMs } from '../db/sql-times.ts'
+import { epochMs, inMs } from '../db/sql-times.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 import type { Statement } from '../db/connection.ts'
@@ -15,6 +15,7 @@ import { appendRecordSql, attemptSql } from '../queue/history.ts'
 import type { Lease } from '../queue/kind.ts'
 import { renewSql } from '../queue/transitions.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
+import { settleSql } from './unknown-outcome.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
 export interface JobLease extends Lease {
@@ -96,8 +97,12 @@ const fencedSql = (assignments: string) =>
 /** True if the new checkpoint equals the stored one. Only a different checkpoint counts as progress. */
 const IS_SAME = 'job.checkpoint::text is not distinct from $8::text'
 
-/** Says that this attempt has made progress (progress-forgives-interruptions in `queue/interruptions.ts`). */
-const NO_INTERRUPTIONS = `jsonb_build_object(
+/**
+ * Says that this attempt has made progress (progress-forgives-interruptions in `queue/interruptions.ts`,
+ * checkpoints-settle-earlier-attempts in `unknown-outcome.ts`).
+ */
+const PROGRESS_CONTEXT = `jsonb_build_object(
+  'checkpointAtMs', ${epochMs('now()')},
   'interruptions', jsonb_build_object('attempt', ${attemptSql('job.')}, 'count', 0)
 )`
 
@@ -120,7 +125,8 @@ const FENCES = {
   commit: fencedSql(`${RENEW}, commits = job.commits + 1`),
   checkpoint: fencedSql(`${RENEW}, commits = job.commits + 1, checkpoint = $8::text::json,
     crashes = case when ${IS_SAME} then job.crashes else 0 end,
-    context = case when ${IS_SAME} then job.context else job.context || ${NO_INTERRUPTIONS} end,
+    context = case when ${IS_SAME} then job.context else job.context || ${PROGRESS_CONTEXT} end,
+    ${settleSql(`not (${IS_SAME})`, 'job.')},
     retried_ms = case when ${IS_SAME} then job.retried_ms else 0 end,
     retrying_since = case when ${IS_SAME} then job.retrying_since end`),
   complete: fencedSql(completeSql('$8::text')),

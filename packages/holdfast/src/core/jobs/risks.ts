@@ -6,6 +6,7 @@ import { usageError } from '../base/errors/error.ts'
 import { IS_OUTCOME_UNKNOWN_SQL, IS_STILL_RUNNING_SQL } from '../queue/transitions.ts'
 import type { Parameters } from '../operate/parameters.ts'
 import { type Risk, RISKS } from '../model/jobs/work-filter.ts'
+import { HAS_KEY_EXPIRED_SQL } from './unknown-outcome.ts'
 
 /** A risk of some work. `problem` continues a sentence whose subject is that work, and never quotes a payload. */
 export interface FoundRisk {
@@ -20,9 +21,10 @@ const NOT_THROWN = `('HF_FAIL_REQUESTED', 'HF_RETRY_REQUESTED', 'HF_ENDING_NOT_R
 const JOB_RISKS = [
   {
     risk: 'duplicate',
-    problem: 'may have taken effect in its only attempt',
+    problem: 'may have taken effect, and no idempotency key prevents a repeat',
     // Version 0.3 has stored a job that threw in its only attempt as failed.
     sql: `${IS_OUTCOME_UNKNOWN_SQL}
+      or ${HAS_KEY_EXPIRED_SQL} and final_error is null
       or status = 'failed' and failures = 1 and error_code not in ${NOT_THROWN}`,
   },
   {

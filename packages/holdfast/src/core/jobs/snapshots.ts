@@ -16,6 +16,7 @@ import {
   STORED_STATUSES,
   type WorkKind,
 } from './selection.ts'
+import { HAS_UNKNOWN_OUTCOME_SQL } from './unknown-outcome.ts'
 import { decodeValue, jobValues } from './values.ts'
 
 /** The SQL for a `JobStatus`. */
@@ -63,7 +64,8 @@ export const SNAPSHOT_COLUMNS: string = `
     'attempts', failures + (status in ('running', 'completed'))::int, 'failures', failures,
     'progress', progress, 'error', error, 'errorCode', ${JOBS.errorCodeSql},
     'stack', case when error is not null then attempt_history -> -1 -> 'stack' end,
-    'isCanceled', is_canceled, 'isErased', ${IS_ERASED_SQL}, 'receipts', ${RECEIPTS_SQL}
+    'isCanceled', is_canceled, 'isErased', ${IS_ERASED_SQL}, 'receipts', ${RECEIPTS_SQL},
+    'isOutcomeUnknown', ${HAS_UNKNOWN_OUTCOME_SQL}
   ))::text as fields,
   name,
   input::text,

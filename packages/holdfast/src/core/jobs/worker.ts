@@ -23,6 +23,8 @@ import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
 import type { StatisticsRecorder } from './overview/recorder.ts'
 import { markSupersededSql } from './superseded.ts'
 import { JOBS_CHANNEL, type JobEngine } from './engine.ts'
+import { describeLateRetries, UNANSWERED_SINCE_SQL } from './unknown-outcome.ts'
+import { createLogger } from '../telemetry/logger.ts'
 
 const SELECT_PARENT = `
   select
@@ -40,6 +42,7 @@ export const JOB_TABLE: WorkTable = {
     commits: 'commits',
     finalError: 'final_error',
     isUnwanted: 'cancel_reason is not null',
+    unansweredSinceMs: UNANSWERED_SINCE_SQL,
     uniqueKey: 'unique_key',
     idempotencyKey: IDEMPOTENCY_KEY_SQL,
     runId: 'run_id',
@@ -82,6 +85,8 @@ export function createJobWorker(
   const db = { ...context.work.db, wrapExecutor: (executor: unknown) => executor }
   const withPlainSql = { ...context, work: { ...context.work, db } }
   const slots = context.settings?.jobConcurrency
+  for (const advice of declared.flatMap((job) => describeLateRetries(job) ?? []))
+    createLogger(context).warn(advice)
   const placement = placementOf(context)
   const perInstance = declared.flatMap(({ schedule, concurrency }) =>
     schedule ? [] : (concurrency.perInstance ?? []),

@@ -8,6 +8,17 @@ export interface AttemptEnding {
   readonly '~ending': true
 }
 
+/** The options of `fail` and `w.abort`. */
+export interface FailOptions {
+  /**
+   * Declares that no attempt has had an effect, not even an earlier one that got no answer. Pass it only if the
+   * provider has said so, as with a decline that it keeps under the idempotency key.
+   *
+   * @defaultValue false
+   */
+  readonly final?: boolean | undefined
+}
+
 /** In a transaction step, an event's handler and the callback of `complete`, both roll the transaction back. */
 export interface EndingContext {
   /**
@@ -15,10 +26,9 @@ export interface EndingContext {
    * a step throws `StepFailed` in its workflow, and an event becomes a dead letter. The reason is a text, or an
    * error that you have caught, whose stack is then kept.
    *
-   * In a pivot, or with `maxAttempts: 1`, it also declares that nothing has happened, so that compensations and
-   * `onFailed` run. Do not return it there for a timeout or a lost connection.
+   * A text also declares that this attempt has had no effect. An error declares nothing, so the outcome is unknown.
    */
-  readonly fail: (reason: unknown) => AttemptEnding
+  readonly fail: (reason: unknown, options?: FailOptions) => AttemptEnding
   /**
    * Return this to run again after a duration or at a time, but no sooner than in one second. A number means
    * milliseconds, so multiply the seconds of a `Retry-After` header by 1,000. It does not count toward

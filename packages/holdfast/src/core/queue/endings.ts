@@ -8,16 +8,22 @@ import { types } from 'node:util'
 import { HoldfastError } from '../base/errors/error.ts'
 import { isError } from '../base/errors/is-error.ts'
 import { type DueTime, toDueTime } from '../base/time/delay.ts'
-import type { AttemptEnding, EndingContext } from '../model/attempt-ending.ts'
+import type { AttemptEnding, EndingContext, FailOptions } from '../model/attempt-ending.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
 
 /** The value of `fail`. */
-class FailRequest extends HoldfastError implements AttemptEnding {
+export class FailRequest extends HoldfastError implements AttemptEnding {
   readonly '~ending' = true
+  /** True if it says that no attempt has had an effect. */
+  readonly isFinal: boolean
+  /** True if it says that this attempt has had none. An error that was caught does not (`unanswered.ts`). */
+  readonly isAnswer: boolean
 
-  constructor(reason: unknown) {
+  constructor(reason: unknown, options: FailOptions | undefined) {
     const cause = isError(reason) ? reason : undefined
     super('HF_FAIL_REQUESTED', { detail: describeError(reason), cause })
+    this.isFinal = options?.final === true
+    this.isAnswer = this.isFinal || Object(reason) !== reason
   }
 }
 
@@ -47,7 +53,7 @@ export class Endings {
 
   /** The members for the function's context. */
   readonly context: EndingContext = {
-    fail: (reason) => this.add(new FailRequest(reason)),
+    fail: (reason, options) => this.add(new FailRequest(reason, options)),
     retryAfter: (delay) => this.add(new RetryRequest(toDueTime(delay, invalidDelay(delay)))),
   }
 

@@ -40,6 +40,10 @@ export interface AttemptRecord extends AttemptOrigin {
   readonly durationMs?: number | undefined
   readonly code: Code
   readonly message: string
+  /** Since when the outcome of a job or a step has been unknown, or null if it is known (`unanswered.ts`). */
+  readonly unansweredSinceMs?: number | null | undefined
+  /** The `keyRetention` of a job, unless that is the default. */
+  readonly keyRetentionMs?: number | undefined
 }
 
 /** Returns the origin of an error that has occurred in this process. */

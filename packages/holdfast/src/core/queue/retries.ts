@@ -15,6 +15,7 @@ import { type ErrorClass, errorCodeOf, unwrapError } from './classify-error.ts'
 import { RETRY_AFTER_MS_MIN, RetryRequest } from './endings.ts'
 import { InterruptedError } from './function-runner.ts'
 import type { Release } from './transitions.ts'
+import { isAnswer } from './unanswered.ts'
 
 /** What the decision depends on. */
 export interface RetryState {
@@ -53,9 +54,8 @@ export function afterAttempt(
   const code = errorCodeOf(cause)
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
   const isFailure = errorClass === 'failed' || errorClass === 'permanent'
-  // An error is no proof that nothing has happened. Only the function can say so, with `fail` or `retryAfter`.
-  const isAnswer = code === 'HF_FAIL_REQUESTED' || errorClass === 'postponed'
-  if (state.hasUsedOnlyStart === true && !isAnswer) return { ...parkUnknown(error), isFailure }
+  if (state.hasUsedOnlyStart === true && !isAnswer(cause))
+    return { ...parkOnlyStart(error), isFailure }
   if (errorClass === 'permanent') return { status: 'failed', error, code, isFailure }
   if (errorClass === 'failed')
     return { ...afterFailure(state, retryAfterMs, error), code, isFailure }
@@ -101,8 +101,14 @@ function retryAt(
 }
 
 /** Parks work whose only start has ended without an outcome. `cause` says how it has ended. */
-export function parkUnknown(cause: string): Release & { readonly error: string } {
-  const detail = `\`maxAttempts: 1\` forbids a second start. Check before you retry it. It has ended with ${cause}`
+export function parkOnlyStart(cause: string): Release & { readonly error: string } {
+  return parkUnknown(
+    `\`maxAttempts: 1\` forbids a second start. Check before you retry it. It has ended with ${cause}`,
+  )
+}
+
+/** Parks work until an operator has found out whether it has taken effect. */
+export function parkUnknown(detail: string): Release & { readonly error: string } {
   const error = new HoldfastError('HF_OUTCOME_UNKNOWN', { detail })
   return { status: 'parked', error: describeError(error), code: error.code }
 }

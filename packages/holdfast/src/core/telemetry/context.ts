@@ -43,6 +43,7 @@ export interface WorkflowScope {
   readonly onUnhandled?: (error: unknown) => boolean
   mistake?: string
   abortCode?: string
+  isAbortFinal?: boolean
 }
 
 /** Holds the context of the current operation. */

@@ -5,6 +5,7 @@ import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Assumption, RepairRefused, type RepairRequest } from './repair-request.ts'
 import { follows, hasPivot, isTimerEntry } from './repair-tree.ts'
 import { type Entry, hasEnded, taskOf } from './states.ts'
+import { asSettled } from './unknown-outcomes.ts'
 
 const BY_HAND = 'Do the work by hand, and use `--assume succeeded`.'
 
@@ -55,6 +56,24 @@ export function assumeOutcome(
     failure,
     ...(entry.isPivot && { effect: 'refused' }),
   })
+}
+
+/**
+ * Records the outcome of an unsettled step from which its run cannot go forward. Whatever the function has received
+ * stays as it is, so that a replay takes the same way.
+ */
+export function settleOutcome(
+  journal: Journal,
+  entry: Entry,
+  assumption: Assumption,
+  request: RepairRequest,
+): void {
+  const settled = journal.set(asSettled(entry, request.nowMs))
+  const { step, children } = settled
+  if (children !== undefined) return
+  if (step.state !== 'failed') return assumeOutcome(journal, settled, assumption, request)
+  const lateOutput = assumption.outcome === 'succeeded' ? (assumption.result ?? '') : undefined
+  journal.move(settled, { ...step, lateOutput, isAssumed: true })
 }
 
 /**

@@ -24,6 +24,8 @@ import {
   type StoredFailure,
   taskOf,
 } from './states.ts'
+import { KEY_EXPIRED, keyExpiryMs } from '../queue/unanswered.ts'
+import { unansweredSince } from './unknown-outcomes.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
 import type { Quota } from '../model/work-queue.ts'
 
@@ -35,12 +37,6 @@ interface PlannerState {
 }
 
 const JOURNAL = { entriesMax: 1_000, charsMax: 4 * 1024 * 1024 }
-
-/** The share of a key's retention in which attempts may start. The rest is for the last attempt to arrive. */
-const KEY_RETENTION_RATIO = 0.98
-
-const KEY_EXPIRED =
-  'it may have taken effect, and its receiver may no longer retain the idempotency key. Find out what has happened'
 
 /** Collects the attempts of one plan. */
 export class AttemptPlanner {
@@ -250,8 +246,12 @@ export class AttemptPlanner {
 
   /** Returns what has to be recorded before the function of a step or its compensation runs, like `#prepareCall`. */
   #prepareStep({ keyRetentionMs }: FunctionRequest, entry: Entry): Partial<Attempts> | undefined {
-    const times =
-      keyRetentionMs === undefined ? {} : this.#useKey(entry, taskOf(entry), keyRetentionMs)
+    const task = taskOf(entry)
+    const sentAtMs = unansweredSince(entry, task)
+    const inheritedMs = this.#circumstances.source.workflow.job.keyRetentionMs
+    let times: Partial<Attempts> | undefined = {}
+    if (keyRetentionMs !== undefined) times = this.#useKey(entry, task, keyRetentionMs)
+    else if (sentAtMs !== null) times = this.#useKey(entry, { ...task, sentAtMs }, inheritedMs)
     return times && { ...times, effect: 'possible' }
   }
 
@@ -277,14 +277,19 @@ export class AttemptPlanner {
 
   /**
    * Returns when an idempotency key was first used, and when it expires. If it may have expired, another attempt could
-   * repeat the effect. It then halts the entry, and returns `undefined` (no-resend-after-key-expiry).
+   * repeat the effect. It then halts the entry, and returns `undefined` (no-resend-after-key-expiry in
+   * `queue/unanswered.ts`).
    */
-  #useKey(entry: Entry, earlier: Attempts, retentionMs: number): Partial<Attempts> | undefined {
+  #useKey(
+    entry: Entry,
+    earlier: Attempts,
+    retentionMs: number | undefined,
+  ): Partial<Attempts> | undefined {
     const { earliestMs, latestMs } = this.#circumstances.now
     const isRepeated = earlier.effect === 'possible'
     // A step that had no `keyRetention` has not recorded when it was sent.
     const sentAtMs = isRepeated ? (earlier.sentAtMs ?? entry.startedAtMs) : earliestMs
-    const keyExpiresAtMs = sentAtMs + Math.floor(retentionMs * KEY_RETENTION_RATIO)
+    const keyExpiresAtMs = keyExpiryMs(sentAtMs, retentionMs)
     if (!isRepeated || latestMs < keyExpiresAtMs) {
       if (isRepeated) this.startByMs = Math.min(this.startByMs, keyExpiresAtMs)
       return { sentAtMs, keyExpiresAtMs }

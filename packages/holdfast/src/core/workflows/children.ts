@@ -16,7 +16,7 @@ import type { Database, Transaction } from '../db/database.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { CANCEL_SQL, setStatusSql } from '../queue/transitions.ts'
+import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, setStatusSql } from '../queue/transitions.ts'
 import { describeIssues } from '../model/schema.ts'
 import { capture, captureForKey, writeStored } from '../model/serialization/serialize.ts'
 import { toSchemaInput } from '../model/serialization/validate.ts'
@@ -27,6 +27,13 @@ import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
 import { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from '../jobs/enqueue.ts'
 import { mayTakeEffectSql } from '../jobs/changes.ts'
+import { ENDED_AT_SQL } from '../jobs/selection.ts'
+import {
+  AWAITS_REPETITION_SQL,
+  HAS_UNKNOWN_OUTCOME_SQL,
+  PARK_UNWANTED_SQL,
+} from '../jobs/unknown-outcome.ts'
+import { atMs } from '../db/sql-times.ts'
 import { insertRuns, toRunRow } from './client.ts'
 import { PHASE_SQL } from './status.ts'
 import type { Journal } from './journal.ts'
@@ -36,7 +43,13 @@ import { type InputOf, PAGE_BYTES, reviveChildren } from './repaired-children.ts
 import type { ChildRequest } from './requests.ts'
 import type { WorkflowEngine } from './engine.ts'
 import { type Children, type PivotState, taskOf } from './states.ts'
-import { cancelDescendants, PARENT_REASON, type Query, readDescendants } from './tree.ts'
+import {
+  cancelDescendants,
+  type Cancellation,
+  PARENT_REASON,
+  type Query,
+  readDescendants,
+} from './tree.ts'
 import { describeProblem, encodeResult, workflowValues } from './values.ts'
 
 /** The context of one transaction in which a step looks at its children. */
@@ -79,11 +92,39 @@ const changeSql = (assignments: string, states: string, limit = PAGE_ITEMS): str
   set ${assignments}
   where (name, tenant, id) in (${childrenSql('name, tenant, id', states, `${limit} for no key update`)})`
 
+const MARK = `parent = parent || '{"wakes": "always"}'`
+
+const IS_AT_WORK = `<= ${canceling} and not (run_id is null and ${IS_OUTCOME_UNKNOWN_SQL})`
+
 /**
  * Marks one unfinished child, so that its end wakes the parent (no-child-end-is-missed). It changes no row if all have
  * ended.
  */
-const AWAIT_LAST = changeSql(`parent = parent || '{"wakes": "always"}'`, `<= ${canceling}`, 1)
+const AWAIT_LAST = changeSql(MARK, `<= ${canceling}`, 1)
+
+/** Like `AWAIT_LAST`, but passes over the jobs that wait for an operator. */
+const AWAIT_STOPPED = changeSql(MARK, IS_AT_WORK, 1)
+
+/** Parks the jobs that would repeat an unanswered attempt (unknown-jobs-are-parked-not-canceled), for the reason $2. */
+const PARK_JOBS = changeSql(
+  `${PARK_UNWANTED_SQL}, cancel_reason = $2`,
+  `= ${open} and ${AWAITS_REPETITION_SQL}`,
+)
+
+/** Selects the fields of `Children` about unknown outcomes. Children that had stopped by the time $2 are settled. */
+const FIND_UNKNOWN = `
+  select coalesce(bool_or(is_unknown), false) as "hasUnknown", coalesce(bool_or(is_unsettled), false) as "hasUnsettled"
+  from (
+    select
+      case
+        when run_id is null then ${HAS_UNKNOWN_OUTCOME_SQL}
+        else checkpoint->'failure'->'isOutcomeUnknown' is not null
+      end as is_unknown,
+      case when run_id is null then ${HAS_UNKNOWN_OUTCOME_SQL} else checkpoint->'hasUnsettled' is not null end
+        as is_unsettled
+    from (${childrenSql('*', `in (${canceling}, ${failed})`, 'all')}) as child
+    where coalesce(${ENDED_AT_SQL}, setback_at) > ${atMs('$2::float8')}
+  ) as stopped`
 
 /** Notes the cancellation in the unfinished jobs, with the reason $2. None of them starts again. */
 const NOTE_CANCELLATION = changeSql('cancel_reason = $2', `= ${open}`)
@@ -91,7 +132,7 @@ const NOTE_CANCELLATION = changeSql('cancel_reason = $2', `= ${open}`)
 /**
  * Also stops them, unless they may take effect in their only attempt, which $3 says that they have. The step waits for
  * such a job, and an operator settles it if its outcome is unknown (unknown-outcome-holds-compensation in
- * `planner.ts`).
+ * `unknown-outcomes.ts`).
  */
 const CANCEL_JOBS = changeSql(
   `${CANCEL_SQL}, cancel_reason = $2`,
@@ -138,7 +179,7 @@ const FIND_UNDONE = `
 const FIND_QUIET = `
   select step_key as key
   from unnest($1::text[]) as step_key
-  where (${childrenSql(`parent->>'wakes'`, `<= ${canceling}`, '1', 'step_key')}) = 'always'
+  where (${childrenSql(`parent->>'wakes'`, IS_AT_WORK, '1', 'step_key')}) = 'always'
     and (${childrenSql('true', `= ${failed}`, '1', 'step_key')}) is null`
 
 const READ_RESULT = childrenSql('result::text', `= ${completed}`, '1')
@@ -174,17 +215,16 @@ export async function findQuietSteps(
   return new Set(rows.map(({ key }) => key))
 }
 
-/** Cancels the descendants of the steps with these keys, or else returns the state of their pivots. */
+/** Cancels the descendants of the steps with these keys, if that is still possible. */
 export async function stopDescendants(
   { tx, engine }: Pick<ChildLook, 'tx' | 'engine'>,
   keys: readonly string[],
-): Promise<PivotState | undefined> {
-  const { pivot, names } = await cancelDescendants(
-    queryIn(tx),
-    await readDescendants(queryIn(tx), keys),
-  )
-  for (const name of names) tx.afterCommit(() => engine.jobs.announce(name))
-  return pivot
+  deadlineMs?: number,
+): Promise<Cancellation> {
+  const read = await readDescendants(queryIn(tx), keys)
+  const cancellation = await cancelDescendants(queryIn(tx), read, deadlineMs)
+  for (const name of cancellation.names) tx.afterCommit(() => engine.jobs.announce(name))
+  return cancellation
 }
 
 /** Looks at the step's children, and starts, cancels or compensates the next ones. */
@@ -201,7 +241,7 @@ export async function lookAtChildren(look: ChildLook): Promise<StepOutcome> {
 async function advance(look: ChildLook): Promise<StepOutcome> {
   const { request, entry, runtime, engine, tx } = look
   const access = engine.jobs.open(runtime, tx, request.job)
-  const mayUndo = request.workflow !== undefined && !request.keepsCompleted
+  const mayUndo = request.workflow !== undefined && request.mayStand !== true
   const children = {
     ...(entry.children ?? {
       key: look.parent.key,
@@ -245,6 +285,18 @@ async function findPivot(
   return (await readDescendants(queryIn(tx), [parent.key], only)).pivot
 }
 
+type Outcomes = Pick<Children, 'hasUnknown' | 'hasUnsettled'>
+
+const NO_UNKNOWN: Outcomes = { hasUnknown: undefined, hasUnsettled: undefined }
+
+async function findUnknown(look: ChildLook, { settledAtMs = 0 }: Children): Promise<Outcomes> {
+  const [found] = (await query<Outcomes>(look, FIND_UNKNOWN, settledAtMs)).rows
+  return {
+    hasUnknown: found?.hasUnknown || undefined,
+    hasUnsettled: found?.hasUnsettled || undefined,
+  }
+}
+
 interface FailedChild {
   readonly count: number
   readonly id: string
@@ -267,7 +319,8 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
     .rows
   const count = invalid + (last?.count ?? 0)
   if (!isDone && count <= maxFailures) return waiting
-  const children = { ...known, pivot: await findPivot(look) }
+  const outcomes = last === undefined ? NO_UNKNOWN : await findUnknown(look, known)
+  const children = { ...known, ...outcomes, pivot: await findPivot(look) }
   if (!isDone && children.pivot !== undefined) return { ...waiting, children }
   const fail = (advice: string): StepOutcome => {
     const message = describeFailure(look, children, last) + advice
@@ -509,12 +562,16 @@ async function undo(look: ChildLook, access: JobAccess, children: Children): Pro
   const isJob = look.request.workflow === undefined
   // The first look cancels all runs at once, and none can reach a pivot afterward.
   if (!isJob && look.entry.undo?.sentAtMs === undefined) {
-    const pivot = await stopDescendants(look, [children.key])
+    const { pivot } = await stopDescendants(look, [children.key])
     if (pivot !== undefined) return { kind: 'irreversible', children: { ...children, pivot } }
   }
+  const isSingle = access.job.retry.maxAttempts === 1
+  const parksJobs = isJob && look.request.mayStand !== true
+  if (parksJobs && (await query(look, PARK_JOBS, PARENT_REASON)).rowCount > 0)
+    return { kind: 'waiting', children }
   if (isJob || children.mayUndo) {
     const { rowCount } = await (isJob
-      ? query(look, CANCEL_JOBS, PARENT_REASON, access.job.retry.maxAttempts === 1)
+      ? query(look, CANCEL_JOBS, PARENT_REASON, isSingle)
       : query(look, UNDO_RUNS, PARENT_REASON))
     if (rowCount > 0) {
       await access.onChange(isJob ? 'canceled' : 'enqueued', [])
@@ -523,10 +580,11 @@ async function undo(look: ChildLook, access: JobAccess, children: Children): Pro
   }
   if (isJob && (await query(look, NOTE_CANCELLATION, PARENT_REASON)).rowCount > 0)
     return { kind: 'waiting', children }
-  if ((await query(look, AWAIT_LAST)).rowCount > 0)
+  if ((await query(look, isSingle ? AWAIT_LAST : AWAIT_STOPPED)).rowCount > 0)
     return { kind: 'waiting', children, seenWakes: look.wakes }
   const undone = !isJob && (await query(look, FIND_UNDONE)).rowCount > 0
-  return { kind: 'ok', output: '', children, undone }
+  const outcomes = await findUnknown(look, children)
+  return { kind: 'ok', output: '', children: { ...children, ...outcomes }, undone }
 }
 
 /** True if `lookAtChildren` has failed because of a mistake in the function, or needs another release. */

@@ -7,13 +7,14 @@
 import { assert } from '../base/errors/assert.ts'
 import type { Code } from '../base/errors/code.ts'
 import type { WorkflowChange } from '../telemetry/events.ts'
+import type { Payments } from './payments.ts'
 import type { ReceivedRecord } from './received-values.ts'
 import {
   type Attempts,
   type Entry,
   hasEnded,
   isUnknownPivot,
-  isUnsettled,
+  awaitsVerdict,
   needsOutcome,
   type Phase,
   type Setback,
@@ -29,7 +30,7 @@ import type { FanOutSummary } from './fan-out-progress.ts'
 export const ON_COMPENSATED = '(onCompensated)'
 
 /** What is known about the cycle as a whole, besides its phase. */
-export interface Header {
+export interface Header extends Payments {
   readonly cycle: number
   /** When the cycle started. Missing in the first cycle, which starts with the run. */
   readonly startedAtMs?: number | undefined
@@ -37,6 +38,10 @@ export interface Header {
   readonly timeoutMs?: number | undefined
   /** True if an earlier cycle has passed a pivot. */
   readonly hasEarlierPivot?: boolean | undefined
+  /** The unsettled steps because of which the run is parked (`unknown-outcomes.ts`). */
+  readonly heldBy?: readonly string[] | undefined
+  /** True if the run has ended with a failure and an unsettled step, which then holds its parent. */
+  readonly hasUnsettled?: boolean | undefined
   /** What the function has received as its input. */
   readonly received?: ReceivedRecord | undefined
   /** The names of the first few steps in progress. */
@@ -151,7 +156,7 @@ export class Journal {
 
   #isNeeded(entry: Entry): boolean {
     if (entry.undo !== undefined) return !hasEnded(entry.undo)
-    if (isUnsettled(entry)) return this.#phase.state !== 'ended'
+    if (awaitsVerdict(entry)) return this.#phase.state !== 'ended'
     return needsOutcome(entry) && (this.failure === undefined || entry.name === ON_COMPENSATED)
   }
 

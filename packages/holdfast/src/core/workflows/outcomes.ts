@@ -8,14 +8,14 @@
  *   step-mistakes-await-an-operator: A mistake in a step waits for an operator, because a retry could repeat its
  *     effect.
  *   single-attempt-steps-never-restart: With `maxAttempts: 1`, only `retryAfter` or an operator starts a step's
- *     function or its compensation again. Only `fail` and `abort` fail such a step. After any other error, it waits for
- *     an operator.
+ *     function or its compensation again. Only an answer fails such a step (`queue/unanswered.ts`). After any other
+ *     end, it waits for an operator.
  */
 import { assert } from '../base/errors/assert.ts'
 import type { Code } from '../base/errors/code.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
 import { describeError, toStoredText } from '../runtime/background/stored-values.ts'
-import { afterAttempt, parkUnknown } from '../queue/retries.ts'
+import { afterAttempt, parkOnlyStart } from '../queue/retries.ts'
 import {
   appendRecord,
   type AttemptOrigin,
@@ -31,6 +31,7 @@ import {
 } from '../queue/interruptions.ts'
 import { LEASE_EXPIRED } from '../queue/lease-duration.ts'
 import { RetryRequest } from '../queue/endings.ts'
+import { settle, unansweredAfter } from '../queue/unanswered.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import type { Request } from './requests.ts'
 import {
@@ -46,6 +47,7 @@ import {
   taskOf,
   type TaskState,
 } from './states.ts'
+import { isOutcomeUnknown, unansweredSince } from './unknown-outcomes.ts'
 import { workflowValues } from './values.ts'
 
 /** One attempt of a step or of its compensation. */
@@ -82,7 +84,7 @@ export type StepOutcome =
     }
   /** The function has ignored its signal, and is still running. Its real outcome follows. */
   | { readonly kind: 'overdue'; readonly message: string; readonly code: Code }
-  | { readonly kind: 'aborted'; readonly code: string }
+  | { readonly kind: 'aborted'; readonly code: string; readonly isFinal: boolean }
   | { readonly kind: 'mistake'; readonly message: string }
   /** The children have not all ended. Without `seenWakes`, the step has more to do at once. */
   | {
@@ -111,6 +113,10 @@ export interface EndedAction extends Action {
   readonly origin?: AttemptOrigin | undefined
 }
 
+const NOT_FINAL =
+  'That does not prove that no attempt has taken effect. Retry it, or record its outcome with `--assume`. ' +
+  'If the provider has proved it, let the step pass `{ final: true }`'
+
 /** Records an attempt. */
 export function recordOutcome(journal: Journal, ended: EndedAction): void {
   const { request, outcome, isCompensation, atMs } = ended
@@ -133,7 +139,7 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
     case 'overdue':
       return recordOverdue(journal, entry, atMs, outcome)
     case 'aborted':
-      return recordAbort(journal, entry, ended, outcome.code)
+      return recordAbort(journal, entry, ended, outcome)
     case 'mistake': {
       const error = workflowValues.invalidValue(outcome.message)
       return void halt(journal, withError(entry, ended, error), atMs, outcome.message, error.code)
@@ -151,7 +157,7 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
     case 'child-failed': {
       const { message, code } = outcome
       if (outcome.children.pivot !== undefined) return void halt(journal, entry, atMs, message)
-      return failStep(journal, entry, atMs, { reason: 'failed', step: entry.name, code, message })
+      return failStep(journal, entry, atMs, toFailure(entry, code, message))
     }
     case 'irreversible':
       return recordIrreversible(journal, entry, ended)
@@ -192,7 +198,7 @@ export function recordInterruptions(
     if (setback !== undefined && isOverdue(taskOf(before)))
       entry = withAttempts(entry, { setback: { ...setback, error: message, code } })
     if (startsOnlyOnce(entry))
-      halt(journal, entry, nowMs, parkUnknown(code).error, 'HF_OUTCOME_UNKNOWN')
+      halt(journal, entry, nowMs, parkOnlyStart(code).error, 'HF_OUTCOME_UNKNOWN')
     else if (!isRetriedAfterCrashes(crashes, code) && isInterruptedTooOften(journal, entry))
       haltInterrupted(journal, entry, nowMs)
     else journal.move(entry, { state: 'ready' })
@@ -250,7 +256,21 @@ function withError(
   error: unknown,
 ): Entry {
   const times = { attempt: attemptOf(entry), startedAtMs: atMs - durationMs, durationMs }
-  return withRecord(entry, toAttemptRecord(error, times, origin))
+  const record = toAttemptRecord(error, times, origin)
+  if (entry.kind !== 'step') return withRecord(entry, record)
+  const earlierMs = unansweredSince(entry, taskOf(entry))
+  const unansweredSinceMs = unansweredAfter(earlierMs, error, record.startedAtMs)
+  return withRecord(entry, { ...record, unansweredSinceMs })
+}
+
+/** True if an attempt of a step that has ended may have taken effect. The attempt in flight does not count. */
+function isInDoubt(entry: Entry): boolean {
+  return isOutcomeUnknown({ ...entry, step: { ...entry.step, state: 'ready' } })
+}
+
+function toFailure(entry: Entry, code: string | undefined, message: string): StoredFailure {
+  const failure = { reason: 'failed', step: entry.name, code, message } as const
+  return isInDoubt(entry) ? { ...failure, isOutcomeUnknown: true } : failure
 }
 
 /** Stops a step or its compensation until an operator continues it, and returns the new entry. */
@@ -352,8 +372,8 @@ function recordError(
 ): void {
   const { request, isCompensation, atMs, durationMs, jitter } = ended
   let entry = hasStarted ? withError(before, ended, cause) : before
-  if (entry.isPivot && errorCodeOf(cause) === 'HF_FAIL_REQUESTED')
-    entry = withAttempts(entry, { effect: 'refused' })
+  const isPivotFailing = entry.isPivot === true && errorCodeOf(cause) === 'HF_FAIL_REQUESTED'
+  if (isPivotFailing && !isInDoubt(entry)) entry = withAttempts(entry, { effect: 'refused' })
   // A call that is repeated for its compensation says nothing about the effect of that compensation.
   else if (mayHaveEffect && (isCompensation || entry.undo === undefined))
     entry = withAttempts(entry, { effect: 'possible' })
@@ -370,7 +390,8 @@ function recordError(
   }
   const next = afterAttempt(state, cause, errorClass)
   const { status, code, isFailure = false } = next
-  const error = next.error || 'It has asked for a later attempt'
+  let error = next.error || 'It has asked for a later attempt'
+  if (isPivotFailing && isInDoubt(entry) && status === 'failed') error += `. ${NOT_FINAL}`
   if (isFailure)
     journal.setHeader({ failures: (journal.header.failures ?? 0) + 1, lastFailedAtMs: atMs })
   if (status === 'parked') return void halt(journal, entry, atMs, error, code)
@@ -396,12 +417,7 @@ function recordError(
     retryAtMs: mayRetry ? Math.ceil(atMs + inMs) : undefined,
   }
   const message = `Step '${entry.name}' gave up after attempt ${count}: ${error}`
-  const failure = {
-    reason: 'failed',
-    step: entry.name,
-    code: failureCodeOf(cause),
-    message,
-  } as const
+  const failure = toFailure(entry, failureCodeOf(cause), message)
   const isFinal = isExhausted && isForward && !isIrreversible
   entry = journal.move(
     entry,
@@ -428,8 +444,14 @@ function failureCodeOf(error: unknown): string | undefined {
 }
 
 /** The function never receives this failure. The planner finds it, and fails the run if that is still possible. */
-function recordAbort(journal: Journal, entry: Entry, { atMs }: EndedAction, code: string): void {
-  assert(entry.kind !== 'call', 'a call runs no code of the workflow')
+function recordAbort(
+  journal: Journal,
+  before: Entry,
+  { atMs }: EndedAction,
+  { code, isFinal }: Extract<StepOutcome, { kind: 'aborted' }>,
+): void {
+  assert(before.kind !== 'call', 'a call runs no code of the workflow')
+  const entry = isFinal ? withAttempts(before, { history: settle(taskOf(before).history) }) : before
   if (entry.undo !== undefined || entry.name === ON_COMPENSATED)
     return void halt(
       journal,
@@ -438,6 +460,8 @@ function recordAbort(journal: Journal, entry: Entry, { atMs }: EndedAction, code
       `\`abort('${code}')\` was called while compensating, where nothing can be undone`,
     )
   const message = `Step '${entry.name}' aborted the run: ${code}`
+  if (entry.isPivot && isInDoubt(entry))
+    return void halt(journal, entry, atMs, `${message}. ${NOT_FINAL}`, 'HF_FAIL_REQUESTED')
   const failure = { reason: 'aborted', step: entry.name, code, message } as const
   const effect = entry.isPivot ? 'refused' : entry.step.effect
   journal.move(entry, { state: 'failed', failure, endedAtMs: atMs, effect, setback: undefined })

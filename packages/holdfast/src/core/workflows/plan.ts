@@ -48,6 +48,11 @@ export interface Circumstances {
   readonly quietSteps?: ReadonlySet<string>
   /** If the pivot of a descendant has kept the run from failing, the time at which to propose that again. */
   readonly proposeAtMs?: number | undefined
+  /**
+   * What has just been read about the descendants of `unreadKeys`: the time of their last payment, or `Infinity` while
+   * one is in progress, and when to read it again.
+   */
+  readonly descendants?: { readonly paidAtMs: number; readonly recheckAtMs: number } | undefined
 }
 
 /** What becomes of the run when the journal is saved. */
@@ -96,6 +101,10 @@ export interface Plan {
    * (possible-pivot-prevents-compensation).
    */
   readonly proposal: StoredFailure | undefined
+  /** The deadline that has caused the proposal. */
+  readonly missedDeadlineMs: number | undefined
+  /** The keys of the steps whose descendants have to be read before a timer can end (timers-wait-for-payments). */
+  readonly unreadKeys: readonly string[]
 }
 
 /** True if an action runs in a transaction, which also saves the journal. */

@@ -25,9 +25,8 @@
  *     or matched (`pending-events.ts`).
  *   open-steps-are-finished: When the function has ended, the run finishes its open steps, except those that have lost
  *     (`losers.ts`).
- *   no-resend-after-key-expiry: Nothing is sent again once its receiver may have forgotten the idempotency key.
- *   unknown-outcome-holds-compensation: Nothing is compensated while an operator has to find out whether a step has
- *     taken effect.
+ *
+ * `unknown-outcomes.ts` says which steps hold a compensation back, and `payments.ts` which ones hold timers back.
  */
 import { isSameData } from '../model/serialization/same-data.ts'
 import { assert } from '../base/errors/assert.ts'
@@ -39,6 +38,7 @@ import type { Journal } from './journal.ts'
 import { Losers, paidLoserError } from './losers.ts'
 import { halt, stateAfter } from './outcomes.ts'
 import { CANNOT_CONTINUE } from './parking.ts'
+import { findPayments, isSingleAttempt, listPayingKeys, type Payments } from './payments.ts'
 import type { PendingEvent } from './pending-events.ts'
 import type { Circumstances, Next, Plan } from './plan.ts'
 import { Replay } from './replay.ts'
@@ -48,7 +48,7 @@ import {
   hasEnded,
   isInFlight,
   isUnknownPivot,
-  isUnsettled,
+  awaitsVerdict,
   mayHaveEffect,
   needsOutcome,
   NEW_TASK,
@@ -57,6 +57,14 @@ import {
   taskOf,
 } from './states.ts'
 import { stepKeysOf } from './tree.ts'
+import {
+  asSettled,
+  describeHolding,
+  isOutcomeUnknown,
+  NOTHING_UNDONE,
+  unansweredSince,
+  UnsettledSteps,
+} from './unknown-outcomes.ts'
 import { describeProblem, encodeInput, encodeResult, workflowValues } from './values.ts'
 import { summarizeFanOuts } from './fan-out-progress.ts'
 
@@ -111,10 +119,10 @@ function endOf({ step }: Entry): number {
 
 /**
  * Children that are still at work are stopped first, because one of them may have an unknown outcome
- * (unknown-outcome-holds-compensation).
+ * (unknown-outcome-holds-compensation in `unknown-outcomes.ts`).
  */
 function rankForUndo({ children, step }: Entry): number {
-  return Number(children !== undefined && !hasEnded(step))
+  return Number(children !== undefined && step.state !== 'succeeded')
 }
 
 class Planner {
@@ -137,6 +145,10 @@ class Planner {
    * worker that tried it again would have only the replay, and would continue without noticing the mistake.
    */
   #hasDiverged = false
+  /** The run's own payments before this plan. */
+  #payments: Payments = {}
+  #unreadKeys: readonly string[] = []
+  #missedDeadlineMs: number | undefined
 
   constructor(journal: Journal, replay: Replay, circumstances: Circumstances) {
     this.#journal = journal
@@ -148,6 +160,7 @@ class Planner {
   async plan(): Promise<Plan> {
     const journal = this.#journal
     let end: Next | undefined
+    if (journal.header.heldBy !== undefined) journal.setHeader({ heldBy: undefined })
     try {
       if (this.replay.misfit === undefined && !this.#isFailed) end = await this.#forward()
       if (this.replay.misfit === undefined && journal.failure)
@@ -178,6 +191,8 @@ class Planner {
       dependsOnEvents: this.#dependsOnEvents || hasTimedOut,
       isOverdue: this.#isOverdue,
       proposal,
+      missedDeadlineMs: this.#missedDeadlineMs,
+      unreadKeys: this.#unreadKeys,
     }
   }
 
@@ -190,8 +205,8 @@ class Planner {
   }
 
   /**
-   * Lists the steps in progress and the fan-outs in the journal's header. That is only for display, so it does not
-   * mark the journal as changed, and is saved with the next real change.
+   * Lists the steps in progress, the fan-outs and the payments in the journal's header. They follow from its entries,
+   * so this does not mark the journal as changed, and is saved with the next real change.
    */
   #noteSteps(): void {
     const journal = this.#journal
@@ -201,6 +216,7 @@ class Planner {
     journal.setHeader({
       steps: [...undoing, ...open].slice(0, STEPS_LISTED).map(({ name }) => name),
       fanOuts: summarizeFanOuts(entries, this.replay.requests),
+      ...findPayments(journal, this.replay.requests),
     })
     journal.isChanged = isChanged
   }
@@ -240,7 +256,10 @@ class Planner {
   get #timeoutAtMs(): number {
     const { timeoutMs = Infinity } = this.#journal.header
     if (this.#journal.phase.state !== 'reversible' || !this.#hasStepsLeft) return Infinity
-    return this.#cycleStartMs + timeoutMs
+    const { isPaying, paidAtMs = 0 } = this.#payments
+    const atMs = this.#cycleStartMs + timeoutMs
+    // See timers-wait-for-payments and late-payment-voids-the-deadline.
+    return isPaying === true || paidAtMs >= atMs ? Infinity : atMs
   }
 
   /**
@@ -251,6 +270,47 @@ class Planner {
     if (atMs <= Math.min(this.#circumstances.now.earliestMs, this.#timeoutAtMs)) return true
     this.#wakeAtMs = Math.min(this.#wakeAtMs, atMs)
     return false
+  }
+
+  /** True if a timer that is due has to wait (timers-wait-for-payments). The end of a step wakes the run anyway. */
+  #isHeldByPayment(dueAtMs: number): boolean {
+    if (this.#payments.isPaying === true) return true
+    const keys = listPayingKeys(this.#journal, this.#open)
+    const { descendants } = this.#circumstances
+    if (keys.length === 0 || (descendants !== undefined && descendants.paidAtMs < dueAtMs))
+      return false
+    if (descendants === undefined) {
+      this.#unreadKeys = keys
+      this.hasDueWork = true
+    } else this.#wakeAtMs = Math.min(this.#wakeAtMs, descendants.recheckAtMs)
+    return true
+  }
+
+  get #unsettled(): UnsettledSteps {
+    const { header } = this.#journal
+    const { onCompensated } = this.#circumstances.source.workflow
+    return new UnsettledSteps(this.#journal, {
+      requests: this.replay.requests,
+      needsUndo: (entry) => this.#attempts.needsUndo(entry),
+      hasHook: onCompensated !== undefined && header.hasEarlierPivot !== true,
+    })
+  }
+
+  /** Parks a run that cannot go forward from these steps (unknown-outcome-holds-compensation). */
+  #parkForOutcomes(holding: readonly Entry[]): Next | undefined {
+    const [first] = holding
+    if (first === undefined) return undefined
+    this.#journal.setHeader({ heldBy: namesOf(holding) })
+    const reason = describeHolding(first)
+    return { kind: 'park', reason, code: 'HF_OUTCOME_UNKNOWN', needsOperator: true }
+  }
+
+  /** Halts an unsettled step, in place of a failure of the run (unknown-outcome-holds-compensation). */
+  #haltUnsettled(entry: Entry, cause: string): void {
+    const error = toStoredText(`${NOTHING_UNDONE}. ${cause}`)
+    // Within the retention of its key, a retry is safe, so it does not get the code HF_OUTCOME_UNKNOWN.
+    const { code = 'HF_FAIL_REQUESTED' } = entry.step.setback ?? {}
+    halt(this.#journal, entry, this.#circumstances.now.earliestMs, error, code)
   }
 
   #parkForMistake(): Next {
@@ -289,6 +349,7 @@ class Planner {
       this.#wakeAtMs = this.#cycleStartMs
       return undefined
     }
+    this.#payments = findPayments(journal, this.replay.requests)
     const { events } = this.#circumstances.inbox
     if (events.length > 0) await this.replay.checkEvents(events, journal)
     this.replay.recordValues(journal)
@@ -306,12 +367,16 @@ class Planner {
     if (this.isDue(this.#timeoutAtMs)) return this.#timeOut()
     const unwanted = this.#findUnwanted()
     const steps = this.#open.filter((each) => !isTimer(each))
-    if (unwanted !== undefined && !journal.entries.some(isUnknownPivot))
+    if (unwanted !== undefined && !journal.entries.some(isUnknownPivot)) {
+      const holding = this.#findHoldingLoser(unwanted)
+      if (holding.length > 0)
+        return holding.some(isInFlight) ? undefined : this.#parkForOutcomes(holding)
       await this.#attempts.undo(unwanted)
-    else if (!this.#hasStepsLeft) return journal.entries.some(isInFlight) ? undefined : this.#end()
+    } else if (!this.#hasStepsLeft)
+      return journal.entries.some(isInFlight) ? undefined : this.#end()
     else
       for (const request of this.#withoutDetours(
-        await this.#startable(steps, unwanted !== undefined),
+        await this.#withoutLostPayments(await this.#startable(steps, unwanted !== undefined)),
       ))
         await this.#start(request)
     return this.#parkForOperator()
@@ -339,6 +404,26 @@ class Planner {
     )
   }
 
+  /** Returns the unsettled steps that have begun after a loser which is about to be undone. */
+  #findHoldingLoser({ delivery, undo, children, position }: Entry): readonly Entry[] {
+    if (delivery.state !== 'dropped' || undo !== undefined || children?.mayUndo === false) return []
+    return this.#unsettled.all.filter((each) => each.position > position)
+  }
+
+  /** Leaves out the single attempts that have lost before they began (timers-wait-for-payments). */
+  async #withoutLostPayments(steps: readonly Request[]): Promise<readonly Request[]> {
+    const unsent = steps.filter((each) => {
+      const entry = isSingleAttempt(each) && this.#journal.get(each.name)
+      return (
+        entry === undefined ||
+        (entry !== false && entry.children === undefined && entry.step.state !== 'running')
+      )
+    })
+    if (unsent.length === 0) return steps
+    const lost = namesOf(await this.#losers.among(unsent))
+    return steps.filter(({ name }) => !lost.includes(name))
+  }
+
   /**
    * Fails the run if a step or the function has aborted it, if a step's error was not caught, or if the run is
    * canceled. While its first pivot is in progress, that decision waits. After a pivot, the run cannot fail
@@ -357,7 +442,12 @@ class Planner {
         delivery.state === 'dropped'
       )
         continue
-      if (state === 'reversible') return this.#fail(step.failure)
+      if (state === 'reversible') {
+        const isHeld = inbox.cancelReason === null && this.#unsettled.holding.includes(entry)
+        if (!isHeld) return this.#fail(step.failure)
+        this.#haltUnsettled(entry, step.failure.message)
+        continue
+      }
       const error = `\`abort('${step.failure.code}')\` was called after the pivot, where nothing can be undone`
       halt(journal, entry, now.earliestMs, `${error}. Return \`fail\` instead, and catch that`)
     }
@@ -370,9 +460,18 @@ class Planner {
           `${failure.message}. That is after the pivot, so nothing can be undone. ` +
             'Handle it in the function, and deploy',
         )
-    } else if (failure !== undefined && problem === undefined) this.#fail(failure)
+    } else if (failure !== undefined && problem === undefined) await this.#failOrWithdraw(failure)
     else if (inbox.cancelReason !== null)
       this.#fail({ reason: 'canceled', message: inbox.cancelReason })
+  }
+
+  /** Fails the run as its function has decided, unless that may follow from the failure of an unsettled step. */
+  async #failOrWithdraw(failure: StoredFailure): Promise<void> {
+    const { inbox, source } = this.#circumstances
+    const failed = inbox.cancelReason === null ? this.#unsettled.findWithdrawable() : undefined
+    if (failed?.step.state !== 'failed') return this.#fail(failure)
+    this.#haltUnsettled(this.#journal.rewind(failed), failed.step.failure.message)
+    this.replay = await Replay.of(source, this.#journal)
   }
 
   #failureOfFunction(): StoredFailure | undefined {
@@ -524,7 +623,7 @@ class Planner {
     if (undo !== undefined)
       entry = {
         ...entry,
-        step: { ...NEW_TASK, history: step.history },
+        step: { ...NEW_TASK, history: asSettled(entry, now.earliestMs).step.history },
         undo: undefined,
         generation: generation + 1,
       }
@@ -576,6 +675,7 @@ class Planner {
       const event = await this.#findEvent(request, Math.min(dueAtMs, untilMs))
       if (event === undefined && untilMs < Infinity) continue
       if (event === undefined ? !this.isDue(dueAtMs) : !this.replay.isAwaited(name)) continue
+      if (event === undefined && this.#isHeldByPayment(dueAtMs)) continue
       if (event === undefined && hasWait && this.#circumstances.isInTransaction)
         this.hasDueWork = true
       else endings.push({ name, entry, atMs: event?.receivedAtMs ?? dueAtMs, event })
@@ -661,13 +761,24 @@ class Planner {
   }
 
   /** Fails the run because of its timeout, as soon as no call is in flight (timeout-spares-finished-runs). */
-  #timeOut(): undefined {
+  #timeOut(): Next | undefined {
     const { entries } = this.#journal
+    const atMs = this.#timeoutAtMs
     this.#isOverdue = true
     this.#wakeAtMs = Infinity
-    if (entries.some((each) => each.kind === 'call' && isInFlight(each))) return
-    const message = `The run timed out: its \`deadline\` is ${this.#timeoutAtMs - this.#cycleStartMs} ms`
+    if (entries.some((each) => each.kind === 'call' && isInFlight(each))) return undefined
+    const message = `The run timed out: its \`deadline\` is ${atMs - this.#cycleStartMs} ms`
+    const retried = this.#unsettled.holding.filter(
+      (each) => needsOutcome(each) && each.children === undefined,
+    )
+    if (retried.some((each) => unansweredSince(each, each.step) !== null)) {
+      if (retried.some(isInFlight)) return undefined
+      for (const entry of retried) this.#haltUnsettled(entry, message)
+      return this.#parkForOperator()
+    }
+    this.#missedDeadlineMs = atMs
     this.#fail({ reason: 'timeout', message })
+    return undefined
   }
 
   /**
@@ -772,15 +883,24 @@ class Planner {
     this.#wakeAtMs = Infinity
     this.hasDueWork = false
     if (entries.some(isInFlight)) return undefined
-    if (entries.some(isUnsettled)) return this.#parkForOperator()
+    if (entries.some(awaitsVerdict)) return this.#parkForOperator()
     const [last] = entries
       .filter((each) => this.#attempts.needsUndo(each))
       .toSorted(
         (one, other) => rankForUndo(other) - rankForUndo(one) || other.position - one.position,
       )
+    const unsettled = this.#unsettled
+    // Children are stopped in any case, because that undoes nothing but their own work.
+    const isStopping =
+      last !== undefined &&
+      (rankForUndo(last) > 0 || last.children?.mayUndo === false || unsettled.all.includes(last))
+    const held = isStopping ? undefined : this.#parkForOutcomes(unsettled.holding)
+    if (held !== undefined) return held
+    const final = { ...failure, isOutcomeUnknown: entries.some(isOutcomeUnknown) || undefined }
     if (last !== undefined) await this.#attempts.undo(last)
-    else if (!this.#attempts.startOnCompensated(failure)) {
-      this.#journal.end(failure)
+    else if (!this.#attempts.startOnCompensated(final)) {
+      this.#journal.setHeader({ hasUnsettled: unsettled.all.length > 0 || undefined })
+      this.#journal.end(final)
       return { kind: 'finish', result: '' }
     }
     return this.#parkForOperator()

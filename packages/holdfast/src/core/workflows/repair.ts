@@ -20,11 +20,13 @@ import type { Risk } from '../model/jobs/work-filter.ts'
 import { stepGroupOf } from '../model/workflows/workflow.ts'
 import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
 import { isInterruption } from '../queue/classify-error.ts'
+import { keyExpiryMs, settle } from '../queue/unanswered.ts'
 import {
   assertNoPivotFollows,
   assumeOutcome,
   correctResult,
   hasRunUnrecorded,
+  settleOutcome,
 } from './assumptions.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import type { RepairedStep, RepairReport } from './repair-report.ts'
@@ -47,13 +49,14 @@ import {
   type Entry,
   hasEnded,
   isUnknownPivot,
-  isUnsettled,
+  awaitsVerdict,
   NEW_TASK,
   savedOutputOf,
   taskOf,
   wasUndone,
 } from './states.ts'
 import { CANCELED_BY_PARENT } from './tree.ts'
+import { asSettled, isOutcomeUnknown, unansweredSince } from './unknown-outcomes.ts'
 import { decodeResult } from './values.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 
@@ -82,9 +85,6 @@ interface Ancestry {
 const CHILDREN_LISTED = 20
 const NOTES_MAX = 100
 const PROBLEMS_PER_RISK_MAX = 3
-
-/** The retention of the key of a pivot that version 0.2 has sent. */
-const KEY_RETENTION_MS = 24 * 3_600_000
 
 const SEE_STEPS = 'Run `holdfast workflows show` to see its steps.'
 
@@ -196,6 +196,7 @@ class RepairPlanner {
     const { journal, notes } = this.#repair
     const assumption = this.#ancestry === undefined ? this.#request.assumption : undefined
     this.#checkRun()
+    if (this.#holding.length > 0) return this.#settleHolding(assumption)
     if (this.#hasFailed) journal.reopen()
     // The application has seen this run complete, so it must not be compensated later.
     if (this.#run.status === 'completed') journal.enter({ state: 'committed' })
@@ -213,6 +214,12 @@ class RepairPlanner {
         : selected.filter((each) => each === assumed || this.#isRepeated(each))
     if (reopened.some(wasInterrupted))
       journal.setHeader({ retriedAtMs: Math.floor(this.#request.nowMs) })
+    // The deadline may have passed while the step waited for the operator, and would then undo the steps before it.
+    if (
+      journal.failure === undefined &&
+      reopened.some((each) => each.step.state === 'halted' && isOutcomeUnknown(each))
+    )
+      journal.setHeader({ startedAtMs: Math.floor(this.#request.nowMs) })
     this.#rewind(reopened)
     this.#expectStanding(reopened)
     for (const entry of this.#entries) {
@@ -221,6 +228,35 @@ class RepairPlanner {
       else if (journal.isRewound || this.#hasFailed) this.#keep(entry)
     }
     this.#checkUsedResults(reopened, isCorrection ? assumed : undefined)
+    return this.#repair
+  }
+
+  /** The steps because of which the run is parked, and from which it cannot go forward (`unknown-outcomes.ts`). */
+  get #holding(): Entry[] {
+    const { heldBy = [] } = this.#run.journal.header
+    return hasRunEnded(this.#run) ? [] : this.#entries.filter(({ name }) => heldBy.includes(name))
+  }
+
+  #settleHolding(assumption: Assumption | undefined): RunRepair {
+    const { journal } = this.#repair
+    const holding = this.#holding
+    const [entry, other] = holding.filter(({ name }) => name === (assumption?.step ?? name))
+    if (assumption === undefined || assumption.outcome === 'corrected' || entry === undefined)
+      throw new RepairRefused(
+        `no longer needs step '${holding[0]?.name}', which may have taken effect`,
+        'Find out whether it has, and record that with `--assume`.',
+      )
+    if (other !== undefined)
+      throw new RepairRefused('has several steps with unknown outcomes', 'Name one with `--step`.')
+    if (assumption.outcome === 'succeeded')
+      this.#addRisk(
+        'compensated',
+        `would undo the steps before '${entry.name}', whose effect stands. To keep them, abandon the run`,
+      )
+    this.#report(entry, assumption.outcome)
+    settleOutcome(journal, entry, assumption, this.#request)
+    const heldBy = holding.flatMap(({ name }) => (name === entry.name ? [] : name))
+    journal.setHeader({ heldBy })
     return this.#repair
   }
 
@@ -475,7 +511,8 @@ class RepairPlanner {
         `has had an effect in step '${entry.name}', which its function may now replace`,
       )
     const open = hasEnded(taskOf(entry)) ? this.#renew(entry) : this.#current(entry)
-    assumeOutcome(journal, open, assumption, this.#request)
+    const settled = open.undo === undefined ? asSettled(open, this.#request.nowMs) : open
+    assumeOutcome(journal, settled, assumption, this.#request)
     if (entry.children !== undefined)
       this.#repair.notes.push(`No child of '${entry.name}' runs again.`)
   }
@@ -491,7 +528,7 @@ class RepairPlanner {
       return this.#retry(entry, task.effect === 'refused' && task.input !== undefined)
     }
     const isGivenUp = this.#run.status === 'compensating' || entry.delivery.state === 'dropped'
-    if (isUnsettled(entry) && isGivenUp && !hasRunEnded(this.#run))
+    if (awaitsVerdict(entry) && isGivenUp && !hasRunEnded(this.#run))
       throw new RepairRefused(
         `no longer needs step '${entry.name}', which may have taken effect`,
         'Find out whether it has, and record that with `--assume`.',
@@ -522,7 +559,7 @@ class RepairPlanner {
   #renew(entry: Entry): Entry {
     return this.#repair.journal.set({
       ...this.#current(entry),
-      step: { ...NEW_TASK, history: entry.step.history },
+      step: { ...NEW_TASK, history: settle(entry.step.history) },
       undo: undefined,
       generation: entry.generation + 1,
       startedAtMs: this.#request.nowMs,
@@ -533,9 +570,11 @@ class RepairPlanner {
   #retry(entry: Entry, needsNewKey: boolean): void {
     const { nowMs } = this.#request
     const { name, kind, isPivot, step } = entry
-    const { effect, setback, sentAtMs = entry.startedAtMs, keyExpiresAtMs } = taskOf(entry)
-    const expiresAtMs =
-      keyExpiresAtMs ?? (isPivot && kind === 'step' ? sentAtMs + KEY_RETENTION_MS : Infinity)
+    const task = taskOf(entry)
+    const { effect, setback, history, sentAtMs = entry.startedAtMs, keyExpiresAtMs } = task
+    // The worker decides again, by the current `keyRetention`.
+    const sinceMs = kind === 'step' && (isPivot ? sentAtMs : unansweredSince(entry, task))
+    const expiresAtMs = keyExpiresAtMs ?? (sinceMs ? keyExpiryMs(sinceMs) : Infinity)
     const isUnknown = setback?.code === 'HF_OUTCOME_UNKNOWN'
     const isExpired = (effect === 'possible' || isUnknown) && expiresAtMs <= nowMs
     if (isExpired)
@@ -561,7 +600,14 @@ class RepairPlanner {
         step: { ...step, ...times },
         generation: entry.generation + Number(needsNewKey),
       },
-      { state: 'ready', setback: undefined, effect: needsNewKey ? 'none' : effect, ...times },
+      {
+        state: 'ready',
+        setback: undefined,
+        effect: needsNewKey ? 'none' : effect,
+        // Whoever allows a duplicate has settled the outcome.
+        history: isExpired || isUnknown ? settle(history) : history,
+        ...times,
+      },
     )
     this.#report(
       entry,
@@ -612,7 +658,9 @@ class RepairPlanner {
       known.mayHaveNewItems ||
       this.#ancestry !== undefined ||
       steps.some(({ change }) => !change.startsWith('kept'))
-    const renewed = journal.set(this.#renew(entry), { children: { ...known, mayHaveNewItems } })
+    const renewed = journal.set(this.#renew(entry), {
+      children: { ...known, mayHaveNewItems, hasUnknown: undefined, hasUnsettled: undefined },
+    })
     // The completed children of a step that was not compensated may still have to be.
     if (entry.undo === undefined)
       journal.move(renewed, { state: 'ready', effect: entry.step.effect })

@@ -18,6 +18,7 @@ import { drainMicrotasks, rejectionWatcher } from '../base/world/promises.ts'
 import { toDate } from '../base/world/timestamp.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 import { describeError, toStoredKey, toStoredText } from '../runtime/background/stored-values.ts'
+import type { FailOptions } from '../model/attempt-ending.ts'
 import { deepFreeze } from '../model/freeze.ts'
 import type { EdgeOperation } from '../model/service-types.ts'
 import { jobOperation } from '../model/jobs/job.ts'
@@ -326,7 +327,12 @@ export class Replay {
       const error =
         failure.reason === 'refused'
           ? new Refused(target, failure.code ?? '', decodeResult(failure.data))
-          : new StepFailed(name, failure.code ?? 'HF_HANDLER_FAILED', failure.message)
+          : new StepFailed(
+              name,
+              failure.code ?? 'HF_HANDLER_FAILED',
+              failure.message,
+              failure.isOutcomeUnknown,
+            )
       this.#failedSteps.set(error, name)
       this.hasConcurrentFailure ||= this.#open.size > 0 || this.ending !== undefined
       promise?.reject(error)
@@ -515,7 +521,7 @@ export class Replay {
         this.#request(name, (stored) => build.fanOut(stored, child, options)),
       again: (input: unknown) => this.#again(input),
       progress: (given: JobProgress) => this.#reportProgress(given),
-      abort: (code: string) => this.#abort(code),
+      abort: (code: string, options?: FailOptions) => this.#abort(code, options),
       since: (change: string) => this.#since(change),
     }
   }
@@ -536,13 +542,15 @@ export class Replay {
    * Implements `w.abort`. Inside a step, it records the code in the step's scope instead of in this replay,
    * because the planner can replace the replay while the step is running.
    */
-  #abort(given: unknown): never {
+  #abort(given: unknown, options: FailOptions | undefined): never {
     // A helper that aborts in its `catch` can still have lost, so the experiment has to follow the rejection.
     if (this.#isPretending) throw PRETENDED_FAILURE
     const code = toStoredText(String(given))
     const scope = currentContext()?.workflowScope
-    if (scope?.step !== undefined) scope.abortCode ??= code
-    else if (this.problem === undefined) this.ending ??= { kind: 'aborted', code }
+    if (scope?.step !== undefined) {
+      scope.abortCode ??= code
+      scope.isAbortFinal ??= options?.final === true
+    } else if (this.problem === undefined) this.ending ??= { kind: 'aborted', code }
     throw new HoldfastError('HF_WORKFLOW_ABORTED', { detail: code })
   }
 

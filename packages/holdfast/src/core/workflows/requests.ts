@@ -10,13 +10,14 @@ import { copyForAttempt } from '../transaction/copy-for-attempt.ts'
 import { assertKnownOptions, optionMs } from '../model/options.ts'
 import { canStart, type Work } from '../runtime/work.ts'
 import type { EdgeOperation } from '../model/service-types.ts'
-import type { Job } from '../model/jobs/job.ts'
+import { type Job, resolveKeyRetention } from '../model/jobs/job.ts'
 import { isQuota, type QueueOptions, type Quota, resolveQueueRetry } from '../model/work-queue.ts'
 import type { RetryPolicy } from '../model/retry-policy.ts'
 import type { Schema } from '../model/schema.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { currentContext, runInContext } from '../telemetry/context.ts'
 import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
+import { KEY_RETENTION_MS } from '../queue/unanswered.ts'
 import { workflowValues } from './values.ts'
 import { quoteOwner } from '../model/worker-name.ts'
 
@@ -29,6 +30,8 @@ interface Common {
   readonly target?: string | undefined
   readonly isPivot?: boolean | undefined
   readonly compensation?: string | undefined
+  /** True with `compensate: false`, which lets the step's effect stand if the run is compensated. */
+  readonly mayStand?: boolean | undefined
   readonly input?: unknown
   /** The async context in which the function has asked for the step. */
   readonly caller?: AsyncResource
@@ -41,7 +44,7 @@ export interface FunctionRequest extends Common {
   readonly compensate?: StepFunction | undefined
   readonly timeoutMs: number
   readonly result?: Schema | undefined
-  /** For how long after its first start a `step` may be repeated. Missing if there is no limit. */
+  /** Set for a pivot and for a `step` with its own option. It then counts from the first start, answered or not. */
   readonly keyRetentionMs?: number | undefined
   readonly quota?: Quota | undefined
 }
@@ -68,7 +71,6 @@ export interface ChildRequest extends Common {
   readonly workflow: Workflow | undefined
   readonly items: readonly unknown[] | StepFunction
   readonly maxFailures: number
-  readonly keepsCompleted: boolean
 }
 
 /** A step that the function has asked for. */
@@ -98,8 +100,6 @@ export interface Options {
 }
 
 const STEP_MS = 3_600_000
-
-const PIVOT_KEY_RETENTION = '24h'
 
 const { invalidValue } = workflowValues
 
@@ -133,7 +133,8 @@ export class RequestBuilder {
     work: StepFunction,
     options: Options,
   ): Request {
-    const { compensate, timeout, result } = options
+    const { timeout, result } = options
+    const compensate = options.compensate === false ? undefined : options.compensate
     const common = this.#common(name, options, [
       'retry',
       'pivot',
@@ -145,15 +146,15 @@ export class RequestBuilder {
     if (typeof work !== 'function')
       throw invalidValue('its second argument must be a function, as in `() => sendMail()`')
     if (compensate !== undefined && typeof compensate !== 'function')
-      throw invalidValue('`compensate` must be a function')
+      throw invalidValue('`compensate` must be a function or false')
     const defaultMs = kind === 'step' ? STEP_MS : TRANSACTION_MS.default
     const timeoutMs = timeout === undefined ? defaultMs : optionMs('options', 'timeout', timeout)
     if (kind === 'transaction' && timeoutMs > TRANSACTION_MS.max)
       throw invalidValue('the `timeout` of a transaction is at most 60 seconds')
     const compensation = compensate && 'function'
-    const { keyRetention = common.isPivot ? PIVOT_KEY_RETENTION : undefined } = options
+    const inheritedMs = this.#workflow.job.keyRetentionMs ?? KEY_RETENTION_MS
     const keyRetentionMs =
-      keyRetention === undefined ? undefined : optionMs('options', 'keyRetention', keyRetention)
+      resolveKeyRetention('options', options) ?? (common.isPivot ? inheritedMs : undefined)
     const own = { timeoutMs, result, keyRetentionMs, quota: this.#checkQuota(options.rate) }
     return { ...common, ...own, kind, work, compensate, compensation }
   }
@@ -213,7 +214,7 @@ export class RequestBuilder {
     if (!(maxFailures >= 0)) throw invalidValue('`maxFailures` must be 0 or more')
     if (compensate !== undefined && compensate !== false)
       throw invalidValue('`compensate` can only be false. A child has its own compensations')
-    const own = { job, workflow, items, maxFailures, keepsCompleted: compensate === false }
+    const own = { job, workflow, items, maxFailures }
     return { ...common, ...own, kind: 'fanOut', target: job.name, compensation: 'function' }
   }
 
@@ -225,7 +226,13 @@ export class RequestBuilder {
       throw invalidValue('a pivot is never undone. Remove `compensate` or `pivot`')
     const policy = retry && resolveQueueRetry('options', retry)
     const caller = new AsyncResource('holdfast.step')
-    return { name, retry: policy ?? this.#workflow.job.retry, isPivot: pivot || undefined, caller }
+    return {
+      name,
+      retry: policy ?? this.#workflow.job.retry,
+      isPivot: pivot || undefined,
+      mayStand: compensate === false,
+      caller,
+    }
   }
 
   #checkQuota(rate: unknown): Quota | undefined {

@@ -18,6 +18,7 @@ import { assert } from '../base/errors/assert.ts'
 import type { HoldfastError } from '../base/errors/error.ts'
 import { devHooks } from '../base/world/dev-hooks.ts'
 import type { FinalStatement, Transaction } from '../db/database.ts'
+import { queryByIndex } from '../db/planner-settings.ts'
 import { findDatabaseError } from '../db/sqlstate.ts'
 import { classifyError, isFenced } from '../queue/classify-error.ts'
 import { describeLostLease, leaseMsOf, unconfirmedMsMax } from '../queue/lease-duration.ts'
@@ -55,7 +56,7 @@ import {
 import { OutputWriter } from './output-writer.ts'
 import { describeParking, strayAwaitDelayMs } from './parking.ts'
 import { describeLeftOver, type LeftOverEvent, selectLeftOver } from './pending-events.ts'
-import { type Inbox, isTransactional, type Plan } from './plan.ts'
+import { type Circumstances, type Inbox, isTransactional, type Plan } from './plan.ts'
 import { plan } from './planner.ts'
 import { RunProgress } from './progress.ts'
 import { Replay, type ReplaySource } from './replay.ts'
@@ -66,7 +67,7 @@ import type { StoredFailure } from './states.ts'
 import { outcomeOfScope, StepAttempt, type StepEnvironment, toErrorOutcome } from './steps.ts'
 import { readInbox, readJournal, type Save, toGroupWrite, toSave, toStatements } from './store.ts'
 import { toJournal } from './stored-journal.ts'
-import { stepKeysOf } from './tree.ts'
+import { readDescendants, stepKeysOf } from './tree.ts'
 import { describeProblem, encodeResult } from './values.ts'
 import { savingReceipts } from '../jobs/receipts.ts'
 import { RunPermits, type StepPermit } from './run-permits.ts'
@@ -268,7 +269,7 @@ export class WorkflowAttempt implements WorkAttempt {
       if (awaitCommits !== undefined && saved.actions.length > 0)
         await this.#retrier.persist(awaitCommits)
       // A key can expire during a slow save or a pause. The next claim then halts its step (no-resend-after-key-expiry
-      // in `planner.ts`).
+      // in `queue/unanswered.ts`).
       if (this.#now().latestMs >= saved.startByMs) throw new LeaseLost()
       const permits = this.#permits.assign(saved.actions)
       for (const action of saved.actions)
@@ -281,7 +282,8 @@ export class WorkflowAttempt implements WorkAttempt {
       // Each transaction plans the next one, so a series of them has to be interrupted for the run to see an event.
       const mustRefresh = committed !== undefined && this.#isInboxStale
       committed = undefined
-      if (saved.proposal !== undefined) committed = await this.#decide(saved.proposal)
+      if (saved.proposal !== undefined)
+        committed = await this.#decide(saved.proposal, saved.missedDeadlineMs)
       else if (transaction === undefined) {
         const hasAsked = await this.#permits.request(
           saved.wanted,
@@ -342,16 +344,21 @@ export class WorkflowAttempt implements WorkAttempt {
    * Fails the run in a transaction that also cancels its descendants, unless one of them has a pivot
    * (descendants-are-canceled-together in `tree.ts`). Returns the next plan if the transaction has committed.
    */
-  async #decide(failure: StoredFailure): Promise<Prepared | undefined> {
-    const { runtime, claimed } = this.#options
+  async #decide(
+    failure: StoredFailure,
+    deadlineMs: number | undefined,
+  ): Promise<Prepared | undefined> {
+    const { runtime } = this.#options
     const work = async (tx: Transaction): Promise<Prepared> => {
-      const pivot = await stopDescendants({ tx, engine: this.#engine }, stepKeysOf(this.#journal))
-      const { latestMs } = this.#now()
-      const { ratio, msMin, msMax } = PIVOT_RECHECK
-      this.#proposeAtMs =
-        latestMs + Math.min(Math.max(msMin, (latestMs - claimed.enqueuedAtMs) * ratio), msMax)
+      const { isCanceled, pivot, hasPaidLate } = await stopDescendants(
+        { tx, engine: this.#engine },
+        stepKeysOf(this.#journal),
+        deadlineMs,
+      )
+      this.#proposeAtMs = this.#recheckAtMs()
       return this.#prepare((journal) => {
-        if (pivot === undefined) journal.fail(failure)
+        if (isCanceled) journal.fail(failure)
+        if (hasPaidLate) journal.setHeader({ timeoutMs: undefined })
         if (pivot === 'passed') journal.enter({ state: 'committed' })
       })
     }
@@ -373,6 +380,28 @@ export class WorkflowAttempt implements WorkAttempt {
       this.#proposeAtMs = this.#now().latestMs + PIVOT_RECHECK.msMin
       return undefined
     }
+  }
+
+  /** Returns when to look again at a descendant's payment that is in progress. */
+  #recheckAtMs(): number {
+    const { latestMs } = this.#now()
+    const { ratio, msMin, msMax } = PIVOT_RECHECK
+    const ageMs = latestMs - this.#options.claimed.enqueuedAtMs
+    return latestMs + Math.min(Math.max(msMin, ageMs * ratio), msMax)
+  }
+
+  /** Plans the next round, again if a timer depends on the payments of descendants. */
+  async #prepareWithDescendants(): Promise<Prepared> {
+    const prepared = await this.#prepare()
+    if (prepared.unreadKeys.length === 0) return prepared
+    const { database } = this.#options.runtime
+    const { paidAtMs } = await this.#retrier.persist(() =>
+      readDescendants(
+        (text, params) => queryByIndex(database, { text, params }),
+        prepared.unreadKeys,
+      ),
+    )
+    return this.#prepare(undefined, { paidAtMs, recheckAtMs: this.#recheckAtMs() })
   }
 
   /** Releases the run with the journal that is stored, if the lease still exists. */
@@ -432,7 +461,10 @@ export class WorkflowAttempt implements WorkAttempt {
    * Records the ended actions in a copy of the journal, and plans the next round. Inside a transaction,
    * `recordTransaction` adds what that transaction has done.
    */
-  async #prepare(recordTransaction?: (journal: Journal) => void): Promise<Prepared> {
+  async #prepare(
+    recordTransaction?: (journal: Journal) => void,
+    descendants?: Circumstances['descendants'],
+  ): Promise<Prepared> {
     const { runtime, claimed, job } = this.#options
     const { workflow } = this.#source
     this.#progress.beginPlan()
@@ -460,6 +492,7 @@ export class WorkflowAttempt implements WorkAttempt {
       permits: this.#permits.held,
       quietSteps: this.#quietSteps,
       proposeAtMs: this.#proposeAtMs,
+      descendants,
     })
     const retryingMs = (this.#lastResult === undefined ? claimed.retryingMs : null) ?? 0
     const parkMs = planned.next.kind === 'park' ? this.#parkMs(planned.replay, retryingMs) : 0
@@ -498,7 +531,7 @@ export class WorkflowAttempt implements WorkAttempt {
     if (this.#isInboxStale) await this.#refresh()
     for (;;) {
       if (this.#abandonedSteps.length > 0) throw new LeaseLost()
-      const prepared = await this.#prepare()
+      const prepared = await this.#prepareWithDescendants()
       // A transaction has no effect unless its own save commits, so it needs none before it.
       if (!prepared.journal.isChanged && prepared.next.kind === 'continue')
         return this.#accept(prepared, 0)

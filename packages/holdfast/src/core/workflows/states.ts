@@ -179,6 +179,12 @@ export interface Children {
   readonly mayHaveNewItems?: boolean | undefined
   /** Set if the step has found a pivot among its descendants. */
   readonly pivot?: PivotState | undefined
+  /** True if a child has stopped with an unknown outcome. */
+  readonly hasUnknown?: boolean | undefined
+  /** True if that child is a job, or a run with an unsettled step (`unknown-outcomes.ts`). */
+  readonly hasUnsettled?: boolean | undefined
+  /** When an operator has recorded the outcome of the step. That settles the children that had stopped by then. */
+  readonly settledAtMs?: number | undefined
 }
 
 /** What the function has asked for. */
@@ -253,10 +259,10 @@ export function isUnknownPivot(entry: Entry): boolean {
 }
 
 /**
- * True for a step whose function may have taken effect, and that only an operator can continue. Until then, its run
- * undoes nothing (unknown-outcome-holds-compensation in `planner.ts`).
+ * True for a step whose function may have taken effect, and that may not be repeated. Until an operator has recorded
+ * its outcome, its run undoes nothing, even if the step has a compensation.
  */
-export function isUnsettled({ kind, step, undo }: Entry): boolean {
+export function awaitsVerdict({ kind, step, undo }: Entry): boolean {
   return (
     kind === 'step' &&
     undo === undefined &&
@@ -271,7 +277,7 @@ export function needsOutcome(entry: Entry): boolean {
   return (
     entry.delivery.state !== 'dropped' ||
     isUnknownPivot(entry) ||
-    isUnsettled(entry) ||
+    awaitsVerdict(entry) ||
     entry.children?.pivot !== undefined
   )
 }

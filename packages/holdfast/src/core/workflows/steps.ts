@@ -185,9 +185,13 @@ export function toErrorOutcome(
 }
 
 /** Returns the abort or the mistake of a step, which counts even if its function has caught the error. */
-export function outcomeOfScope({ mistake, abortCode }: WorkflowScope): StepOutcome | undefined {
+export function outcomeOfScope({
+  mistake,
+  abortCode,
+  isAbortFinal: isFinal = false,
+}: WorkflowScope): StepOutcome | undefined {
   if (mistake !== undefined) return { kind: 'mistake', message: mistake }
-  return abortCode === undefined ? undefined : { kind: 'aborted', code: abortCode }
+  return abortCode === undefined ? undefined : { kind: 'aborted', code: abortCode, isFinal }
 }
 
 /** The effect has happened, so a result that cannot be stored must not cause a retry. */

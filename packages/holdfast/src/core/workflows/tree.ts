@@ -33,6 +33,8 @@ export interface Descendants {
   readonly levels: readonly string[]
   readonly unfinished: number
   readonly pivot: PivotState | undefined
+  /** The time of their last payment, or `Infinity` while one is in progress (`payments.ts`). It is 0 without any. */
+  readonly paidAtMs: number
 }
 
 /** The start of the `cancel_reason` of a run that was canceled through its parent. */
@@ -74,6 +76,14 @@ export function stepKeysOf({ entries }: Journal): string[] {
 export const IS_IN_LEVEL_SQL = `parent is not null
   and parent->>'key' = any(array(select json_array_elements_text($1::text::json)))`
 
+interface LevelSummary {
+  readonly unfinished: number
+  readonly isPaying: boolean
+  readonly paidAtMs: number
+  readonly pivots: readonly unknown[]
+  readonly keys: readonly string[]
+}
+
 /**
  * Summarizes the runs of one level whose `CHILD_STATE_SQL` is at least $2. It returns text, which no driver
  * converts.
@@ -93,6 +103,8 @@ const READ_LEVEL = `
   )
   select json_build_object(
     'unfinished', (select count(*) from level where is_unfinished),
+    'isPaying', exists (select from level where is_unfinished and checkpoint->'isPaying' is not null),
+    'paidAtMs', (select coalesce(max((checkpoint->>'paidAtMs')::float8), 0) from level),
     'pivots', array(select distinct pivot from level),
     'keys', array(select step.key from level as job, lateral (${STEP_KEYS_SQL}) as step)
   )::text as summary`
@@ -205,12 +217,14 @@ export async function readDescendants(
   const levels: string[] = []
   const pivots: unknown[] = []
   let unfinished = 0
+  let paidAtMs = 0
   for (let keys = stepKeys; keys.length > 0;) {
     const state = only === 'failed' && levels.length === 0 ? CHILD_STATES.failed : CHILD_STATES.open
     levels.push(JSON.stringify(keys))
     const [row] = (await query<{ summary: string }>(READ_LEVEL, [levels.at(-1), state])).rows
     assert(row !== undefined, 'a summary has one row')
-    const level: { unfinished: number; pivots: unknown[]; keys: string[] } = JSON.parse(row.summary)
+    const level: LevelSummary = JSON.parse(row.summary)
+    paidAtMs = Math.max(paidAtMs, level.isPaying ? Infinity : level.paidAtMs)
     unfinished += level.unfinished
     pivots.push(...level.pivots)
     keys = level.keys
@@ -218,6 +232,7 @@ export async function readDescendants(
   return {
     levels,
     unfinished,
+    paidAtMs,
     pivot: (['passed', 'sent'] as const).find((each) => pivots.includes(each)),
   }
 }
@@ -237,19 +252,32 @@ export async function lockDescendants(query: Query, read: Descendants): Promise<
   }
 }
 
+/** What `cancelDescendants` has found and done. */
+export interface Cancellation {
+  readonly isCanceled: boolean
+  readonly pivot: PivotState | undefined
+  /** See late-payment-voids-the-deadline in `payments.ts`. */
+  readonly hasPaidLate: boolean
+  readonly names: readonly string[]
+}
+
 /**
- * Cancels descendants that have just been read, unless they have a pivot (descendants-are-canceled-together). Returns
- * the state of that pivot, and the names of the jobs that have new work.
+ * Cancels descendants that have just been read, unless they have a pivot (descendants-are-canceled-together), or a
+ * payment that the deadline at `deadlineMs` would overtake. Also returns the names of the jobs that have new work.
  */
 export async function cancelDescendants(
   query: Query,
   read: Descendants,
-): Promise<{ readonly pivot: PivotState | undefined; readonly names: readonly string[] }> {
-  const { pivot, levels } = read.pivot === undefined ? await lockDescendants(query, read) : read
+  deadlineMs?: number,
+): Promise<Cancellation> {
+  const tree = read.pivot === undefined ? await lockDescendants(query, read) : read
+  const { pivot, levels, paidAtMs } = tree
+  const isLate = deadlineMs !== undefined && paidAtMs >= deadlineMs
+  const isCanceled = pivot === undefined && !isLate
   const names: string[] = []
-  for (const level of pivot === undefined ? levels : []) {
+  for (const level of isCanceled ? levels : []) {
     const { rows } = await query<{ name: string }>(CANCEL_LEVEL, [level, PARENT_REASON])
     names.push(...rows.map(({ name }) => name))
   }
-  return { pivot, names }
+  return { isCanceled, pivot, hasPaidLate: isLate && paidAtMs < Infinity, names }
 }

@@ -53,10 +53,17 @@ export const JOB_STATUSES = [
  * - `ready`: it waits for a worker or a limit.
  * - `retrying`: an attempt has failed, and it waits for the next one.
  * - `blocked`: it waits for an earlier job with its `uniqueKey`.
- * - `parked`: its stored values cannot be read, its `onFailed` throws, or it keeps crashing its process.
+ * - `parked`: an operator has to find out its outcome, its stored values cannot be read,
+ *   its `onFailed` throws, or it keeps crashing its process.
  * - `completed`, `failed` and `canceled` are final, unless a failed job is retried.
  */
 export type JobStatus = (typeof JOB_STATUSES)[number]
+
+/** The option of `jobs.cancel`. */
+export interface CancelOptions {
+  /** Also cancels the jobs that may have taken effect, instead of parking them. @defaultValue false */
+  readonly force?: boolean | undefined
+}
 
 /** A job at one moment. */
 export interface JobSnapshot<Result, Input = unknown> {
@@ -65,6 +72,11 @@ export interface JobSnapshot<Result, Input = unknown> {
   readonly status: JobStatus
   /** True from the moment of a cancellation. The job stays `running` until its function has returned. */
   readonly isCanceled: boolean
+  /**
+   * True if the job has not completed, but may have taken effect in an attempt that has thrown or was interrupted. Ask
+   * the provider before you refund such a job.
+   */
+  readonly isOutcomeUnknown: boolean
   /** True after `erase`. Its `input`, `result`, `progress`, `key` and `stack` are then `undefined`. */
   readonly isErased: boolean
   readonly tenant: string | undefined
@@ -282,18 +294,20 @@ export interface JobWriter extends JobReader {
   /**
    * Cancels a job. It never starts again, and its `transaction` and `complete` commit nothing more. If it is running,
    * its signal aborts within about 3 seconds, and its status changes when its function has returned. Until then, its
-   * other calls and writes take effect. The result is `too-late` if it has completed or failed, or if it has
-   * `maxAttempts: 1` and is running or has an unknown outcome. A retry of such a job then has the risk `canceled`.
+   * other calls and writes take effect. The result is `too-late` if it has completed or failed, if its outcome is
+   * unknown, or if it is running its only attempt. It then gets no further attempt, and is parked unless it has ended.
+   * A retry of it has the risk `canceled`.
    */
   cancel(
     jobs: JobNames<never>,
     id: string,
-    options?: TenantOption,
+    options?: TenantOption & CancelOptions,
   ): Promise<'canceled' | 'too-late' | 'not-found'>
   /** Cancels the jobs that match, as a `JobChange`. Those for which it is too late are skipped. */
   cancel<Input = unknown>(
     jobs: JobNames<Input>,
     filter: JobFilter<NoInfer<Input>>,
+    options?: CancelOptions,
   ): Promise<ChangeReport>
   /**
    * Runs failed, parked and retrying jobs now, from their checkpoints and with all of their attempts. It skips a job

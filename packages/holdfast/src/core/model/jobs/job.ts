@@ -62,8 +62,15 @@ export interface JobOptions<
   /** The time after which an attempt has failed. A crash is noticed sooner. @defaultValue '1h' */
   readonly timeout?: Duration
   /**
+   * How long the job's provider keeps an idempotency key. After an attempt without an answer, the job is repeated only
+   * within this time, and is then parked.
+   *
+   * @defaultValue '24h'
+   */
+  readonly keyRetention?: Duration
+  /**
    * Runs in the transaction that records the final failure, but not after a cancellation. If it throws, the
-   * job is parked, and only this function is tried again. `error` is that of `JobSnapshot`.
+   * job is parked, and only this function is tried again. `error` and `isOutcomeUnknown` are those of `JobSnapshot`.
    */
   readonly onFailed?: (
     context: TransactionContext<C, Tx> & {
@@ -71,6 +78,7 @@ export interface JobOptions<
       readonly tenant: string | undefined
       readonly input: StoredOutput<I>
       readonly error: string
+      readonly isOutcomeUnknown: boolean
     },
   ) => unknown
   /**
@@ -128,6 +136,8 @@ export interface Job<Input = never, Result = unknown>
   readonly run: ((context: never) => unknown) | undefined
   readonly timeoutMs: number
   readonly retry: RetryPolicy
+  /** Missing if the declaration leaves it to the default. */
+  readonly keyRetentionMs?: number | undefined
   readonly key?: ((input: never) => unknown) | undefined
   readonly onFailed?: ((context: never) => unknown) | undefined
   readonly onDuplicate: 'ignore' | 'replace' | 'ignore-until-finished'
@@ -185,6 +195,7 @@ const OPTIONS: readonly string[] = [
   'run',
   'timeout',
   'retry',
+  'keyRetention',
   'key',
   'concurrency',
   'rate',
@@ -271,6 +282,7 @@ export function job(...args: unknown[]): Job {
     run,
     timeoutMs: optionMs(where, 'timeout', options.timeout ?? '1h'),
     ...resolveQueueOptions(where, options),
+    keyRetentionMs: resolveKeyRetention(where, options),
     key,
     onFailed,
     onDuplicate,
@@ -284,6 +296,14 @@ export function job(...args: unknown[]): Job {
   const problem = findJobProblem(declared) ?? checkVersions(version, upcast, 'an input')
   if (problem !== undefined) throw invalidDeclaration(where, problem)
   return deepFreeze(declared)
+}
+
+/** Checks the option `keyRetention`. @throws HF_DECLARATION_INVALID */
+export function resolveKeyRetention(
+  where: string,
+  { keyRetention }: { readonly keyRetention?: Duration },
+): number | undefined {
+  return keyRetention === undefined ? undefined : optionMs(where, 'keyRetention', keyRetention)
 }
 
 /** Returns the name of a schedule in telemetry and in the simulator, such as `orders@expire`. */

@@ -14,15 +14,19 @@ export class StepFailed extends Error {
    * For a child, it is the code of the step that has ended it, the argument of its `abort`, `canceled` or `timeout`.
    */
   readonly code: string
+  /** True if the step may have taken effect anyway, in an attempt without an answer. A fallback could then pay twice. */
+  readonly isOutcomeUnknown: boolean
 
-  constructor(step: string, code: string, message: string) {
+  constructor(step: string, code: string, message: string, isOutcomeUnknown = false) {
     super(message)
     this.step = step
     this.code = code
+    this.isOutcomeUnknown = isOutcomeUnknown
   }
 
   /** Lets a run return the results of `Promise.allSettled`. */
-  toJSON(): Pick<StepFailed, 'name' | 'step' | 'code' | 'message'> {
-    return { name: this.name, step: this.step, code: this.code, message: this.message }
+  toJSON(): Pick<StepFailed, 'name' | 'step' | 'code' | 'message' | 'isOutcomeUnknown'> {
+    const { name, step, code, message, isOutcomeUnknown } = this
+    return { name, step, code, message, isOutcomeUnknown }
   }
 }

@@ -1,7 +1,7 @@
 /**
  * The first argument of a workflow's function. The type that a compiler error names is the rule that was broken.
  */
-import type { AttemptEnding, EndingContext } from '../attempt-ending.ts'
+import type { AttemptEnding, EndingContext, FailOptions } from '../attempt-ending.ts'
 import type { Delay } from '../../base/time/delay.ts'
 import type { Duration } from '../../base/time/duration.ts'
 import type { CallerInput, CallerOutput, EdgeOperation } from '../service-types.ts'
@@ -66,7 +66,7 @@ export interface PivotOption {
   /**
    * Once the step has succeeded, neither the run nor its ancestors are ever compensated. It is repeated until its
    * outcome is known, even after a cancellation or the deadline, and waits for an operator if its retries run out.
-   * Return `fail` if it has had no effect. A run can have several, and its first starts once no other step is left.
+   * Return `fail` if an attempt has had no effect. A run can have several, and its first starts once no other step is left.
    */
   readonly pivot: true
   readonly compensate?: PivotIsNeverCompensated
@@ -82,8 +82,12 @@ export type StepOptions<Context, Result> = RetryOption & {
     | PivotOption
     | {
         readonly pivot?: false
-        /** Undoes the step if the run is compensated. @defaultValue the step is not undone */
-        readonly compensate?: (context: Context) => unknown
+        /**
+         * Undoes the step if the run is compensated. `false` says that its effect may stand, as that of a mail.
+         *
+         * @defaultValue the step is not undone, and while its outcome is unknown, neither are the steps before it
+         */
+        readonly compensate?: ((context: Context) => unknown) | false
       }
   )
 
@@ -97,10 +101,10 @@ export interface ProviderOptions {
    */
   readonly rate?: Quota
   /**
-   * How long that system keeps an idempotency key. The step or its compensation is repeated only within this time after its first
-   * start, and then waits for an operator.
+   * How long that system keeps an idempotency key. The step or its compensation is repeated only within this time after
+   * its first start, and then waits for an operator.
    *
-   * @defaultValue '24h' for a pivot, and otherwise no limit
+   * @defaultValue the workflow's, which for a step that is no pivot counts from the first attempt without an answer
    */
   readonly keyRetention?: Duration
 }
@@ -139,8 +143,8 @@ type Child<Input, Result> = WorkflowReference<Input, Result> | JobReference<Inpu
 /** The option of `child` and `fanOut`. */
 export interface ChildOptions {
   /**
-   * Keeps the child workflows that have completed if this run is compensated. Unfinished children are canceled
-   * in any case, and a completed job is never undone.
+   * Keeps the child workflows that have completed if this run is compensated. A child with an unknown outcome
+   * then holds up nothing. Unfinished children are stopped in any case, and a completed job is never undone.
    *
    * @defaultValue completed workflows are compensated too
    */
@@ -271,7 +275,7 @@ export interface WorkflowSteps<
    */
   again(input: Input): Promise<never>
   /** Throws, and compensates the run even if the error is caught. Inside a transaction, it rolls that back. */
-  abort(code: string): never
+  abort(code: string, options?: FailOptions): never
   /**
    * Returns false for a run that passed this line on the code from before a change. Use it to add or remove steps, with
    * a new name for each change. It can be added after the change was deployed, because the steps that a run has taken

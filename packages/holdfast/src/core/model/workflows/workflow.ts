@@ -14,6 +14,7 @@ import {
   findJobProblem,
   type Job,
   type JobShardKey,
+  resolveKeyRetention,
   splitArguments,
   WORKFLOW_JOB_PREFIX,
 } from '../jobs/job.ts'
@@ -137,6 +138,8 @@ export interface WorkflowOptions<
    * @defaultValue none
    */
   readonly deadline?: Duration
+  /** The `keyRetention` of the steps that have none of their own. @defaultValue '24h' */
+  readonly keyRetention?: Duration
   /** Groups a tenant's runs, as the `key` of a job does. @defaultValue each account is one group */
   readonly key?: (input: StoredOutput<I>) => string
   /**
@@ -186,6 +189,7 @@ const OPTIONS: readonly string[] = [
   'onCompensated',
   'deadline',
   'retry',
+  'keyRetention',
   'key',
   'concurrency',
   'breaker',
@@ -284,6 +288,7 @@ export function workflow(...args: unknown[]): Workflow {
     run: run && (() => {}),
     timeoutMs: Infinity,
     ...resolveQueueOptions(where, options),
+    keyRetentionMs: resolveKeyRetention(where, options),
     key,
     onDuplicate: 'ignore',
     retentionMs: optionMs(where, 'retention', options.retention ?? '30d'),

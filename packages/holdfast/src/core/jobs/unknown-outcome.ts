@@ -1,0 +1,86 @@
+/**
+ * The rule of `queue/unanswered.ts` for a row of `hf.job` that is not a run.
+ *
+ * Invariants:
+ *   checkpoints-settle-earlier-attempts: A new checkpoint settles all that came before it, because no attempt repeats
+ *     that work.
+ *   unknown-jobs-are-parked-not-canceled: If the application or a run cancels a job that waits to repeat an unanswered
+ *     attempt, the job is parked. Its caller would take a cancellation for proof that nothing has happened.
+ */
+import { epochMs } from '../db/sql-times.ts'
+import type { Job } from '../model/jobs/job.ts'
+import { totalDelayMs } from '../model/retry-policy.ts'
+import { setErrorSql } from '../queue/error-pattern.ts'
+import { IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
+import { ANSWER_CODES, KEY_RETENTION_MS, KEY_RETENTION_RATIO } from '../queue/unanswered.ts'
+import { RELEASE_KEY_SQL } from './unique-keys.ts'
+
+/** The SQL for `unansweredSinceOf`. An attempt that has crashed counts from its last checkpoint. */
+export const UNANSWERED_SINCE_SQL: string = `(case when attempt_history is not null and run_id is null then (
+  select min(since_ms)
+  from (
+    select place >= coalesce(max(place) filter (where record->'unansweredSinceMs' is not null) over (), 0) as is_current,
+      case
+        when record->'unansweredSinceMs' is not null then (record->>'unansweredSinceMs')::float8
+        when record->>'code' not in ('${ANSWER_CODES.join("', '")}')
+          then greatest((record->>'startedAtMs')::float8, (context->>'checkpointAtMs')::float8)
+      end as since_ms
+    from jsonb_array_elements(attempt_history) with ordinality as history(record, place)
+  ) as attempts
+  where is_current
+) end)`
+
+/** True for a job that has not completed, and of which an attempt that has ended may have taken effect. */
+export const HAS_UNKNOWN_OUTCOME_SQL: string = `(status <> 'completed'
+  and (${IS_OUTCOME_UNKNOWN_SQL} or ${UNANSWERED_SINCE_SQL} is not null))`
+
+/** True if another attempt could come too late for the key. The worker decides again, by the current declaration. */
+export const HAS_KEY_EXPIRED_SQL: string = `(${UNANSWERED_SINCE_SQL}
+  + coalesce((attempt_history -> -1 ->> 'keyRetentionMs')::float8, ${KEY_RETENTION_MS}) * ${KEY_RETENTION_RATIO}
+  <= ${epochMs('now()')}) is true`
+
+/** Returns the assignment that settles all attempts so far if `condition` holds. `row` precedes each column. */
+export function settleSql(condition = 'true', row = ''): string {
+  return `attempt_history = case
+    when ${condition} then jsonb_set(${row}attempt_history, '{-1,unansweredSinceMs}', 'null')
+    else ${row}attempt_history
+  end`
+}
+
+/** The assignment for a retry whose risks have been allowed. Whoever allows a duplicate has settled the outcome. */
+export const SETTLE_DUPLICATE_SQL: string = settleSql(
+  `${IS_OUTCOME_UNKNOWN_SQL} or ${HAS_KEY_EXPIRED_SQL}`,
+)
+
+/** Says why a job is parked instead of canceled. */
+export const CANCELED_UNANSWERED =
+  'it was canceled and does not run again, but an attempt without an answer may have taken effect. ' +
+  'Find out what has happened'
+
+/** True for a job that a cancellation parks (unknown-jobs-are-parked-not-canceled). */
+export const AWAITS_REPETITION_SQL: string = `(status in ('scheduled', 'ready', 'blocked', 'parked')
+  and not ${IS_OUTCOME_UNKNOWN_SQL}
+  and final_error is null
+  and ${UNANSWERED_SINCE_SQL} is not null)`
+
+/** The assignments that park such a job. */
+export const PARK_UNWANTED_SQL: string = `status = 'parked', wake_at = null, setback_at = now(),
+  ${setErrorSql(`'HF_OUTCOME_UNKNOWN: ${CANCELED_UNANSWERED}'`)}, error_code = 'HF_OUTCOME_UNKNOWN',
+  ${RELEASE_KEY_SQL}`
+
+/** Returns a sentence if the `retry` of a job or a workflow asks for attempts that the default retention rules out. */
+export function describeLateRetries({
+  name,
+  workflow,
+  retry,
+  keyRetentionMs,
+  schedule,
+}: Job): string | undefined {
+  const retryingMs = Math.min(totalDelayMs(retry), retry.maxDurationMs)
+  if (keyRetentionMs !== undefined || schedule !== undefined || retryingMs <= KEY_RETENTION_MS)
+    return undefined
+  return (
+    `The \`retry\` of '${workflow ?? name}' lasts longer than a day, but a provider may forget an idempotency key by ` +
+    "then, so such work is parked instead. If a later repetition is safe, say so, as in `keyRetention: '7d'`"
+  )
+}

@@ -1,0 +1,69 @@
+/**
+ * The one rule for jobs and steps: an attempt without an answer leaves the outcome of its work unknown (ADR 0144).
+ *
+ * An answer is a result, `retryAfter`, or `fail` with a text. Each record of the history says since when the outcome
+ * has been unknown, so that time outlasts the records that the history drops. A record without that field, such as
+ * that of a crash, is judged by its code.
+ *
+ * Invariants:
+ *   answers-speak-for-one-attempt: An answer that is no result leaves earlier attempts as unknown as they were, unless
+ *     it is `final`.
+ *   no-resend-after-key-expiry: Work with an unknown outcome does not start again once its receiver may have forgotten
+ *     the idempotency key.
+ */
+import type { Code } from '../base/errors/code.ts'
+import { classifyError, unwrapError } from './classify-error.ts'
+import { FailRequest } from './endings.ts'
+import type { AttemptRecord } from './history.ts'
+
+/** How long a provider is assumed to remember an idempotency key. */
+export const KEY_RETENTION_MS: number = 24 * 3_600_000
+
+/** The share of a key's retention in which attempts may start. The rest is for the last attempt to arrive. */
+export const KEY_RETENTION_RATIO = 0.98
+
+/** Says why work is not repeated (no-resend-after-key-expiry). */
+export const KEY_EXPIRED =
+  'it may have taken effect, and its receiver may no longer retain the idempotency key. Find out what has happened'
+
+/** The codes of the attempts that have ended with `fail` or `retryAfter`. */
+export const ANSWER_CODES: readonly Code[] = ['HF_FAIL_REQUESTED', 'HF_RETRY_REQUESTED']
+
+type History = readonly AttemptRecord[] | undefined
+
+/** Returns the time from which no attempt may use a key that was first sent at `sinceMs`. */
+export function keyExpiryMs(sinceMs: number, retentionMs: number = KEY_RETENTION_MS): number {
+  return sinceMs + Math.floor(retentionMs * KEY_RETENTION_RATIO)
+}
+
+/** True if a function has said that the attempt which ends with this value has had no effect. */
+export function isAnswer(thrown: unknown): boolean {
+  const ending = unwrapError(thrown)
+  return ending instanceof FailRequest ? ending.isAnswer : classifyError(ending) === 'postponed'
+}
+
+/** Returns since when the outcome is unknown after one more attempt, or null if it is known. */
+export function unansweredAfter(
+  earlierMs: number | null,
+  thrown: unknown,
+  startedAtMs: number,
+): number | null {
+  const ending = unwrapError(thrown)
+  if (ending instanceof FailRequest && ending.isFinal) return null
+  return earlierMs ?? (isAnswer(ending) ? null : Math.round(startedAtMs))
+}
+
+/** Returns the start of the first unanswered attempt that nothing has settled, or null. */
+export function unansweredSinceOf(history: History): number | null {
+  let sinceMs: number | null = null
+  for (const { unansweredSinceMs, code, startedAtMs } of history ?? [])
+    if (unansweredSinceMs !== undefined) sinceMs = unansweredSinceMs
+    else if (!ANSWER_CODES.includes(code)) sinceMs ??= startedAtMs
+  return sinceMs
+}
+
+/** Returns a history in which no attempt is unanswered any more. */
+export function settle(history: History): History {
+  const last = history?.at(-1)
+  return last && history?.with(-1, { ...last, unansweredSinceMs: null })
+}
