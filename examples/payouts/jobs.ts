@@ -65,7 +65,7 @@ export const payout = workflow({
       'pay',
       async ({ idempotencyKey, signal }) => {
         const answer = await callVendor('/transfers', { iban, cents }, idempotencyKey, signal)
-        if (answer === 'declined') w.abort('declined')
+        if (answer === 'declined') w.abort('declined', { final: true })
       },
       { pivot: true, timeout: '10s' },
     )

@@ -17,6 +17,7 @@ export const deliver = job(webhooks, database, {
   // The limits apply to each endpoint, so one that is slow or down delays no other.
   key: ({ endpointId }) => endpointId,
   retry: ['5s', '5m', '30m', '2h', '5h', '10h', '10h'],
+  keyRetention: '3d', // Receivers recognize a repeated delivery by its ID.
   breaker: { failures: 5, cooldown: '1m' },
   rate: { maxPerKey: 10, per: '1s' },
   concurrency: { maxPerKey: 5, perInstance: 100 },

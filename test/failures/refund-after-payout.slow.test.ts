@@ -22,7 +22,10 @@ async function payOut(
     name: 'transfer',
     id: (id: string) => id,
     retry: ['10s'],
-    run: (w) => w.step('pay', pay, options),
+    async run(w) {
+      await w.step('pay', pay, options)
+      await w.sleep('settlement', '10s')
+    },
   })
   const payout = workflow({
     name: 'payout',
@@ -39,16 +42,16 @@ async function payOut(
     { allow: { errors: [{ operation: 'worker:transfer/pay', error: /response was lost/ }] } },
   )
   await app.workflows.start(payout, 'p1')
-  await app.advance('5s')
+  await app.advance(canceledAfter)
   await app.workflows.cancel(payout, 'p1')
   await app.advance('20s')
   return ledger
 }
 
-test('without a pivot, the seller is paid and refunded', async () => {
-  assert.deepEqual(await payOut({}), ['debited', 'paid', 'refunded'])
+test('without a pivot, a cancellation after the payment has succeeded refunds the seller', async () => {
+  assert.deepEqual(await payOut({}, '15s'), ['debited', 'paid', 'refunded'])
 })
 
 test("with a pivot in the child, the parent waits for the payment's outcome and refunds nothing", async () => {
-  assert.deepEqual(await payOut({ pivot: true }), ['debited', 'paid'])
+  assert.deepEqual(await payOut({ pivot: true }, '5s'), ['debited', 'paid'])
 })

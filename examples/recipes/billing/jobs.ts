@@ -22,7 +22,7 @@ export const subscription = workflow({
       'charge',
       async ({ idempotencyKey, fail }) => {
         const charge = await payments.charge(cents, idempotencyKey)
-        return charge.isPaid ? charge.id : fail('The card was declined.')
+        return charge.isPaid ? charge.id : fail('The card was declined.', { final: true })
       },
       { pivot: true },
     )

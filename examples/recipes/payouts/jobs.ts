@@ -35,7 +35,7 @@ export const payout = workflow({
     await w.step(
       'pay',
       async ({ idempotencyKey }) => {
-        if (!(await bank.pay(input, idempotencyKey)).isPaid) w.abort('declined')
+        if (!(await bank.pay(input, idempotencyKey)).isPaid) w.abort('declined', { final: true })
       },
       { pivot: true },
     )

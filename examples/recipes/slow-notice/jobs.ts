@@ -23,7 +23,7 @@ export const check = job({
     const score = await bureau.score(input.id, signal)
     return complete(async ({ tx, jobs }) => {
       await tx.query('insert into checks values ($1, $2)', [input.id, score])
-      await jobs.cancel(notice, input.noticeId)
+      await jobs.cancel(notice, input.noticeId, { force: true })
     })
   },
 })

@@ -477,7 +477,7 @@ const mixed = declare(
       reserve(w, 'a').then(() => w.sleep('rest', '1h')),
       Promise.allSettled([reserve(w, 'maybe:0'), charge(w, 'maybe:1')]),
       charge(w, 'c:0').then(() => charge(w, 'c:1')),
-      w.step('mail', nothing, { compensate: nothing }),
+      w.step('mail', nothing, { compensate: nothing, keyRetention: '365d' }),
       w.transaction('note', nothing, { compensate: nothing }),
     ])
     const taken = await pivot(w, 'pivot:0').then(

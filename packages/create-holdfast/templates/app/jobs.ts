@@ -30,7 +30,7 @@ export const checkout = workflow({
       async ({ idempotencyKey, signal }) => {
         const charge = { customer: order.customer, cents: order.cents }
         const result = await callVendor('/charges', charge, { idempotencyKey, signal })
-        if (result === 'declined') w.abort('declined')
+        if (result === 'declined') w.abort('declined', { final: true })
       },
       // A pivot cannot be undone. If its outcome stays unknown, the run waits for you in the console.
       { pivot: true, timeout: '10s' },

@@ -1,0 +1,242 @@
+/**
+ * A bank pays, but its responses are lost. Nothing may refund, cancel or repeat that payment by itself.
+ */
+import assert from 'node:assert/strict'
+import { after, beforeEach, test } from 'node:test'
+import { job, StepFailed, workflow, type WorkflowSteps } from 'holdfast'
+import { startTestSystem } from 'holdfast-dev/testing'
+import { latency } from '../../../examples/recipes/latency.ts'
+
+type Body = (w: WorkflowSteps) => Promise<unknown>
+
+const ledger: string[] = []
+let isDown = true
+let body: Body
+let childBody: Body
+
+const note = (line: unknown): void => void ledger.push(String(line))
+const count = (line: string): number => ledger.filter((each) => each === line).length
+
+function pay(): string {
+  note('sent')
+  if (isDown) throw new Error('The bank responded with 504.')
+  return 'receipt'
+}
+
+async function paySlowly(): Promise<void> {
+  await latency(20_000)
+  note('paid')
+}
+
+const debit = (w: WorkflowSteps) =>
+  w.transaction('debit', () => {}, { compensate: () => note('refunded') })
+
+const once = { maxAttempts: 1 }
+const common = { id: (id: string) => id, retry: ['1m'] } as const
+const payJob = job({ name: 'pay', retry: ['1m'], run: pay })
+const wireJob = job({ name: 'wire', retry: once, run: paySlowly })
+const child = workflow({ ...common, name: 'child', run: (w) => childBody(w) })
+const payout = workflow({ ...common, name: 'payout', run: (w) => body(w) })
+const timed = workflow({ ...common, name: 'timed', deadline: '10s', run: (w) => body(w) })
+const notifying = workflow({
+  ...common,
+  name: 'notifying',
+  run: (w) => body(w),
+  onCompensated: () => note('refunded'),
+})
+
+const operations = ['worker#pay', 'worker:child/pay'].concat(
+  ['payout', 'timed', 'notifying'].map((name) => `worker:${name}/pay`),
+)
+const app = await startTestSystem(
+  { workflows: [payout, timed, notifying, child], jobs: [payJob, wireJob] },
+  { allow: { errors: operations.map((operation) => ({ operation, error: /./ })) } },
+)
+after(() => app.stop())
+beforeEach(async () => {
+  await app.reset()
+  ledger.length = 0
+  isDown = true
+})
+
+/** Starts a run, and lets time pass. Returns a function that reads the run. */
+async function play(given: Body, duration: '30s' | '3m' = '3m', flow = payout) {
+  body = given
+  await app.workflows.start(flow, 'p')
+  await app.advance(duration)
+  return async () => (await app.workflows.get(flow, 'p')) ?? assert.fail('The run is missing.')
+}
+
+const PAYMENTS: Record<string, Body> = {
+  'a step': (w) => w.step('pay', pay),
+  'a child job': (w) => w.child('pay', payJob, undefined),
+  'a child workflow': (w) => {
+    childBody = (own) => own.step('pay', pay)
+    return w.child('pay', child, 'c')
+  },
+}
+
+for (const [subject, payment] of Object.entries(PAYMENTS)) {
+  const debitAndPay: Body = async (w) => {
+    await debit(w)
+    await payment(w)
+  }
+
+  test(`${subject} whose retries end without an answer is parked, and a retry completes the run`, async () => {
+    const read = await play(debitAndPay)
+    assert.match((await read()).error ?? '', /may have taken effect, so nothing was undone/)
+
+    isDown = false
+    assert.equal((await app.workflows.retry(payout, 'p')).changed, 1)
+    await app.advance('5s')
+
+    assert.deepEqual([(await read()).status, count('refunded')], ['completed', 0])
+  })
+
+  test(`a cancellation undoes nothing before ${subject} that has had no answer`, async () => {
+    const read = await play(debitAndPay, '30s')
+
+    await app.workflows.cancel(payout, 'p')
+    await app.advance('3m')
+
+    assert.deepEqual([(await read()).status, ledger], ['parked', ['sent']])
+    assert.equal((await app.jobs.list(payJob, { status: 'canceled' })).items.length, 0)
+  })
+
+  test(`a run with nothing to undo fails after ${subject}, and shows the unknown outcome`, async () => {
+    const read = await play((w) =>
+      payment(w).catch((error: unknown) => {
+        assert.ok(error instanceof StepFailed && error.isOutcomeUnknown)
+        throw error
+      }),
+    )
+
+    assert.partialDeepStrictEqual(await read(), {
+      status: 'failed',
+      failure: { isOutcomeUnknown: true },
+    })
+  })
+}
+
+test('an abort in the catch block and `onCompensated` wait for the outcome too', async () => {
+  const read = await play((w) => w.step('pay', pay).catch(() => w.abort('unpaid')), '3m', notifying)
+
+  assert.deepEqual([(await read()).status, count('refunded')], ['parked', 0])
+})
+
+for (const [subject, compensate] of [
+  ['whose effect may stand', false],
+  ['that has its own compensation', () => note('recalled')],
+] as const)
+  test(`a step ${subject} holds nothing back`, async () => {
+    const read = await play(async (w) => {
+      await debit(w)
+      await w.step('pay', pay, { compensate })
+    })
+
+    assert.deepEqual([(await read()).status, ledger.at(-1)], ['compensated', 'refunded'])
+  })
+
+for (const options of [{ pivot: true }, {}] as const)
+  for (const [ending, losses, status] of [
+    ['fail', 0, 'compensated'],
+    ['caught error', 0, 'parked'],
+    ['fail', 1, 'parked'],
+    ['abort', 1, 'parked'],
+    ['final fail', 1, 'compensated'],
+    ['final abort', 1, 'compensated'],
+  ] as const)
+    test(`${ending} after ${losses} lost responses leaves the run ${status}: ${JSON.stringify(options)}`, async () => {
+      const final = ending.startsWith('final')
+      const read = await play(async (w) => {
+        await debit(w)
+        await w.step(
+          'pay',
+          ({ fail, attempt }) => {
+            if (attempt <= losses) return pay()
+            if (ending.endsWith('abort')) w.abort('declined', { final })
+            return fail(ending === 'caught error' ? new Error('reset') : 'declined', { final })
+          },
+          options,
+        )
+      })
+
+      assert.equal((await read()).status, status)
+    })
+
+test('a step is not repeated after its key may have expired, until an operator allows that', async () => {
+  const read = await play((w) => w.step('pay', pay, { retry: ['25h'] }))
+  isDown = false
+
+  await app.advance('26h')
+
+  assert.deepEqual([(await read()).status, ledger], ['parked', ['sent']])
+  assert.equal((await app.workflows.retry(payout, 'p')).skipped, 1)
+  await app.workflows.retry(payout, 'p', { allow: ['duplicate'] })
+  await app.advance('5s')
+  assert.equal((await read()).status, 'completed')
+})
+
+test('a deadline parks a step that is being retried, and begins again with its repair', async () => {
+  const read = await play(
+    async (w) => {
+      await debit(w)
+      await w.step('pay', pay)
+      await w.step('confirm', () => {})
+    },
+    '30s',
+    timed,
+  )
+  assert.equal((await read()).status, 'parked')
+
+  isDown = false
+  await app.workflows.retry(timed, 'p')
+  await app.advance('5s')
+
+  assert.deepEqual([(await read()).status, count('refunded')], ['completed', 0])
+})
+
+const SINGLE_ATTEMPTS: Record<string, Body> = {
+  'a step': (w) => w.step('wire', paySlowly, { retry: once }),
+  'a child job': (w) => w.child('wire', wireJob, undefined),
+  'a child workflow': (w) => {
+    childBody = (own) => own.step('wire', paySlowly, { retry: once })
+    return w.child('wire', child, 'c')
+  },
+}
+
+for (const [subject, payment] of Object.entries(SINGLE_ATTEMPTS)) {
+  test(`a sleep does not overtake the only attempt of ${subject}`, async () => {
+    await play(async (w) => {
+      const isPaid = await Promise.race([payment(w).then(() => true), w.sleep('limit', '5s')])
+      if (!isPaid) await w.step('refund', () => note('refunded'))
+    }, '30s')
+
+    assert.deepEqual(ledger, ['paid'])
+  })
+
+  test(`a deadline that passes during the only attempt of ${subject} undoes nothing`, async () => {
+    const read = await play(
+      async (w) => {
+        await debit(w)
+        await payment(w)
+        await w.step('confirm', () => {})
+      },
+      '30s',
+      timed,
+    )
+
+    assert.deepEqual([(await read()).status, ledger], ['completed', ['paid']])
+  })
+}
+
+test('a single attempt that has lost a race before it began does not begin', async () => {
+  await play(async (w) => {
+    const review = w.sleep('review', '10s')
+    const payment = review.then(() => w.step('wire', paySlowly, { retry: once }))
+    await Promise.race([payment, w.sleep('limit', '5s')])
+    await w.sleep('fallback', '1m')
+  })
+
+  assert.deepEqual(ledger, [])
+})
