@@ -9,6 +9,7 @@ import { startTestSystem } from 'holdfast-dev/testing'
 /** The bank pays, its response is lost, and the seller cancels the payout. Returns the movements of money. */
 async function payOut(
   options: { readonly pivot?: never } | { readonly pivot: true },
+  canceledAfter: '5s' | '15s',
 ): Promise<string[]> {
   const ledger: string[] = []
   const keys = new Set<string>()
