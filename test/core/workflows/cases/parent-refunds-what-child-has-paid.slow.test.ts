@@ -97,12 +97,22 @@ test('a child that has lost a race is stopped before its pivot, and parks its pa
   await app.advance('40s')
   assert.deepEqual([(await app.workflows.get(payout, 'p1'))?.status, ...ledger], ['completed'])
 
-  await start((w) => Promise.race([w.child('transfer', middle, 'ada'), w.sleep('limit', '15s')]))
+  await start((w) => Promise.race([w.child('transfer', middle, 'ada'), w.sleep('limit', '25s')]))
   await assert.rejects(app.advance('40s'), /'transfer' has lost a race, but has passed a pivot/)
 })
 
+test('a sleep waits for the pivot that a descendant has in progress', async () => {
+  await start((w) => Promise.race([w.child('transfer', middle, 'ada'), w.sleep('limit', '15s')]))
+  await app.advance('40s')
+
+  assert.deepEqual(
+    [(await app.workflows.get(payout, 'p1'))?.status, ...ledger],
+    ['completed', 'paid'],
+  )
+})
+
 test('a fallback pays only once the child that has lost can no longer pay', async () => {
-  const withFallback = (limit: '5s' | '15s') => async (w: WorkflowSteps) => {
+  const withFallback = (limit: '5s' | '25s') => async (w: WorkflowSteps) => {
     await Promise.race([w.child('transfer', middle, 'ada'), w.sleep('limit', limit)])
     await w.step('fallback', () => ledger.push('fallback'), { pivot: true })
     await w.sleep('settlement', '30s')
@@ -114,7 +124,7 @@ test('a fallback pays only once the child that has lost can no longer pay', asyn
     ['completed', 'fallback'],
   )
 
-  await start(withFallback('15s'))
+  await start(withFallback('25s'))
   await assert.rejects(app.advance('40s'), /has lost a race, but has passed a pivot/)
   assert.deepEqual(ledger, ['paid'])
 })
