@@ -7,8 +7,27 @@ import { flatten, isWithin, parentOf, runOf, SECONDS } from './program.ts'
 
 const lastCycleOf = (ledger: Ledger, run: string): string => `${run}/${ledger.cycleOf(run)}`
 
-/** True if a run aborts after a payout, or has ended without awaiting a step that has failed or paid. */
+/** True if the reason names two waits that the program runs side by side. */
+function hasRivalWaits(ledger: Ledger, run: string, reason: string): boolean {
+  const names = /Steps '(\w+)' and '(\w+)' both accept/.exec(reason)?.slice(1) ?? []
+  const waits = names.map((name) => ledger.statements.get(`${lastCycleOf(ledger, run)}/${name}`))
+  return [...ledger.statements.values()].some((each) => {
+    const branches =
+      'branches' in each ? each.branches : each.kind === 'later' ? [[each.step], each.body] : []
+    const places = waits.map((wait) =>
+      branches.findIndex((all) => wait && flatten(all).includes(wait)),
+    )
+    // A helper can also go on after its `Promise.all` has failed.
+    return places[0] !== places[1] && (!places.includes(-1) || each.kind === 'all')
+  })
+}
+
+/**
+ * True if a run aborts after a payout, has ended without awaiting a step that has failed or paid, or has two waits for
+ * one event.
+ */
 function hasMistake(ledger: Ledger, run: string, reason: string): boolean {
+  if (hasRivalWaits(ledger, run, reason)) return true
   const name = /Step '(\w+)' has (?:failed, but it is not awaited|lost a race)/.exec(reason)?.[1]
   const step = `${lastCycleOf(ledger, run)}/${name}`
   const isDeferred = [...ledger.statements.values()].some(

@@ -156,7 +156,7 @@ export class Interpreter {
       case 'wait':
         return w.wait(name, statement.type, {
           timeout: `${statement.seconds}s`,
-          ...(statement.isOddOnly && { match: ({ payload }) => payload.number % 2 === 1 }),
+          match: ({ payload }) => !statement.isOddOnly || payload.number % 2 === 1,
         })
       case 'try':
         return this.#block(statement.body, { ...scope, mayCatch: true }).catch((error: unknown) => {

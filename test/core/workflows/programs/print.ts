@@ -63,7 +63,7 @@ function printCycle(cycle: Block): string[] {
       case 'wait': {
         const options = printOptions(
           `timeout: '${each.seconds}s'`,
-          each.isOddOnly && 'match: isOdd',
+          each.isOddOnly ? 'match: isOdd' : 'match: () => true',
         )
         return `await w.wait('${name}', '${each.type}'${options})`
       }
