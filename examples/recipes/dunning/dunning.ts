@@ -18,7 +18,11 @@ export const dunning = workflow({
       })
     for (const [n, timeout] of (['1d', '3d', '5d', '7d'] as const).entries()) {
       await w.step(`remind:${n}`, (step) => mailer.remind(customer, n, step.idempotencyKey))
-      const news = await w.wait(`wait:${n}`, ['paid', 'cardUpdated'], { timeout })
+      // Every update of the card is a reason to charge again, so `match` accepts all of them.
+      const news = await w.wait(`wait:${n}`, ['paid', 'cardUpdated'], {
+        timeout,
+        match: () => true,
+      })
       if (news?.type === 'paid') return set('active')
       const result = await w.step(`charge:${n}`, (step) =>
         payments.pay(invoice, step.idempotencyKey),

@@ -15,7 +15,7 @@ test('a cycle that has taken an event is followed at once, and any other after a
     events: { added: z.object({}) },
     async run(w, cycles) {
       w.progress({ done: cycles })
-      await w.wait('next', 'added', { timeout: '1ms' })
+      await w.wait('next', 'added', { timeout: '1ms', match: () => true })
       return w.again(cycles + 1)
     },
   })
@@ -25,6 +25,25 @@ test('a cycle that has taken an event is followed at once, and any other after a
   await app.advance('900ms')
 
   assert.deepEqual((await app.workflows.get(entity, 'a'))?.progress, { done: 10 })
+})
+
+test('further-waits-need-match: an event of an earlier cycle counts', async () => {
+  const entity = workflow({
+    name: 'entity',
+    input: z.int(),
+    id: () => 'a',
+    events: { added: z.object({}) },
+    async run(w, cycles) {
+      // The cycle in between takes no event.
+      if (cycles !== 1) await w.wait('next', 'added', { timeout: '1h' })
+      return w.again(cycles + 1)
+    },
+  })
+  await using app = await startTestSystem({ workflows: [entity] })
+  await app.workflows.send(entity, 'a', 'added', {})
+  await app.workflows.start(entity, 0)
+
+  await assert.rejects(app.advance('2s'), /Step 'next' waits for an event 'added'/)
 })
 
 test('a sleep with a negative duration ends at once', async () => {

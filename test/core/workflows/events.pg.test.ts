@@ -14,7 +14,7 @@ const trip = workflow(trips, database, {
   events: { ...decisions, paid: z.object({ note: z.string(), at: z.date().optional() }) },
   async run(w) {
     const first = await w.wait('first', 'paid', { timeout: '1h' })
-    const second = await w.wait('second', 'paid', { timeout: '1h' })
+    const second = await w.wait('second', 'paid', { timeout: '1h', match: () => true })
     return [first?.payload, second?.payload]
   },
 })
@@ -101,7 +101,8 @@ describe('events', () => {
       ...defaults,
       events: { paid: Paid, other: Paid },
       async run(w, { id, n }) {
-        const cents = (await w.wait(`paid:${n}`, 'paid', { timeout: '1h' }))?.payload.cents ?? 0
+        const paid = await w.wait(`paid:${n}`, 'paid', { timeout: '1h', match: () => true })
+        const cents = paid?.payload.cents ?? 0
         return n === 0 ? w.again({ id, n: cents }) : n + cents
       },
     })

@@ -342,17 +342,6 @@ test('a wait that times out returns undefined', async () => {
   assert.deepEqual([run.result, run.failure], [true, undefined])
 })
 
-test('each event ends one wait', async () => {
-  const run = await begin((w) => Promise.all([review(w, 'one'), review(w, 'two')]))
-  run.receive('approved', 'ann')
-  await run.claim()
-  assert.equal(run.isFinished, false)
-
-  run.receive('approved', 'bob')
-  await run.claim()
-  assert.deepEqual([run.isFinished, run.events], [true, []])
-})
-
 test("a wait does not take an event that only another wait's `match` selects", async () => {
   const run = await begin(async (w) => {
     const from = (by: string) =>

@@ -121,6 +121,23 @@ describe('releases', () => {
     assert.equal((await rig.until(first, 't1')).status, 'completed')
   })
 
+  test('further-waits-need-match: the checks name a run that is at such a wait', async () => {
+    const twice = (options: object) => async (w: Steps) => {
+      await wait(w)
+      await w.wait('second', 'approved', { timeout: '1h', ...options })
+    }
+    const matching = release(twice({ match: () => true }))
+    await using rig = await WorkflowRig.open(postgres, matching)
+    await rig.start(matching, { id: 't1' })
+    await rig.deliver('approved', 't1')
+    await rig.untilWaiting('t1', 'second')
+
+    await assert.rejects(
+      replaceFirstRelease(rig, release(twice({}))),
+      /1 of 1 checked runs do not fit.*Step 'second' waits for .* add `match: \(\) => true`/s,
+    )
+  })
+
   test('new-code-must-fit-runs: a new release that a run does not fit is refused with the reason, until the run has ended', async () => {
     await using rig = await openWaiting()
     const withoutA = release(wait)

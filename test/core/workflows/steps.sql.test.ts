@@ -194,7 +194,7 @@ for (const engine of engines) {
           await w.step('key', ({ idempotencyKey }) => void keys.add(idempotencyKey))
           await w.step(`large:${n}`, () => 'x'.repeat(9_000))
           await w.transaction('hold', () => {}, { compensate: ({ tx }) => log(tx, `undo ${n}`) })
-          await w.wait(`next:${n}`, 'approved', { timeout: '1h' })
+          await w.wait(`next:${n}`, 'approved', { timeout: '1h', match: () => true })
           return w.again({ id, n: n + 1 })
         },
       })

@@ -42,6 +42,8 @@ export interface Header extends Payments {
   readonly heldBy?: readonly string[] | undefined
   /** True if the run has ended with a failure and an unsettled step, which then holds its parent. */
   readonly hasUnsettled?: boolean | undefined
+  /** The types of the events that earlier cycles have taken (`repeated-waits.ts`). */
+  readonly takenTypes?: readonly string[] | undefined
   /** What the function has received as its input. */
   readonly received?: ReceivedRecord | undefined
   /** The names of the first few steps in progress. */

@@ -29,6 +29,9 @@ export interface Loss {
   readonly earlier: readonly string[]
 }
 
+/** What the rejection of a step has shown. `held` means that it has arrived nowhere, and nothing has reacted. */
+type Finding = Loss | 'awaited' | 'held'
+
 /** The experiment for one step. */
 interface Probe {
   /** For each settled combinator that the rejection has reached, the one that the step has lost, if any. */
@@ -220,24 +223,45 @@ export async function findLostSteps(
     const inputs = await findLostInputs(source, journal, running)
     if (inputs.every((each) => each instanceof StepPromise && !names.includes(each.name))) return
     await observingPromises(async () => {
-      const replay = await Replay.of(source, journal)
-      for (const name of names) {
-        const combinator = await findLostCombinator(replay, name)
-        if (combinator === undefined) continue
-        const shared = ancestryOf(replay, combinator.causes)
-        const earlier = [...ancestryOf(replay, [replay.causes.get(name)])].filter(
-          (each) => !shared.has(each),
-        )
-        lost.set(name, { isRace: combinator.isRace, earlier })
+      for (const [name, first] of await rejectInTurn(source, journal, names)) {
+        const isHeldWait = first === 'held' && running.requests.get(name)?.kind === 'wait'
+        const finding = isHeldWait ? await rejectLast(source, journal, running, name) : first
+        if (typeof finding === 'object') lost.set(name, finding)
       }
-      // The process must not see the rejections of an experiment.
-      for (const promise of observationOf(replay.scope).promises.keys()) promise.catch(() => {})
     })
   })
   return lost
 }
 
-async function findLostCombinator(replay: Replay, name: string): Promise<Combinator | undefined> {
+/**
+ * Repeats the experiment for a step whose rejection has arrived nowhere. A `finally` or a `catch` block that awaits
+ * another open step may have held it back, so all the others are rejected first.
+ */
+async function rejectLast(
+  source: ReplaySource,
+  journal: Journal,
+  running: Replay,
+  name: string,
+): Promise<Finding | undefined> {
+  const others = running.open.map((each) => each.name).filter((each) => each !== name)
+  return (await rejectInTurn(source, journal, [...others, name])).get(name)
+}
+
+/** Rejects open steps of one spare replay, one after another. */
+async function rejectInTurn(
+  source: ReplaySource,
+  journal: Journal,
+  names: readonly string[],
+): Promise<ReadonlyMap<string, Finding>> {
+  const replay = await Replay.of(source, journal)
+  const findings = new Map<string, Finding>()
+  for (const name of names) findings.set(name, await rejectStep(replay, name))
+  // The process must not see the rejections of an experiment.
+  for (const promise of observationOf(replay.scope).promises.keys()) promise.catch(() => {})
+  return findings
+}
+
+async function rejectStep(replay: Replay, name: string): Promise<Finding> {
   const { ending, problem } = replay
   const probe: Probe = { arrivals: [], calls: 0 }
   const observation = observationOf(replay.scope)
@@ -254,8 +278,14 @@ async function findLostCombinator(replay: Replay, name: string): Promise<Combina
   const hasReacted =
     ending === undefined &&
     (steps.length > 0 || replay.ending !== undefined || replay.problem !== problem)
-  if (!hasReacted && !probe.arrivals.includes(undefined)) probe.lostAt = probe.arrivals.at(-1)
-  return probe.lostAt
+  if (hasReacted || probe.arrivals.includes(undefined)) return 'awaited'
+  probe.lostAt = probe.arrivals.at(-1)
+  if (probe.lostAt === undefined) return 'held'
+  const shared = ancestryOf(replay, probe.lostAt.causes)
+  const earlier = [...ancestryOf(replay, [replay.causes.get(name)])].filter(
+    (each) => !shared.has(each),
+  )
+  return { isRace: probe.lostAt.isRace, earlier }
 }
 
 /** Returns the named steps, and all steps whose outcomes have led to them. */

@@ -96,6 +96,12 @@ export class EventReader {
     return undefined
   }
 
+  /** True if a wait would accept an event that another one has taken. Its `match` may throw for such an event. */
+  async accepts(request: TimerRequest, event: StoredEvent): Promise<boolean> {
+    const pending = { ...event, number: 0, receivedAtMs: 0 }
+    return this.find(request, [pending], Infinity).then(Boolean, () => false)
+  }
+
   #payloadOf(event: PendingEvent): Promise<unknown> {
     return this.#payloads.getOrInsertComputed(event, () => this.#parse(event))
   }

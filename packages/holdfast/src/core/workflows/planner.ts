@@ -41,8 +41,10 @@ import { CANNOT_CONTINUE } from './parking.ts'
 import { findPayments, isSingleAttempt, listPayingKeys, type Payments } from './payments.ts'
 import type { PendingEvent } from './pending-events.ts'
 import type { Circumstances, Next, Plan } from './plan.ts'
+import { assertMayTake, assertMayWait } from './repeated-waits.ts'
 import { Replay } from './replay.ts'
 import { isTimer, type Request, type TimerRequest } from './requests.ts'
+import { RivalWaits, rivalWaitsError } from './rival-waits.ts'
 import {
   type Entry,
   hasEnded,
@@ -123,6 +125,15 @@ function endOf({ step }: Entry): number {
  */
 function rankForUndo({ children, step }: Entry): number {
   return Number(children !== undefined && step.state !== 'succeeded')
+}
+
+/** A sleep or a wait that can end now, by its time or by an event. */
+interface TimerEnding {
+  readonly name: string
+  readonly request: TimerRequest
+  readonly entry: Entry
+  readonly atMs: number
+  readonly event: PendingEvent | undefined
 }
 
 class Planner {
@@ -545,7 +556,8 @@ class Planner {
     const timers = this.#open
       .filter(isTimer)
       .filter(({ name }) => !hasEnded(journal.get(name)?.step))
-    for (const request of timers) this.#beginTimer(request)
+    assertMayWait(timers, this.replay.causes, journal)
+    for (const request of timers) await this.#beginTimer(request)
     // A child may have ended in time, although this worker is late (timeout-spares-finished-runs).
     if (
       timers.length === 0 ||
@@ -663,8 +675,7 @@ class Planner {
     untilMs = Infinity,
   ): Promise<Entry | undefined> {
     const journal = this.#journal
-    const endings: { name: string; entry: Entry; atMs: number; event: PendingEvent | undefined }[] =
-      []
+    const endings: TimerEnding[] = []
     // A sleep that races with a wait is a timeout too.
     const hasWait = timers.some(({ kind }) => kind === 'wait')
     for (const request of timers) {
@@ -678,17 +689,22 @@ class Planner {
       if (event === undefined && this.#isHeldByPayment(dueAtMs)) continue
       if (event === undefined && hasWait && this.#circumstances.isInTransaction)
         this.hasDueWork = true
-      else endings.push({ name, entry, atMs: event?.receivedAtMs ?? dueAtMs, event })
+      else endings.push({ name, request, entry, atMs: event?.receivedAtMs ?? dueAtMs, event })
     }
     const lost = namesOf(
       await this.#losers.among(endings.filter(({ event }) => event !== undefined)),
     )
-    const [first] = endings
+    const [first, ...others] = endings
       .filter(({ name }) => !lost.includes(name))
       .toSorted((one, other) => one.atMs - other.atMs)
     if (first === undefined) return undefined
     const { event } = first
-    if (event !== undefined) journal.takenEvents.push(event.number)
+    if (event !== undefined) {
+      const rival = others.find((each) => each.event === event)
+      if (rival !== undefined) throw rivalWaitsError(first.name, rival.name, event)
+      assertMayTake(first.request, event, journal)
+      journal.takenEvents.push(event.number)
+    }
     this.#dependsOnEvents ||= event === undefined && hasWait
     const output =
       event && JSON.stringify({ type: event.type, payload: event.payload, version: event.version })
@@ -702,9 +718,11 @@ class Planner {
     return entry
   }
 
-  #beginTimer(request: TimerRequest): void {
+  async #beginTimer(request: TimerRequest): Promise<void> {
     if (this.#journal.get(request.name)?.step.state === 'sleeping') return
-    const { now } = this.#circumstances
+    const { now, source } = this.#circumstances
+    if (request.kind === 'wait')
+      await new RivalWaits(source, this.#journal, this.replay).assertNoneWasFirst(request)
     const { inMs = 0, atMs } = this.#attempts.checked(request, () =>
       toDueTime(request.until, workflowValues.invalidValue),
     )

@@ -33,6 +33,7 @@ import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { EventReader, type PendingEvent } from './pending-events.ts'
 import { RunProgress } from './progress.ts'
 import { receive, type ReceivedRecord, type StoredValue } from './received-values.ts'
+import { assertMayWait } from './repeated-waits.ts'
 import {
   type FunctionRequest,
   type Options,
@@ -274,10 +275,12 @@ export class Replay {
     return [...this.decisions.keys()].filter((name) => this.decisions.get(name))
   }
 
-  /** Reports a mistake if the run holds an event that this release cannot read or match. */
+  /** Reports a mistake if the run holds an event that this release cannot read or match, or a wait lacks `match`. */
   async checkEvents(events: readonly PendingEvent[], journal: Journal): Promise<void> {
     try {
-      await this.events.check(events, this.ending === undefined ? this.open : [], journal)
+      const open = this.ending === undefined ? this.open : []
+      await this.events.check(events, open, journal)
+      assertMayWait(open, this.causes, journal)
     } catch (error) {
       this.reportMistake(describeProblem(error))
     }

@@ -25,6 +25,7 @@ import type { Journal } from './journal.ts'
 import { ASSERT_CHUNKS, DELETE_REPLACED_CHUNKS, END_OUTPUT_CYCLE } from './output-sql.ts'
 import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
+import { listTakenTypes } from './repeated-waits.ts'
 import { toSavedBy } from './starts.ts'
 import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
 import { PRIORITY_MAX } from '../db/tables/work.ts'
@@ -156,11 +157,13 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   const charsMax = CHECKPOINT_CHARS_MAX + JSON.stringify(header.received ?? '').length
   for (const [step, count] of journal.writtenChunks) add(ASSERT_CHUNKS, id, step, count)
   if (next.kind === 'again') {
+    const takenTypes = listTakenTypes(journal)
     checkpoint = JSON.stringify({
       cycle: header.cycle + 1,
       startedAtMs: Math.max(nowMs, next.wakeAtMs),
       timeoutMs,
       hasEarlierPivot: journal.phase.state === 'committed' || header.hasEarlierPivot,
+      takenTypes: takenTypes.length > 0 ? takenTypes : undefined,
       outputEpoch: header.outputEpoch,
     })
     add(BEGIN_CYCLE, id, options.job.retentionMs)
