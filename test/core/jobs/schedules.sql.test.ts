@@ -162,6 +162,7 @@ for (const engine of engines) {
         ...one,
         from: '2010-01-01T00:00Z',
         to: '2011-01-01T00:00Z',
+        allow: 'duplicate',
       })
       await runDueSlots(rig)
       assert.deepEqual((await rig.lines()).toSorted(), [

@@ -46,7 +46,7 @@ const onProjection =
     parameters: { name, version: 1 },
   })
 
-const PERIOD = { from: '2020-01-01T00:00Z', to: '2021-06-01T00:00Z' }
+const PERIOD = { from: '2020-01-01T00:00Z', to: '2021-06-01T00:00Z', allow: 'duplicate' }
 
 // Each shard gets the same ID, which must not fail the moves that follow.
 const INSERT_SCHEDULE = `insert into hf.job_schedule (name, tenant, id, cron, time_zone, input, slot_at, next_at, bucket)

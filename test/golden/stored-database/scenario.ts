@@ -104,7 +104,7 @@ export async function finishWork(url: string): Promise<readonly string[]> {
     await operate('services', 'dead-letters redrive --code HF_HANDLER_FAILED --yes')
     await operate(
       'services',
-      'schedules backfill fees --from 2019-12-31T00:00Z --to 2020-01-02T00:00Z',
+      'schedules backfill fees --from 2019-12-31T00:00Z --to 2020-01-02T00:00Z --allow duplicate',
     )
     await waitForWork([])
   }

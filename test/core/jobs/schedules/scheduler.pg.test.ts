@@ -192,12 +192,46 @@ for (const engine of engines) {
       const before = await status(rig)
 
       const period = { from: `${YEAR - 3}-01-01T00:00Z`, to: `${YEAR - 1}-01-01T00:00Z` }
-      await operate(rig, 'schedules.backfill', { ...tick, ...period })
+      await operate(rig, 'schedules.backfill', { ...tick, ...period, allow: 'duplicate' })
       await operate(rig, 'schedules.trigger', tick)
       await untilCount(rig, 'completed', 4)
 
       assert.deepEqual(await rig.lines(), ['only 3', 'only 2', 'only 1', 'only 0'])
       assert.deepEqual([await status(rig), unfinished], [before, [1, 1, 1, 1]])
+    })
+
+    test('backfill-repeats-nothing: it skips the slots that have run, and refuses those that may have', async () => {
+      await using rig = await JobRig.open(engine, release({ cron: '@daily' }))
+      await until(rig, 'waiting')
+      const nextMs = Date.parse((await status(rig)).nextAt ?? '')
+      const backfill = (days: number) =>
+        operate(rig, 'schedules.backfill', {
+          ...tick,
+          from: new Date(nextMs - days * 86_400_000).toISOString(),
+          to: new Date(nextMs - 2 * 86_400_000).toISOString(),
+        })
+
+      assert.deepEqual(await backfill(2), { occurrences: 1, skipped: 0 })
+      await untilCount(rig, 'completed')
+      assert.deepEqual(await backfill(3), { occurrences: 1, skipped: 1 })
+      assert.deepEqual(await backfill(3), { occurrences: 0, skipped: 2 })
+      await assert.rejects(backfill(9), { message: /may have run/, fix: /--allow duplicate/ })
+    })
+
+    test('backfill-repeats-nothing: it leaves missed slots to their failed job, until that is dismissed', async () => {
+      await using rig = await JobRig.open(engine, release({ cron: '@hourly' }))
+      await until(rig, 'waiting')
+      const fromMs = Date.parse((await status(rig)).nextAt ?? '') - 13 * 3_600_000
+      const from = new Date(fromMs).toISOString()
+      const period = { ...tick, from, to: new Date(fromMs + 3_600_000).toISOString() }
+      await rig.db.query(`update hf.job_schedule set slot_at = '${from}', next_at = now()`)
+      const missed = await rig.time.advanceUntil(
+        async () => (await status(rig)).missedWork ?? false,
+      )
+
+      assert.equal((await operate(rig, 'schedules.backfill', period)).occurrences, 0)
+      await operate(rig, 'jobs.dismiss', missed)
+      assert.equal((await operate(rig, 'schedules.backfill', period)).occurrences, 2)
     })
 
     test('a backfill repeats the idempotency key of a slot', async () => {
@@ -206,7 +240,12 @@ for (const engine of engines) {
       await untilCount(rig, 'completed')
 
       const slot = `${YEAR}-01-01T00:00Z`
-      await operate(rig, 'schedules.backfill', { ...tick, from: slot, to: slot })
+      await operate(rig, 'schedules.backfill', {
+        ...tick,
+        from: slot,
+        to: slot,
+        allow: 'duplicate',
+      })
 
       const { rows } = await rig.db.query(
         `select count(*)::int from hf.job group by context->'idempotencyKey'`,

@@ -2,7 +2,13 @@
  * Declares the `holdfast schedules` commands. `schedules.ts` implements them and is loaded on demand.
  */
 import type { Command } from 'commander'
-import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../arguments.ts'
+import {
+  ALLOW_OPTION,
+  BY_OPTION,
+  FOLDER_ARGUMENT,
+  JSON_OPTION,
+  REASON_OPTION,
+} from '../arguments.ts'
 
 const schedules = () => import('./schedules.ts')
 
@@ -20,9 +26,10 @@ export function addScheduleCommands(parent: Command): void {
   addChange(parent, 'run', 'enqueue one extra run of a schedule').action(
     async (name, folder, options) => (await schedules()).runTrigger(name, folder, options),
   )
-  addChange(parent, 'backfill', 'run the past occurrences of a period, even those that have run')
+  addChange(parent, 'backfill', 'run the past occurrences of a period that have not run')
     .requiredOption('--from <time>', 'the start of the period, such as 2027-01-01T00:00Z')
     .requiredOption('--to <time>', 'the end of the period, which is included')
+    .option(...ALLOW_OPTION)
     .action(async (name, folder, options) => (await schedules()).runBackfill(name, folder, options))
 }
 

@@ -30,6 +30,7 @@ interface ChangeOptions extends AuthorOptions {
   readonly tenant?: string
   readonly from?: string
   readonly to?: string
+  readonly allow?: readonly string[]
 }
 
 /** The number of schedules from run time after which the search for those that need attention stops. */
@@ -105,11 +106,11 @@ export async function runBackfill(
   folder: string,
   options: ChangeOptions,
 ): Promise<void> {
-  await runChange(
-    'backfill',
-    { given, folder, ...options },
-    ({ occurrences }) => `will run ${plural(occurrences, 'occurrence')}`,
-  )
+  await runChange('backfill', { given, folder, ...options }, ({ occurrences, skipped }) => {
+    const summary = `will run ${plural(occurrences, 'occurrence')}`
+    if (skipped === 0) return summary
+    return `${summary}, and skips ${skipped} that have run, are queued or wait for a retry`
+  })
 }
 
 async function runChange<A extends 'trigger' | 'backfill'>(
@@ -117,7 +118,7 @@ async function runChange<A extends 'trigger' | 'backfill'>(
   options: ChangeOptions & { readonly given: string; readonly folder: string },
   describe: (result: OperationResults[`schedules.${A}`]) => string,
 ): Promise<void> {
-  const { given, id, tenant, from, to } = options
+  const { given, id, tenant, from, to, allow } = options
   const isDeclared = id === undefined
   if (isDeclared && tenant !== undefined)
     throw new HoldfastError('HF_USAGE', { detail: '--tenant needs --id' })
@@ -127,7 +128,7 @@ async function runChange<A extends 'trigger' | 'backfill'>(
   const result = await runOnService(system, service, `schedules.${action}` as const, {
     name,
     ...(!isDeclared && { id, tenant }),
-    ...(action === 'backfill' && { from, to }),
+    ...(action === 'backfill' && { from, to, allow }),
     ...authorOf(options),
   })
   if (options.json) printJson({ service: service.name, name, id, tenant, ...result })

@@ -18,7 +18,9 @@ import { jobOperation } from '../model/jobs/job.ts'
 import { omitDefaults, parseTiming, slotsOf } from '../model/schedules/timing.ts'
 import { scheduleJobName } from '../model/schedules/schedule-job.ts'
 import type { Work } from '../runtime/work.ts'
+import { withoutRepeatedSlots } from './backfill.ts'
 import { deriveKey } from './idempotency-key.ts'
+import { readAllowed } from './risks.ts'
 import { findSchedules, parsePosition, toSchedulePage } from './schedule-list.ts'
 import {
   enqueueSlots,
@@ -73,7 +75,8 @@ export interface ScheduleResults {
   'schedules.search': SearchResult<ScheduleStatus & { readonly lastWork: ScheduledWork | null }>
   /** It refuses a `requestId` that has already triggered the schedule, while the audit log has that entry. */
   'schedules.trigger': { readonly scheduledAt: string }
-  'schedules.backfill': { readonly occurrences: number }
+  /** `skipped` counts the occurrences that have already run, or that still have a job or a run. */
+  'schedules.backfill': { readonly occurrences: number; readonly skipped: number }
 }
 
 const SELECTION = ['name', 'tenant', 'id']
@@ -95,15 +98,15 @@ export const SCHEDULE_OPERATIONS: AdminOperations<ScheduleResults> = {
     } = await enqueue(call, 'run', ({ nowMs }) => [Math.floor(nowMs)])
     return { scheduledAt: formatTimestamp(slotMs) }
   }),
-  'schedules.backfill': change([...SELECTION, 'from', 'to'], async (call) => {
+  'schedules.backfill': change([...SELECTION, 'from', 'to', 'allow'], async (call) => {
     const period = { fromMs: call.parameters.time('from'), toMs: call.parameters.time('to') }
-    const { count } = await enqueue(call, 'backfill', (stored) =>
+    const { slots, count } = await enqueue(call, 'backfill', (stored) =>
       slotsOf({ ...parseTiming(stored), name: stored.name }).toBackfill(
         period,
         Math.min(stored.nowMs, stored.slotMs - 1),
       ),
     )
-    return { occurrences: count }
+    return { occurrences: count, skipped: slots.length - count }
   }),
 }
 
@@ -224,7 +227,7 @@ const FIND_AUDITED = 'select 1 from hf.audit where id = $1::uuid'
 /** Enqueues extra slots of the selected schedule on the shard that has it. `count` says how many are new. */
 async function enqueue(
   { work, world, databases, parameters, operator }: OperationCall,
-  action: string,
+  action: 'run' | 'backfill',
   selectSlots: (stored: StoredSchedule) => readonly number[],
 ): Promise<{ readonly slots: readonly number[]; readonly count: number }> {
   const name = parameters.text('name')
@@ -235,6 +238,7 @@ async function enqueue(
       `${quoteOwner(work.name)} declares no ${id ? 'job' : 'schedule'} with this name`,
     )
   const target = await findTarget(work, job)
+  const mayRepeat = action === 'run' || readAllowed(parameters).includes('duplicate')
   const item = tenant ? `${tenant}/${id}` : id
   const requestId = parameters.optionalText('requestId')
   const entryId = requestId === undefined ? operator.entryId : deriveKey(job.name, item, requestId)
@@ -247,7 +251,8 @@ async function enqueue(
           'this request was sent twice, and has already enqueued one run of the schedule',
         )
       const slots = selectSlots(stored)
-      const jobs = slots.map((slotMs) => toSlotJob(world, target, stored, slotMs))
+      const all = slots.map((slotMs) => toSlotJob(world, target, stored, slotMs))
+      const jobs = mayRepeat ? all : await withoutRepeatedSlots(tx, target, stored, all)
       const { length: count } = await enqueueSlots(tx, target, jobs)
       tx.beforeCommit(
         auditStatement({ ...operator, entryId }, { kind: 'schedule', name, item, action }),
