@@ -216,6 +216,31 @@ describe('subscriptions of workers', { concurrency: true }, () => {
     await app.waitFor('mail', ['placed 1', 'placed 3'])
   })
 
+  const report = job({ name: 'report', input: z.string(), run() {} })
+  for (const [evidence, rest] of Object.entries({
+    'a job': { jobs: [report] },
+    'another subscription': { subscriptions: [recording('mail', 'shipped')] },
+  }))
+    test(`subscribers-keep-their-names: a rename is refused in a worker with ${evidence}`, async (t) => {
+      const app = await openApplication(t)
+      const others = 'subscriptions' in rest ? rest.subscriptions : []
+      const deploy = (name: string) =>
+        app.start({ ...rest, subscriptions: [recording(name), ...others] })
+      await deploy('billing')
+
+      await assert.rejects(deploy('invoicing'), { fix: /Keep `subscriber: 'billing'`/ })
+      await deploy('billing')
+      // Another program can share the job.
+      const audit = subscribe(orders.placed, () => {}, { subscriber: 'audit' })
+      await app.start({ ...rest, subscriptions: [audit] })
+      assert.deepEqual(
+        await app.column(
+          `select edge from hf.subscription where event = 'orders.placed' order by 1`,
+        ),
+        ['orders>audit', 'orders>billing'],
+      )
+    })
+
   test('a subscriber moves to a service with its pending events, and repeats none', async (t) => {
     const app = await openApplication(t)
     const billing = recording('billing')

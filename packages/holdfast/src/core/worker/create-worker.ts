@@ -36,6 +36,7 @@ import { createJobRunner, declareJobs, measureJobs } from '../jobs/runner.ts'
 import { expireAllLeases } from '../db/leases/lease.ts'
 import { verifyClients } from '../transaction/own-client.ts'
 import { listWorkTables, WORK_TABLES, WORKFLOW_TABLES } from '../workflows/table-set.ts'
+import { admitSubscribers } from '../events/renamed-subscribers.ts'
 import { activateSubscriptions } from '../transaction/outbox/subscriptions.ts'
 import { settle, type SettleOptions, type SettleResult } from '../jobs/settle.ts'
 import type { WorkerSnapshot, WorkSnapshot } from '../metrics/snapshot.ts'
@@ -175,6 +176,7 @@ export class Worker<R extends Runtime = Runtime> {
       if (this.#has(WORKFLOW_TABLES)) await this.#workflows.admitRelease()
       for (const loop of active.loops) await loop.verify?.()
       for (const each of this.#installedExtensions()) await each.beforeStart?.()
+      await admitSubscribers(this.runtime)
       await activateSubscriptions(this.runtime)
     })
   }
