@@ -18,11 +18,8 @@ export const dunning = workflow({
       })
     for (const [n, timeout] of (['1d', '3d', '5d', '7d'] as const).entries()) {
       await w.step(`remind:${n}`, (step) => mailer.remind(customer, n, step.idempotencyKey))
-      // Every update of the card is a reason to charge again, so `match` accepts all of them.
-      const news = await w.wait(`wait:${n}`, ['paid', 'cardUpdated'], {
-        timeout,
-        match: () => true,
-      })
+      const options = { timeout, match: () => true } // Every new card is worth another charge.
+      const news = await w.wait(`wait:${n}`, ['paid', 'cardUpdated'], options)
       if (news?.type === 'paid') return set('active')
       const result = await w.step(`charge:${n}`, (step) =>
         payments.pay(invoice, step.idempotencyKey),
