@@ -18,6 +18,10 @@ import { database, decisions, defaults, log, type Steps, trips, WorkflowRig } fr
 const step = (w: Steps, name: string, label: string) =>
   w.transaction(name, ({ tx }) => log(tx, `${w.id} ${name} ${label}`), { compensate: () => {} })
 const wait = (w: Steps) => w.wait('wait', 'approved', { timeout: '1h' })
+const waitTwice = (options: object) => async (w: Steps) => {
+  await wait(w)
+  await w.wait('second', 'approved', { timeout: '1h', ...options })
+}
 
 function release(run: (w: Steps) => Promise<unknown>, options: object = {}) {
   return workflow(trips, database, {
@@ -122,18 +126,14 @@ describe('releases', () => {
   })
 
   test('further-waits-need-match: the checks name a run that is at such a wait', async () => {
-    const twice = (options: object) => async (w: Steps) => {
-      await wait(w)
-      await w.wait('second', 'approved', { timeout: '1h', ...options })
-    }
-    const matching = release(twice({ match: () => true }))
+    const matching = release(waitTwice({ match: () => true }))
     await using rig = await WorkflowRig.open(postgres, matching)
     await rig.start(matching, { id: 't1' })
     await rig.deliver('approved', 't1')
     await rig.untilWaiting('t1', 'second')
 
     await assert.rejects(
-      replaceFirstRelease(rig, release(twice({}))),
+      replaceFirstRelease(rig, release(waitTwice({}))),
       /1 of 1 checked runs do not fit.*Step 'second' waits for .* add `match: \(\) => true`/s,
     )
   })
