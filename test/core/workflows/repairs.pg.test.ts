@@ -540,6 +540,24 @@ suite('a repair', () => {
     await run.retryAllowing(['duplicate'])
   })
 
+  test('lets a helper that has lost a race return to its step whose effect stands', async () => {
+    const vendor = new Vendor(/pay/)
+    const body: Body = async (w) => {
+      const helper = async (): Promise<void> => {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.step('fee', vendor.apply('fee'))
+        await w.sleep('linger', '1h')
+      }
+      await Promise.race([helper(), w.sleep('limit', '1s')])
+      await w.step('pay', vendor.pay('pay'), PIVOT)
+      await w.step('receipt', vendor.apply('receipt'))
+    }
+    const run = await afterOutage('compensated', vendor, { main: body })
+    await run.retry({ allow: ['compensated', 'handled'] })
+    await run.until('completed')
+    assert.deepEqual(vendor.effects.toSorted(), ['debit', 'fee', 'pay', 'receipt'])
+  })
+
   test('is refused after `abandon`, which ends the whole tree', async () => {
     const vendor = new Vendor()
     const descend: Body = async (w) => {

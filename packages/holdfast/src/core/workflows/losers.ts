@@ -75,12 +75,24 @@ export class Losers {
 
   /** Returns the first of some ended steps whose outcome the function may receive (losers-take-no-new-effects). */
   async findDeliverable(ended: readonly Entry[]): Promise<Entry | undefined> {
+    if (this.#isRetracing) return ended[0]
     const isCommitted = this.#journal.phase.state === 'committed'
     for (const entry of ended) {
       const [loser] = isCommitted || mayBeUndone(entry) ? await this.among([entry]) : []
       if (!loser?.isRace || (loser.paid === undefined && !mayBeUndone(entry))) return entry
     }
     return ended.length === this.#replay.open.length ? ended[0] : undefined
+  }
+
+  /**
+   * True until a repaired function has asked again for the steps whose effects stand. A helper may have lost only
+   * because its earlier steps had to run again, and it cannot reach such a step without their results.
+   */
+  get #isRetracing(): boolean {
+    return this.#journal.entries.some(
+      ({ name, delivery }) =>
+        delivery.state === 'detached' && delivery.isExpected && !this.#replay.requests.has(name),
+    )
   }
 
   /**
