@@ -230,7 +230,7 @@ for (const engine of engines) {
       )
 
       assert.equal((await operate(rig, 'schedules.backfill', period)).occurrences, 0)
-      await operate(rig, 'jobs.dismiss', missed)
+      await operate(rig, 'jobs.dismiss', { ...missed })
       assert.equal((await operate(rig, 'schedules.backfill', period)).occurrences, 2)
     })
 
