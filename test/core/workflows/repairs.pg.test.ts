@@ -467,7 +467,7 @@ suite('a repair', () => {
     const run = await start(vendor, {
       async main(w) {
         const wired = w.child('wire', wire, w.id)
-        await w.sleep('pause', '1s')
+        await w.step('pause', () => rig.time.sleep(1_000))
         await w.step('debit', vendor.apply('debit'), vendor.undo)
         await wired
       },

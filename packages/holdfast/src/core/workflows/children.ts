@@ -120,8 +120,11 @@ const FIND_UNKNOWN = `
         when run_id is null then ${HAS_UNKNOWN_OUTCOME_SQL}
         else checkpoint->'failure'->'isOutcomeUnknown' is not null
       end as is_unknown,
-      case when run_id is null then ${HAS_UNKNOWN_OUTCOME_SQL} else checkpoint->'hasUnsettled' is not null end
-        as is_unsettled
+      case
+        when run_id is not null then checkpoint->'hasUnsettled' is not null
+        -- Whoever cancels a job that is parked with an unknown outcome has decided about it.
+        else ${HAS_UNKNOWN_OUTCOME_SQL} and (is_canceled and error_code = 'HF_OUTCOME_UNKNOWN') is not true
+      end as is_unsettled
     from (${childrenSql('*', `in (${canceling}, ${failed})`, 'all')}) as child
     where coalesce(${ENDED_AT_SQL}, setback_at) > ${atMs('$2::float8')}
   ) as stopped`
