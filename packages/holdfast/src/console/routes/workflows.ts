@@ -55,6 +55,8 @@ const STEP: FieldMasks<WorkflowStep> = {
   kind: 'show',
   action: 'show',
   status: 'show',
+  effect: 'show',
+  effectText: 'show',
   event: 'show',
   result: 'hide',
   note: keepCode,
@@ -62,7 +64,15 @@ const STEP: FieldMasks<WorkflowStep> = {
   history: ATTEMPT,
   children: {
     step: 'show',
-    items: { name: 'show', tenant: 'show', id: 'show', status: 'show', error: keepCode },
+    items: {
+      name: 'show',
+      tenant: 'show',
+      id: 'show',
+      status: 'show',
+      effect: 'show',
+      effectText: 'show',
+      error: keepCode,
+    },
   },
 }
 
@@ -172,6 +182,7 @@ async function showWorkflow(
     failure,
     entries: _entries,
     children: _children,
+    childEffects: _childEffects,
     pivot: _pivot,
     phase,
     ...rest

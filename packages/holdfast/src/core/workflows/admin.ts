@@ -39,6 +39,7 @@ import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
 import { HAS_CHANGED } from '../jobs/revisions.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
 import { operatorStore, type Store, type StoreTransaction, withJsonRows } from '../jobs/store.ts'
+import { readChildEffects } from './child-effects.ts'
 import { readChildren, type StepChildren } from './child-summaries.ts'
 import { cancelRun } from './client.ts'
 import type { PendingEvent } from './pending-events.ts'
@@ -58,6 +59,7 @@ import type { RunTree } from './repair-tree.ts'
 import { assertStepsExist, hasRunEnded, planRepair } from './repair.ts'
 import { type Entry, mayHaveEffect } from './states.ts'
 import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from './status.ts'
+import type { ChildEffects } from './step-effects.ts'
 import { selectArchive } from './store.ts'
 import { type Checkpoint, toJournal, toStoredPhase } from './stored-journal.ts'
 import {
@@ -114,6 +116,7 @@ export interface WorkflowDetails
   /** In the order in which the steps began. */
   readonly entries: readonly Entry[]
   readonly children: readonly StepChildren[]
+  readonly childEffects: readonly ChildEffects[]
   /** The unsuccessful attempts of the run itself, such as crashes and errors outside any step. */
   readonly history: readonly AttemptRecord[]
   readonly pendingEvents: readonly PendingEvent[]
@@ -216,6 +219,7 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
   const { checkpoint, archive, ...details } = row
   const { header, phase, entries } = toJournal(checkpoint, archive)
   const { pivot, failure } = toStoredPhase(phase)
+  const effects = await readChildEffects((text, params) => database.query(text, params), entries)
   return {
     ...details,
     input: details.input && withoutMarks(details.input),
@@ -223,7 +227,8 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
     pendingEvents: details.pendingEvents.map((each) =>
       Object.assign(each, { payload: withoutMarks(each.payload) }),
     ),
-    children: await readChildren(database, entries),
+    children: await readChildren(database, entries, effects),
+    childEffects: effects.steps,
     cycle: header.cycle,
     pivot,
     failure,

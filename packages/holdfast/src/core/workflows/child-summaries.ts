@@ -5,7 +5,9 @@ import type { Database } from '../db/database.ts'
 import { ATTEMPT_SQL } from '../queue/history.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
+import { combineEffects, describeEffects, type Effect } from '../jobs/effects.ts'
 import { JOB_STATUS_SQL } from '../jobs/snapshots.ts'
+import type { TreeEffects } from './child-effects.ts'
 import { RUN_STATUS_SQL } from './status.ts'
 import { attemptOf, type Entry, taskOf } from './states.ts'
 import { toJournal } from './stored-journal.ts'
@@ -18,6 +20,9 @@ export interface ChildSummary {
   readonly id: string
   /** The status of the job or the run. */
   readonly status: string
+  readonly effect: Effect
+  /** The same in words, unless there is nothing to say. */
+  readonly effectText?: string | undefined
   /** The unsuccessful attempts of a job, or of a run's step that has had the most. */
   readonly attempts: number
   readonly error: string | null
@@ -71,7 +76,7 @@ const SELECT_CHILDREN = `
       (
         select coalesce(json_agg(item order by place), '[]')
         from shown, lateral (
-          select run_id is not null as "isRun", tenant, coalesce(run_id, id::text) as id, error,
+          select run_id is not null as "isRun", tenant, coalesce(run_id, id::text) as id, id as "rowId", error,
             case when run_id is null then name else substr(name, ${WORKFLOW_JOB_PREFIX.length + 1}) end as name,
             case when run_id is null then ${JOB_STATUS_SQL} else ${RUN_STATUS_SQL} end as status,
             case when run_id is null then ${ATTEMPT_SQL} - 1 else 0 end as attempts,
@@ -84,14 +89,20 @@ const SELECT_CHILDREN = `
     from child
   ) as summary`
 
-interface StoredChildren extends StepChildren {
-  readonly items: readonly (ChildSummary & { readonly checkpoint: string | null })[]
+interface StoredChild extends Omit<ChildSummary, 'effect' | 'effectText'> {
+  readonly rowId: string
+  readonly checkpoint: string | null
+}
+
+interface StoredChildren extends Omit<StepChildren, 'items'> {
+  readonly items: readonly StoredChild[]
 }
 
 /** Returns the children of up to 200 steps. It prefers the steps that have not succeeded, and then the latest. */
 export async function readChildren(
   database: Database,
   entries: readonly Entry[],
+  { byChild }: TreeEffects,
 ): Promise<StepChildren[]> {
   const steps = entries
     .toSorted((one, other) => rankOf(one) - rankOf(other) || other.position - one.position)
@@ -100,15 +111,31 @@ export async function readChildren(
   if (steps.length === 0) return []
   const params = [JSON.stringify(steps), Math.floor(ROWS_MAX / steps.length)]
   const { rows } = await database.query<StoredChildren>(SELECT_CHILDREN, params)
-  return rows.map((row) => Object.assign(row, { items: row.items.map(toSummary) }))
+  return rows.map((row) =>
+    Object.assign(row, { items: row.items.map((child) => toSummary(child, byChild)) }),
+  )
 }
 
 function rankOf(entry: Entry): number {
   return Number(taskOf(entry).state === 'succeeded')
 }
 
-function toSummary({ checkpoint, ...child }: StoredChildren['items'][number]): ChildSummary {
-  if (checkpoint === null) return child
+function toSummary(
+  { rowId, checkpoint, ...child }: StoredChild,
+  byChild: TreeEffects['byChild'],
+): ChildSummary {
+  const { status, error } = child
+  const effects = byChild.get(rowId) ?? [status === 'completed' ? 'stands' : 'unknown']
+  const isUnderWay = error === null && ['ready', 'running', 'waiting'].includes(status)
+  return {
+    ...child,
+    effect: combineEffects(effects),
+    effectText: describeEffects(effects, isUnderWay),
+    attempts: checkpoint === null ? child.attempts : countAttempts(checkpoint),
+  }
+}
+
+function countAttempts(checkpoint: string): number {
   const failing = toJournal(checkpoint, null).entries.filter((entry) => rankOf(entry) === 0)
-  return { ...child, attempts: Math.max(1, ...failing.map(attemptOf)) - 1 }
+  return Math.max(1, ...failing.map(attemptOf)) - 1
 }

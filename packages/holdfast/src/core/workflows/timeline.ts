@@ -4,10 +4,12 @@
 import { formatResult } from './values.ts'
 import type { AttemptRecord } from '../queue/history.ts'
 import { withoutMarks } from '../model/serialization/stored-json.ts'
+import { combineEffects, describeEffects, type Effect } from '../jobs/effects.ts'
 import type { WaitReason } from '../jobs/wait-reasons.ts'
 import type { WorkflowDetails } from './admin.ts'
 import type { StepChildren } from './child-summaries.ts'
 import { ON_COMPENSATED } from './journal.ts'
+import { effectsOf, lacksAnswer } from './step-effects.ts'
 import type { StoredEvent } from './value-schemas.ts'
 import {
   type Entry,
@@ -29,7 +31,7 @@ export interface TimelineStep {
   readonly isOpen: boolean
   /** The operation or the child, or else the kind of the step. */
   readonly action: string
-  /** An `unknown` step has no outcome, and may have had an effect. An `interrupted` one has had none. */
+  /** How far its own attempts have got. An `unknown` step has had no answer, and an `interrupted` one was stopped. */
   readonly status:
     | 'running'
     | 'waiting'
@@ -41,6 +43,14 @@ export interface TimelineStep {
     | 'interrupted'
     | 'compensating'
     | 'compensated'
+    | 'incomplete'
+  /**
+   * What is left of the step's effect now, or of those of its children. A compensation has the value of the step that
+   * it undoes.
+   */
+  readonly effect: Effect
+  /** The same in words, unless there is nothing to say. A compensation has none. */
+  readonly effectText?: string | undefined
   /** When the step began. Missing for a compensation, because the journal records only its end. */
   readonly startedAtMs: number | undefined
   readonly endedAtMs: number | undefined
@@ -64,12 +74,19 @@ const REASONS_MAX = 10
 export function timelineOf(run: WorkflowDetails): readonly TimelineStep[] {
   const entries = run.entries.filter(({ kind }) => kind !== 'since')
   const steps = entries.filter(({ name }) => name !== ON_COMPENSATED)
-  const undone = steps.filter(({ undo }) => undo !== undefined).toReversed()
+  const undone = steps.filter((each) => hasCompensation(each, run)).toReversed()
   const last = entries.filter(({ name }) => name === ON_COMPENSATED)
   return [
     ...steps.map((each) => toStep(each, run)),
     ...[...undone, ...last].map((each) => toCompensation(each, run)),
   ]
+}
+
+/** The compensation of a step with children only stops them, unless a child workflow has something to undo. */
+function hasCompensation(entry: Entry, run: WorkflowDetails): boolean {
+  const { undo, children } = entry
+  if (children === undefined || !hasEnded(undo)) return undo !== undefined
+  return effectsOf(entry, run.childEffects).includes('undone')
 }
 
 /** Says what the open steps of a run wait for, unless the run is due, running or parked. The texts have no payloads. */
@@ -100,6 +117,9 @@ function toStep(entry: Entry, run: WorkflowDetails): TimelineStep {
   const { name, kind, target = kind, isPivot = false, startedAtMs, step } = entry
   const setback = isOpen && !isOverdue(step) ? step.setback : undefined
   const waits = step.state === 'sleeping' || entry.children !== undefined
+  const effects = effectsOf(entry, run.childEffects)
+  const effect = combineEffects(effects)
+  const isUnderWay = isOpen && step.setback === undefined && step.history === undefined
   return {
     name,
     kind,
@@ -109,7 +129,9 @@ function toStep(entry: Entry, run: WorkflowDetails): TimelineStep {
     action: target,
     status: isOpen
       ? (setbackStatusOf(setback) ?? (waits ? 'waiting' : 'running'))
-      : statusOf(entry),
+      : statusOf(entry, effect),
+    effect,
+    effectText: describeEffects(effects, isUnderWay),
     startedAtMs,
     endedAtMs: hasEnded(step) ? step.endedAtMs : undefined,
     dueAtMs: isOpen && step.state === 'sleeping' ? step.dueAtMs : undefined,
@@ -136,13 +158,10 @@ function resultOf(entry: Entry): Pick<TimelineStep, 'result' | 'event'> {
   return { event: type, result: withoutMarks(payload) }
 }
 
-function statusOf(entry: Entry): TimelineStep['status'] {
-  const { kind, step } = entry
-  const isUnknown = step.effect === 'possible' || step.state === 'running'
+function statusOf(entry: Entry, effect: Effect): TimelineStep['status'] {
   if (savedOutputOf(entry) !== undefined) return 'done'
-  if (step.state === 'failed')
-    return kind === 'call' && isUnknown && !step.isAssumed ? 'unknown' : 'failed'
-  return isUnknown ? 'unknown' : 'interrupted'
+  if (entry.children === undefined ? lacksAnswer(entry) : effect === 'unknown') return 'unknown'
+  return entry.step.state === 'failed' ? 'failed' : 'interrupted'
 }
 
 function noteOf(
@@ -158,12 +177,16 @@ function noteOf(
   return step.setback?.error ?? (children && `Children started: ${children.started}`)
 }
 
-function toCompensation(entry: Entry, { phase }: WorkflowDetails): TimelineStep {
+function toCompensation(entry: Entry, { phase, childEffects }: WorkflowDetails): TimelineStep {
   const { name, kind, target = kind, compensation = 'function' } = entry
   const task = taskOf(entry)
   const setback = phase === 'abandoned' || isOverdue(task) ? undefined : task.setback
+  const effect = combineEffects(effectsOf(entry, childEffects))
+  const isIncomplete = entry.children !== undefined && effect !== 'undone'
+  const ended = isIncomplete ? 'incomplete' : 'compensated'
+  const abandoned = effect === 'unknown' ? 'unknown' : 'interrupted'
   const unfinished =
-    phase === 'abandoned' ? 'unknown' : (setbackStatusOf(setback) ?? 'compensating')
+    phase === 'abandoned' ? abandoned : (setbackStatusOf(setback) ?? 'compensating')
   const overdue = isOverdue(task) ? task.setback?.error : undefined
   return {
     name,
@@ -173,7 +196,8 @@ function toCompensation(entry: Entry, { phase }: WorkflowDetails): TimelineStep 
     isPivot: false,
     isOpen: !hasEnded(task) && phase !== 'abandoned',
     action: compensation === 'function' ? target : compensation,
-    status: hasEnded(task) ? 'compensated' : unfinished,
+    status: hasEnded(task) ? ended : unfinished,
+    effect,
     startedAtMs: undefined,
     endedAtMs: hasEnded(task) ? task.endedAtMs : undefined,
     setback,

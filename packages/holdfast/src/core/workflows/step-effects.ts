@@ -1,0 +1,73 @@
+/**
+ * Decides what is left of the effect of a step. It does no I/O: `child-effects.ts` reads what has become of children.
+ */
+import type { Effect } from '../jobs/effects.ts'
+import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
+import { type Entry, hasEnded, savedOutputOf, type Task } from './states.ts'
+import { isOutcomeUnknown } from './unknown-outcomes.ts'
+
+/** What the children of one step and their descendants have left. */
+export interface ChildEffects {
+  /** The `key` of the step's `children`. */
+  readonly key: string
+  /** Each effect occurs once. */
+  readonly effects: readonly Effect[]
+  /** False if some children were not read, because there are too many or they are no longer retained. */
+  readonly isComplete: boolean
+}
+
+/** Returns the effects of a step's parts. Only a step with children can have several. */
+export function effectsOf(entry: Entry, children: readonly ChildEffects[] = []): readonly Effect[] {
+  const { undo } = entry
+  if (hasEnded(undo) && undo.isAssumed) return ['undone']
+  if (entry.children === undefined) return [ownEffectOf(entry)]
+  return effectsOfChildren(
+    entry,
+    children.find(({ key }) => key === entry.children?.key),
+  )
+}
+
+/** True if the step itself has no known outcome, whatever its compensation has done since. */
+export function lacksAnswer(entry: Entry): boolean {
+  return isUnanswered(entry, entry.step)
+}
+
+function isUnanswered(entry: Entry, task: Task): boolean {
+  // A query has no `sentAtMs`, and no effect.
+  if (task.state === 'running') return entry.kind !== 'call' || task.sentAtMs !== undefined
+  return isOutcomeUnknown({ ...entry, step: task, undo: undefined })
+}
+
+function ownEffectOf(entry: Entry): Effect {
+  const { step, undo } = entry
+  const hasResult = savedOutputOf(entry) !== undefined && step.effect === 'possible'
+  const effect = hasResult ? 'stands' : lacksAnswer(entry) ? 'unknown' : 'none'
+  if (undo === undefined || effect === 'none') return effect
+  if (!hasEnded(undo)) return isUnanswered(entry, undo) ? 'unknown' : effect
+  // A callee reports whether it has found anything to undo.
+  return effect === 'unknown' && undo.effect === 'none' && entry.kind === 'call' ? 'none' : 'undone'
+}
+
+function effectsOfChildren(entry: Entry, found: ChildEffects | undefined): readonly Effect[] {
+  const { step } = entry
+  const read = found?.effects ?? []
+  const effects = found?.isComplete ? read : [...read, inferUnread(entry, read)]
+  if (!hasEnded(step) || !step.isAssumed) return effects
+  // The operator has settled what was unknown.
+  const known = effects.filter((each) => each !== 'unknown')
+  return step.state === 'succeeded' ? [...known, 'stands'] : known
+}
+
+/** Returns what the parent's journal says about the children that were not read. */
+function inferUnread(
+  { kind, target, step, undo, children }: Entry,
+  read: readonly Effect[],
+): Effect {
+  if (children?.started === 0) return 'none'
+  if (children?.hasUnknown) return 'unknown'
+  const wasKept = undo === undefined || children?.mayUndo === false
+  if (read.includes('stands') || (step.state === 'succeeded' && wasKept)) return 'stands'
+  // A single job that has failed with an answer has left nothing. A run may have left any of its steps.
+  const isJob = kind === 'child' && !target?.startsWith(WORKFLOW_JOB_PREFIX)
+  return isJob && step.state === 'failed' ? 'none' : 'unknown'
+}
