@@ -33,6 +33,7 @@ const STATUSES_BY_TONE = {
     'suspected',
     'reverted',
     'interrupted',
+    'incomplete',
     'retrying',
     'undeclared',
   ],

@@ -12,7 +12,7 @@ import { Card, Facts, Page } from '../components/page.tsx'
 import { Progress } from '../components/progress.tsx'
 import { ConfirmRisks } from '../components/risks.tsx'
 import { ServiceName, TraceLink } from '../components/values.tsx'
-import { countOf, formatDuration } from '../format.ts'
+import { formatDuration } from '../format.ts'
 import { pageUrl, useAddress } from '../router.ts'
 import { Attempts } from './work/attempts.tsx'
 import { DismissButton } from './work/dismiss-button.tsx'
@@ -92,24 +92,12 @@ function Summary({ job }: { job: JobDetails }) {
     <Card class="work-summary">
       <p class="row">
         <WorkStatus status={job.status} />
-        <strong>{explain(job)}</strong>
+        <strong>{job.explanation}</strong>
       </p>
       {error !== null && <p class="text-bad">{error === REDACTED ? job.errorCode : error}</p>}
       <Facts facts={facts} isInline />
     </Card>
   )
-}
-
-function explain({ status, failures, canRetry, parent, isCanceled }: JobDetails): string {
-  const after = failures === 0 ? '' : ` after ${countOf(failures, 'failed attempt')}`
-  if (status === 'canceled') return 'It was canceled, and can never run again.'
-  if (status === 'completed') return `It has completed${after}.`
-  if (isCanceled) return 'It was canceled, and its attempt is being stopped.'
-  if (status !== 'failed') return `It is ${status}${after}.`
-  if (canRetry) return `It has ended${after}, and runs again only if you retry it.`
-  if (parent !== null)
-    return `It has ended${after}. To run it again, repair the run that started it.`
-  return 'It cannot be retried, because a later job has its unique key or its payloads were erased.'
 }
 
 const isNew = ({ error, status }: JobDetails) => error === null && status !== 'failed'

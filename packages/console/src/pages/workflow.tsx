@@ -56,10 +56,7 @@ function Summary({ workflow }: { workflow: WorkflowDetails }) {
   const { service, name, parent, progress, tenant, key, cycle, startedAtMs, endedAtMs } = workflow
   const traceIds = new Set([workflow.traceId || [], workflow.traceIds].flat())
   const traces = [...traceIds].map((traceId) => <TraceLink key={traceId} traceId={traceId} />)
-  const errors = new Set([
-    workflow.cause ?? workflow.cancelReason,
-    endedAtMs === null ? workflow.error : null,
-  ])
+  const errors = new Set([workflow.cause, endedAtMs === null ? workflow.error : null])
   const facts = {
     Workflow: <a href={pageUrl('queue', { service, name: `workflow:${name}` })}>{name}</a>,
     ...(services.length > 1 && { Service: <ServiceName name={service} /> }),

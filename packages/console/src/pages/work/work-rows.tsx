@@ -7,7 +7,7 @@ import type { JobSummary, WorkflowSummary } from '../../api/types.ts'
 import { Badge } from '../../components/badge.tsx'
 import { Progress } from '../../components/progress.tsx'
 import { RelativeTime, ServiceName } from '../../components/values.tsx'
-import { countOf } from '../../format.ts'
+import { capitalize, countOf } from '../../format.ts'
 import { REDACTED, workUrl } from './links.tsx'
 import { errorClassOf, WorkStatus } from './work-status.tsx'
 
@@ -77,7 +77,7 @@ function Row(props: {
   children: ComponentChildren
 }) {
   const { services } = useStatus()
-  const { service, name, id, inputPreview, progress } = props.work
+  const { service, name, id, inputPreview, progress, remark } = props.work
   return (
     <li>
       <div>
@@ -96,6 +96,7 @@ function Row(props: {
         </p>
       </div>
       <div>
+        {remark && <p class="text-warn">{capitalize(remark)}</p>}
         {props.children}
         {progress && <Progress progress={progress} />}
       </div>

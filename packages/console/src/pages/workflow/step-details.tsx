@@ -7,7 +7,7 @@ import { countOf, formatCount } from '../../format.ts'
 import { Attempts } from '../work/attempts.tsx'
 import { REDACTED, workUrl } from '../work/links.tsx'
 import { StoredValue } from '../work/payloads.tsx'
-import { WorkStatus } from '../work/work-status.tsx'
+import { EffectBadge, WorkStatus } from '../work/work-status.tsx'
 
 /** The lines below a step's bar. */
 export function StepDetails({ service, step }: { service: string; step: WorkflowStep }) {
@@ -15,6 +15,11 @@ export function StepDetails({ service, step }: { service: string; step: Workflow
   const attempts = history.at(-1)?.attempt
   return (
     <div class="step-details">
+      {step.effectText !== undefined && (
+        <p>
+          <EffectBadge {...step} />
+        </p>
+      )}
       {setback !== undefined && (
         <p class={setback.failures === 0 ? '' : 'text-bad'}>
           {setback.failures === 0 ? 'Delayed' : countOf(setback.failures, 'failed attempt')}:{' '}
@@ -63,6 +68,7 @@ function Children({
           <a href={workUrl({ service, ...child })}>
             {child.name} <span class="mono">{child.id}</span>
           </a>
+          <EffectBadge {...child} />
           {child.attempts > 0 && (
             <span class="muted">{countOf(child.attempts, 'unsuccessful attempt')}</span>
           )}

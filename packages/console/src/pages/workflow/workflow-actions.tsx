@@ -48,8 +48,9 @@ export function WorkflowActions({ workflow }: { workflow: WorkflowDetails }) {
           class="danger"
           send={(reason) => request('POST /api/workflow/cancel', { ...run, reason })}
         >
-          Unless <code>{id}</code> has passed its pivot, it stops, and the steps that may have taken
-          effect are compensated in reverse order.
+          Unless <code>{id}</code> has passed its pivot, it stops, and the steps that have a
+          compensation are undone in reverse order. Other steps and completed child jobs stay in
+          effect.
         </ConfirmButton>
       )}
       {isOpen && (

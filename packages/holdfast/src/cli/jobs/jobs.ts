@@ -80,6 +80,7 @@ export async function runShow(
   const job = { service: service.name, ...details }
   if (options.json) return printJson({ job })
   print(formatJob(job))
+  print(`  ${job.explanation}`)
   const facts = {
     enqueued: formatTimestamp(job.enqueuedAtMs),
     started: job.startedAtMs === null ? null : formatTimestamp(job.startedAtMs),
@@ -140,6 +141,7 @@ function formatJob(job: Omit<ListedJob, 'cursor'>): string {
   const parts = [
     id,
     status,
+    job.remark,
     job.isCanceled && status === 'running' && 'being canceled',
     job.version > 1 && `version ${job.version}`,
     account && `account ${account}`,

@@ -8,7 +8,7 @@ import { escapeText } from '../../core/base/errors/escape.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
 import { nodeTimers } from '../../core/base/world/node.ts'
 import { qualifyId } from '../../core/runtime/tenant-id.ts'
-import type { OperationResults } from '../../serve/extensions.ts'
+import { CANCEL_SENTENCES, describeAbandonedSteps } from '../../core/workflows/explanations.ts'
 import { describeRepair } from '../../core/workflows/repair-report.ts'
 import { IN_FLIGHT } from '../../core/workflows/repair-store.ts'
 import { isRefusal } from '../../core/workflows/admin.ts'
@@ -54,18 +54,6 @@ const PAGE_RUNS = 10_000
 
 /** The delays before each further try of the runs that a worker holds. */
 const HELD_DELAYS_MS = [100, 400, 1_500, 3_000]
-
-const CANCEL_OUTCOMES: Readonly<Record<OperationResults['workflows.cancel'], string>> = {
-  canceled:
-    'canceled, together with any children. A worker whose code fits the run will compensate it.',
-  pending:
-    'a pivot is in progress. The run and its children are compensated only if the pivot fails.',
-  'too-late':
-    'has passed its pivot, so it and its children go on. It is canceled only if it starts another cycle.',
-  compensating: 'is already being compensated',
-  compensated: 'has already been compensated. A repair now needs --allow canceled.',
-  failed: 'has already failed. A repair now needs --allow canceled.',
-}
 
 /** Changes runs. Exits with 1 if a cancellation comes too late, or if a worker keeps holding a selected run. */
 export async function runChange(
@@ -188,12 +176,11 @@ async function apply(change: Change, id: string): Promise<Outcome> {
   if (action === 'cancel') {
     const result = await run('workflows.cancel', target)
     if (result === 'too-late') process.exitCode = 1
-    return { outcome: CANCEL_OUTCOMES[result], fields: { result } }
+    return { outcome: CANCEL_SENTENCES[result], fields: { result } }
   }
   const { steps, children } = await run('workflows.abandon', target)
   const lines = [
-    steps.length > 0 &&
-      `These steps may have had an effect, and were not undone: ${steps.join(', ')}`,
+    describeAbandonedSteps(steps) ?? false,
     children > 0 &&
       `Also ended ${plural(children, 'unfinished descendant')}, without undoing anything.`,
   ].filter((line) => line !== false)

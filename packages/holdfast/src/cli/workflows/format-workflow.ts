@@ -8,6 +8,7 @@ import { formatWaits } from '../format-waits.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { formatTimestamp } from '../../core/base/world/timestamp.ts'
 import { toDeclaredName } from '../../core/model/worker-name.ts'
+import { describeCause, explainRun } from '../../core/workflows/explanations.ts'
 import { timelineOf, type TimelineStep } from '../../core/workflows/timeline.ts'
 import type { WorkflowResults } from '../../core/workflows/admin-operations.ts'
 import type { WorkflowSummary } from '../../core/workflows/admin.ts'
@@ -34,6 +35,7 @@ export function formatSummary(run: InService<WorkflowSummary>): string {
   const line = [
     formatTitle(run),
     status,
+    run.remark && paint('yellow', run.remark),
     steps.length > 0 && `at ${escapeText(steps.join(', '))}`,
     run.progress && escapeText(formatProgress(run.progress)),
     events > 0 && plural(events, 'unconsumed event'),
@@ -55,7 +57,7 @@ export function formatDetails(run: InService<WorkflowResults['workflows.show']>)
     input: run.input,
     result: run.result,
     failure: failure && `${failure.reason}: ${failure.message}`,
-    canceled: failure === undefined && run.cancelReason,
+    request: failure === undefined && describeCause(run),
     cycle: cycle > 0 && String(cycle + 1),
     key: run.key,
     parent: parent && `${parent.name} ${parent.id}`,
@@ -70,6 +72,7 @@ export function formatDetails(run: InService<WorkflowResults['workflows.show']>)
   const timeline = timelineOf(run)
   return [
     formatSummary(run),
+    `  ${escapeText(explainRun(run))}`,
     ...facts,
     ...formatWaits(run.waitsFor),
     ...section(
@@ -103,6 +106,7 @@ function formatStep(step: TimelineStep): string {
     name,
     action,
     isPivot && 'pivot',
+    step.effectText && `[${step.effectText}]`,
     detail && `(${detail})`,
   ]
   return parts.filter(Boolean).join('  ')
@@ -110,8 +114,16 @@ function formatStep(step: TimelineStep): string {
 
 /** Returns the lines below a step, with its result and its children. */
 function formatOutcome({ result, event, children }: TimelineStep): string[] {
-  const lines = (children?.items ?? []).map(({ name, id, status, attempts, error }) =>
-    ['child', name, id, status, attempts > 0 && plural(attempts, 'unsuccessful attempt'), error]
+  const lines = (children?.items ?? []).map(({ name, id, status, effectText, attempts, error }) =>
+    [
+      'child',
+      name,
+      id,
+      status,
+      attempts > 0 && plural(attempts, 'unsuccessful attempt'),
+      effectText && `[${effectText}]`,
+      error,
+    ]
       .filter(Boolean)
       .join('  '),
   )

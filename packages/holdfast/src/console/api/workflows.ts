@@ -62,17 +62,11 @@ export interface WorkflowDetails
     WorkflowSummary,
     Pick<
       StoredRun,
-      | 'waitsFor'
-      | 'history'
-      | 'pendingEvents'
-      | 'cycle'
-      | 'cancelReason'
-      | 'canDismiss'
-      | 'isDismissed'
+      'waitsFor' | 'history' | 'pendingEvents' | 'cycle' | 'canDismiss' | 'isDismissed'
     > {
-  /** One sentence without payloads that says where the run stands. */
+  /** Sentences without payloads that say where the run stands, and what is left of its steps. */
   readonly explanation: string
-  /** Why it has stopped going forward. */
+  /** Why it has stopped going forward, or else the request for a cancellation that has not stopped it. */
   readonly cause: string | null
   readonly timeline: readonly WorkflowStep[]
   readonly canCancel: boolean

@@ -31,6 +31,8 @@ export const JOB_SUMMARY: FieldMasks<JobSummary> = {
   tenant: 'show',
   account: 'show',
   status: 'show',
+  effect: 'show',
+  remark: 'show',
   traceId: 'show',
   cursor: 'show',
   revision: 'show',
@@ -64,7 +66,13 @@ export const JOB_ROUTES: Handlers<JobRoutes> = {
   'GET /api/job': {
     permission: 'view',
     parameters: ['service', 'name', 'id', 'tenant'],
-    withoutPayloads: { ...JOB_SUMMARY, payloads: 'hide', history: ATTEMPT, waitsFor: WAIT_REASON },
+    withoutPayloads: {
+      ...JOB_SUMMARY,
+      explanation: 'show',
+      payloads: 'hide',
+      history: ATTEMPT,
+      waitsFor: WAIT_REASON,
+    },
     run: async ({ read }, given) => {
       const service = given.text('service')
       return { service, ...(await read(service, 'jobs.show', given.all())) }

@@ -3,7 +3,12 @@
  */
 import { parseExactJson } from '../../core/base/exact-json.ts'
 import { TIME_RANGE } from '../../core/jobs/search-operations.ts'
-import type { WorkResults } from '../../core/worker/operations.ts'
+import {
+  CANCEL_SENTENCES,
+  describeAbandonedSteps,
+  describeCause,
+  explainRun,
+} from '../../core/workflows/explanations.ts'
 import { describeRepair } from '../../core/workflows/repair-report.ts'
 import { timelineOf } from '../../core/workflows/timeline.ts'
 import type { Parameters } from '../../core/operate/parameters.ts'
@@ -24,15 +29,6 @@ const VALUE_CHARS_MAX = 5_000
 
 const WORKFLOW = ['service', 'name', 'id']
 
-const CANCEL_MESSAGES = {
-  canceled: 'The run was canceled, with any children. Its completed steps will be undone.',
-  pending: 'The pivot is in progress. The run will be compensated only if the pivot fails.',
-  'too-late': 'The run has passed its pivot. It is canceled only if it starts another cycle.',
-  compensating: 'The run is already being compensated.',
-  compensated: 'The run has already been compensated.',
-  failed: 'The run has already failed.',
-}
-
 /** What every user sees of a run. */
 export const RUN_SUMMARY: FieldMasks<WorkflowSummary> = {
   service: 'show',
@@ -43,6 +39,7 @@ export const RUN_SUMMARY: FieldMasks<WorkflowSummary> = {
   progress: 'hide',
   error: keepCode,
   failureReason: 'show',
+  remark: 'show',
   tenant: 'show',
   traceId: 'show',
   cursor: 'show',
@@ -100,7 +97,6 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
       ...RUN_SUMMARY,
       explanation: 'show',
       cause: keepCode,
-      cancelReason: 'hide',
       waitsFor: WAIT_REASON,
       timeline: STEP,
       history: ATTEMPT,
@@ -119,9 +115,8 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
     withoutPayloads: { message: 'show' },
     run: async (context, given) => {
       const { steps } = await change(context, given, 'workflows.abandon')
-      const remaining =
-        steps.length === 0 ? '' : ` These steps were not undone: ${steps.join(', ')}.`
-      return { message: `The run was abandoned, with any children.${remaining}` }
+      const sentences = ['The run was abandoned, with any children.', describeAbandonedSteps(steps)]
+      return { message: sentences.filter(Boolean).join(' ') }
     },
   },
   'POST /api/workflow/cancel': {
@@ -129,7 +124,7 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
     parameters: [...WORKFLOW, 'reason'],
     withoutPayloads: { message: 'show' },
     run: async (context, given) => ({
-      message: CANCEL_MESSAGES[await change(context, given, 'workflows.cancel')],
+      message: CANCEL_SENTENCES[await change(context, given, 'workflows.cancel')],
     }),
   },
 }
@@ -179,7 +174,8 @@ async function showWorkflow(
   const {
     input,
     result,
-    failure,
+    failure: _failure,
+    cancelReason,
     entries: _entries,
     children: _children,
     childEffects: _childEffects,
@@ -190,8 +186,8 @@ async function showWorkflow(
   return {
     ...rest,
     service,
-    explanation: explain(run),
-    cause: failure?.message ?? null,
+    explanation: explainRun(run),
+    cause: describeCause(run),
     timeline: timelineOf(run).map((step) =>
       Object.assign(step, { result: step.result && shorten(step.result) }),
     ),
@@ -199,7 +195,7 @@ async function showWorkflow(
       Object.assign(each, { payload: shorten(each.payload) }),
     ),
     // After its pivot, a run can still be stopped before its next cycle.
-    canCancel: phase === 'running' && run.cancelReason === null,
+    canCancel: phase === 'running' && cancelReason === null,
     payloads:
       input === null && !result
         ? null
@@ -215,29 +211,4 @@ async function showWorkflow(
 function shorten(text: string): string {
   if (text.length <= VALUE_CHARS_MAX) return text
   return `${text.slice(0, VALUE_CHARS_MAX)}… (holdfast workflows show --json has all of it)`
-}
-
-const ENDINGS = {
-  refused: 'A call was refused with a business error',
-  failed: 'It has failed',
-  aborted: 'Its own code has rejected it',
-  timeout: 'Its deadline has passed',
-  canceled: 'It was canceled',
-}
-
-function explain(run: WorkResults['workflows.show']): string {
-  const { status, failure, steps } = run
-  const cause =
-    ENDINGS[failure?.reason ?? 'failed'] + (failure?.step ? ` in '${failure.step}'` : '')
-  if (status === 'completed') return 'It has completed.'
-  if (status === 'failed') return `${cause}, and nothing was undone.`
-  if (status === 'compensated') return `${cause}, and the run was compensated.`
-  if (status === 'compensating') return `${cause}, and its steps are being undone.`
-  if (status === 'abandoned') return 'An operator has abandoned it. Its effects were not undone.'
-  if (status === 'unmatched') return 'Events have arrived for it, but it has not been started.'
-  const where = steps.length === 0 ? '' : ` at '${steps.join("', '")}'`
-  if (run.phase === 'compensating') return `${cause}, and its compensation is ${status}${where}.`
-  const isCanceling = run.cancelReason !== null && run.pivot !== 'passed'
-  if (isCanceling && status !== 'parked') return 'A cancellation is pending.'
-  return `It is ${status}${where}.`
 }

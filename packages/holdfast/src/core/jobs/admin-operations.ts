@@ -35,6 +35,7 @@ import {
   type JobAction,
   REFUSALS,
 } from './changes.ts'
+import { explainJob } from './explanations.ts'
 import { isJobId } from './filter.ts'
 import { assertDismissalReason, type Dismissal, readDismissal } from './overview/dismissal.ts'
 import { countUnresolved } from './overview/error-count.ts'
@@ -71,6 +72,8 @@ export interface JobResults {
   'jobs.find': SearchResult<Found<JobSummary>>
   'jobs.show': JobSummary &
     Dismissal & {
+      /** Sentences without payloads that say what has become of the job. */
+      readonly explanation: string
       readonly waitsFor: readonly WaitReason[]
       readonly payloads: JobPayloads | null
       readonly history: readonly AttemptRecord[]
@@ -131,6 +134,7 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
     return {
       ...redact(call, job),
       ...dismissal,
+      explanation: explainJob(job),
       waitsFor,
       payloads,
       history: await readHistory(database, job),

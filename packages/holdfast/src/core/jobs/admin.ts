@@ -9,6 +9,7 @@ import { cooldownEndSql } from '../queue/measure.ts'
 import { type JobProgress, RISKS, type WorkPage } from '../model/jobs/work-filter.ts'
 import type { JobStatus } from '../model/jobs/job-client.ts'
 import { ACTIONS, isBreakerOpenSql } from './changes.ts'
+import { type Effect, EFFECT_WORDS, JOB_EFFECT_SQL } from './effects.ts'
 import type { JobParent } from './enqueue.ts'
 import { REVISION_SQL } from './revisions.ts'
 import { type FoundRisk, JOB_RISKS_SQL } from './risks.ts'
@@ -22,6 +23,7 @@ import {
 } from './selection.ts'
 import { JOB_STATUS_SQL } from './snapshots.ts'
 import { operatorStore } from './store.ts'
+import { HAS_UNKNOWN_OUTCOME_SQL } from './unknown-outcome.ts'
 
 /** One line of a list of jobs. Times are milliseconds since the Unix epoch. */
 export interface JobSummary {
@@ -35,6 +37,11 @@ export interface JobSummary {
   readonly version: number
   /** A canceled job stays `running` until its attempt has stopped. */
   readonly isCanceled: boolean
+  /** True if someone has asked to cancel it, whether or not that has stopped it. */
+  readonly isUnwanted: boolean
+  readonly effect: Effect
+  /** A few words about what the status does not show: an unknown outcome, or a cancellation that came too late. */
+  readonly remark: string | null
   readonly isBreakerOpen: boolean
   readonly failures: number
   readonly progress: JobProgress | null
@@ -68,6 +75,11 @@ export interface JobPayloads {
   readonly result: unknown
 }
 
+const REMARK_SQL = `case
+  when status not in ('running', 'completed') and ${HAS_UNKNOWN_OUTCOME_SQL} then '${EFFECT_WORDS.unknown}'
+  when status in ('completed', 'failed') and cancel_reason is not null then '${EFFECT_WORDS.tooLate}'
+end`
+
 /** Returns the columns of a `JobSummary`. */
 export function summarySql(bind: Bind, selection: Selection): string {
   const thresholds = bind(selection.thresholds ?? '{}')
@@ -76,6 +88,9 @@ export function summarySql(bind: Bind, selection: Selection): string {
   return `name, id, tenant, account, key, is_canceled as "isCanceled", failures, progress, error, parent,
     version, priority,
     ${JOB_STATUS_SQL} as status,
+    cancel_reason is not null as "isUnwanted",
+    ${JOB_EFFECT_SQL} as effect,
+    ${REMARK_SQL} as remark,
     ${REVISION_SQL} as revision,
     ${selection.kind.errorCodeSql} as "errorCode",
     ${INPUT_PREVIEW_SQL} as "inputPreview",

@@ -32,6 +32,7 @@ import {
 import { CURSOR_SQL, findPage, type Found } from '../jobs/search.ts'
 import { ERASE_SQL } from '../jobs/changes.ts'
 import { eraseKeysSql } from '../jobs/erase-keys.ts'
+import { EFFECT_WORDS } from '../jobs/effects.ts'
 import { DISMISS_SQL } from '../jobs/expiry.ts'
 import { CAN_DISMISS_SQL, IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { HAS_MISSED_SLOTS_SQL } from '../jobs/missed-slots.ts'
@@ -57,9 +58,9 @@ import {
 } from './repair-store.ts'
 import type { RunTree } from './repair-tree.ts'
 import { assertStepsExist, hasRunEnded, planRepair } from './repair.ts'
-import { type Entry, mayHaveEffect } from './states.ts'
+import type { Entry } from './states.ts'
 import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from './status.ts'
-import type { ChildEffects } from './step-effects.ts'
+import { type ChildEffects, effectsOf } from './step-effects.ts'
 import { selectArchive } from './store.ts'
 import { type Checkpoint, toJournal, toStoredPhase } from './stored-journal.ts'
 import {
@@ -91,6 +92,8 @@ export interface WorkflowSummary extends RunName {
   readonly error: string | null
   /** Why it has stopped going forward, if it has. */
   readonly failureReason: WorkflowFailure['reason'] | null
+  /** A few words about what the status does not show: an unknown outcome, or a cancellation that came too late. */
+  readonly remark: string | null
   /** The first 200 characters of the input's JSON text. Null if the input is large. */
   readonly inputPreview: string | null
   /** The number of events that no wait has taken. */
@@ -110,6 +113,7 @@ export interface WorkflowDetails
   readonly input: string | null
   readonly result: string | null
   readonly cancelReason: string | null
+  readonly isErased: boolean
   /** True if it is not due, because its steps wait for a time, an event or children. */
   readonly isAsleep: boolean
   readonly parent: RunName | null
@@ -146,11 +150,19 @@ const NAME_SQL = `substr(name, ${WORKFLOW_JOB_PREFIX.length + 1})`
 /** Matches one run. $1 is the name of the workflow, and $2 is the ID of the run with its tenant. */
 const HAS_NAME = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
 
+const REMARK_SQL = `case
+  when error is not null and (error_code = 'HF_OUTCOME_UNKNOWN' or checkpoint->'failure'->>'isOutcomeUnknown' = 'true')
+    then '${EFFECT_WORDS.unknown}'
+  when cancel_reason is null or is_canceled or checkpoint->'failure' is not null then null
+  when status = 'completed' or checkpoint->>'pivot' = 'passed' then '${EFFECT_WORDS.tooLate}'
+end`
+
 /** The columns of a `WorkflowSummary`. */
 export const SUMMARY: string = `${NAME_SQL} as name, run_id as id, ${RUN_STATUS_SQL} as status,
   tenant, key, error,
   ${RUN_PROGRESS_SQL} as progress,
   case when error is not null then checkpoint->'failure'->>'reason' end as "failureReason",
+  ${REMARK_SQL} as remark,
   ${INPUT_PREVIEW_SQL} as "inputPreview",
   case when status <> 'unmatched' then ${epochMs(ENDED_AT_SQL)} end as "endedAtMs",
   coalesce(case when expires_at is null then checkpoint->'steps' end, '[]') as steps,
@@ -180,6 +192,7 @@ const SHOW = `
   select ${SUMMARY}, ${JOURNAL}, input::text, result::text, cancel_reason as "cancelReason",
     ${CURSOR_SQL} as cursor,
     ${PHASE_SQL} as phase,
+    ${IS_ERASED_SQL} as "isErased",
     status = 'scheduled' and (wake_at <= now()) is not true as "isAsleep",
     coalesce(attempt_history, '[]') as history,
     case when parent is not null
@@ -354,7 +367,7 @@ export function cancelSelectedRun(
 
 /** What is left of a run that was abandoned. */
 export interface AbandonedRun {
-  /** The steps that may have had an effect and were not undone. */
+  /** The steps whose effect stands or is unknown. */
   readonly steps: readonly string[]
   /** The number of unfinished runs and jobs among its descendants, which have ended with it. */
   readonly children: number
@@ -382,8 +395,11 @@ export function abandonRun(
         )
       const journal = toJournal(row.checkpoint, row.archive)
       const children = await abandonDescendants(query, journal)
+      const { steps } = await readChildEffects(query, journal.entries)
       const remaining = journal.entries
-        .filter(mayHaveEffect)
+        .filter((each) =>
+          effectsOf(each, steps).some((effect) => effect === 'stands' || effect === 'unknown'),
+        )
         .toSorted((one, other) => one.position - other.position)
       return [{ steps: remaining.map(({ name }) => name), children }, 'abandon']
     },

@@ -31,7 +31,10 @@ export interface TimelineStep {
   readonly isOpen: boolean
   /** The operation or the child, or else the kind of the step. */
   readonly action: string
-  /** How far its own attempts have got. An `unknown` step has had no answer, and an `interrupted` one was stopped. */
+  /**
+   * How far its own attempts have got. An `unknown` step has had no answer, and an `interrupted` one was stopped. An
+   * `incomplete` compensation has undone only a part of what the step's children have done.
+   */
   readonly status:
     | 'running'
     | 'waiting'
