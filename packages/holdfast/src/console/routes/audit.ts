@@ -37,7 +37,7 @@ export const AUDIT_ROUTES: Handlers<AuditRoutes> = {
             atMs: entry.atMs,
             service,
             actor: entry.actor,
-            message: describeChange(user.canReadPayloads ? entry : withoutArguments(entry)),
+            message: describeChange(entry, user.canReadPayloads),
           },
         })),
       )
@@ -56,20 +56,27 @@ export const AUDIT_ROUTES: Handlers<AuditRoutes> = {
   },
 }
 
-/** After its verb, an action of version 0.3 can quote an error. That of an override has only limits. */
-function withoutArguments(entry: AuditEntry): AuditEntry {
-  return entry.kind === 'override'
-    ? entry
-    : { ...entry, action: entry.action.replace(/[^\w-].*/s, '') }
+/** How the action on a job or a run says that an operator has recorded an outcome. */
+const ASSUMPTIONS: Readonly<Record<string, RegExp>> = {
+  job: /^retry .*\bassume="(?<outcome>succeeded|failed)"/s,
+  workflow:
+    /^assume that (?<step>(?:the compensation of )?'.*?') (?<outcome>succeeded|failed)(?:,|$)/s,
 }
 
 /** Returns a sentence for an entry of the audit log. */
-export function describeChange({ kind, subject, action, count, reason }: AuditEntry): string {
+export function describeChange(entry: AuditEntry, canReadPayloads = true): string {
+  const { kind, subject, action, count, reason } = entry
   const counted: Readonly<Record<string, string>> = {
     'dead-letter': `${plural(count, 'dead letter')} on`,
     job: `${plural(count, 'job')} named`,
   }
   if (kind === 'override') return `Override of ${subject}: ${action}. ${reason}`.trimEnd()
-  const what = counted[kind] ?? `the ${kind}`
-  return `Requested '${action}' for ${what} ${subject}${reason === '' ? '.' : `: ${reason}`}`
+  const what = `${counted[kind] ?? `the ${kind}`} ${subject}`
+  const end = reason === '' ? '.' : `: ${reason}`
+  // After its verb, an action of version 0.3 can quote an error.
+  const shown = canReadPayloads ? action : action.replace(/[^\w-].*/s, '')
+  const { step, outcome } = ASSUMPTIONS[kind]?.exec(action)?.groups ?? {}
+  if (outcome === undefined) return `Requested '${shown}' for ${what}${end}`
+  const details = canReadPayloads ? ` (${action})` : ''
+  return `Recorded as ${outcome}: ${step === undefined ? '' : `${step} of `}${what}${details}${end}`
 }
