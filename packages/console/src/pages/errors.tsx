@@ -55,10 +55,7 @@ export function ErrorsPage() {
             )}
             <Card>
               {groups.length === 0 ? (
-                <EmptyState icon="good" title="No errors">
-                  Nothing has failed, is parked or is retrying. A run that was aborted, refused or
-                  canceled is not a failure. Dismissed failures are not listed.
-                </EmptyState>
+                <NoErrors service={service} name={name} />
               ) : (
                 <ul class="list" aria-label="Error groups">
                   {groups
@@ -78,6 +75,24 @@ export function ErrorsPage() {
       </Loaded>
       {dialog !== undefined && <RepairDialog {...dialog} onClose={() => setDialog(undefined)} />}
     </Page>
+  )
+}
+
+/** Opening a group sets the filter, so the operator may not know that there is one. */
+function NoErrors({ service, name }: Record<'service' | 'name', string | undefined>) {
+  const filter = name ? parseName(name).label : service
+  if (filter)
+    return (
+      <EmptyState icon="search" title={`No errors in ${filter}`}>
+        The list is filtered, and other work may have errors.{' '}
+        <a href={pageUrl('errors')}>Show all errors</a>
+      </EmptyState>
+    )
+  return (
+    <EmptyState icon="good" title="No errors">
+      Nothing has failed, is parked or is retrying. A run that was aborted, refused or canceled is
+      not a failure. Dismissed failures are not listed.
+    </EmptyState>
   )
 }
 

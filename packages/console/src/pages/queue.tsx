@@ -104,9 +104,9 @@ function JobQueuePage({ service, name, kind }: QueueName & { kind: keyof typeof 
 function State({ queue, target }: { queue: QueueOverview; target: string }) {
   const overrides = useOverrides('job')
     .filter((each) => each.target === target)
-    .map(({ limits, actor, reason }): Problem => ({
+    .map(({ subject, limits, actor, reason }): Problem => ({
       tone: 'warn',
-      text: `An override is in force: ${limits}`,
+      text: `An override is in force on ${subject}: ${limits}`,
       detail: `${actor}: ${reason}`,
       url: pageUrl('overrides'),
     }))
