@@ -22,14 +22,15 @@ const countRepaired = (outcomes: readonly Outcome[]) =>
   total(outcomes.filter(({ isRepaired }) => isRepaired))
 
 function describe(
-  { state, outcomes }: RepairProgress,
+  { state, outcomes, total: changed = 0 }: RepairProgress,
   action: GroupAction,
   noun: string,
   isPreview: boolean,
 ): string {
   const [all, repaired] = [total(outcomes), countRepaired(outcomes)]
   const rest = all === repaired ? '' : ` Left out: ${formatCount(all - repaired)}.`
-  const items = countOf(repaired, noun)
+  // A run that is retried for several of its children counts once in `changed`.
+  const items = countOf(Math.max(repaired, changed), noun)
   const [done, planned] =
     action === 'dismiss'
       ? [`Dismissed ${items}`, `${items} would be dismissed`]

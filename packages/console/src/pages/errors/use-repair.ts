@@ -16,6 +16,8 @@ export interface RepairProgress {
   readonly outcomes: readonly Outcome[]
   /** Names the state that the first batch has found. */
   readonly revision?: string | undefined
+  /** At the end, what the server has changed. It includes the batches whose responses were lost. */
+  readonly total?: number
   readonly error?: string
   /** Continues after a failure, from the batch that has failed. */
   readonly resume?: () => void
@@ -41,8 +43,8 @@ export function useRepair(
     const outcomes = new Map<string, Outcome>()
     const report = (
       state: RepairProgress['state'],
-      failure?: Pick<RepairProgress, 'error' | 'resume'>,
-    ) => setProgress({ key, state, revision, outcomes: [...outcomes.values()], ...failure })
+      more?: Pick<RepairProgress, 'total' | 'error' | 'resume'>,
+    ) => setProgress({ key, state, revision, outcomes: [...outcomes.values()], ...more })
     async function send(after: string | undefined, batch: number): Promise<void> {
       report('running')
       const { data, error } = await request(`POST /api/errors/${action}`, { ...parameters, after })
@@ -60,7 +62,7 @@ export function useRepair(
       }
       if (data.next === null) {
         if (!parameters.dryRun) refreshQueries()
-        return report('done')
+        return report('done', { total: data.total ?? 0 })
       }
       const hasSeenEnough = parameters.dryRun && batch >= PREVIEW_BATCHES_MAX && outcomes.size > 0
       return hasSeenEnough ? report('partial') : send(data.next, batch + 1)

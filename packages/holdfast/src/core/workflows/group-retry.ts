@@ -2,7 +2,6 @@
  * Retries the runs in a group of errors (`jobs/overview/group-repair.ts`). A child whose failure has stopped its
  * parent cannot run alone, so it is repaired through the highest ancestor that has failed with it.
  */
-import { uuid } from '../base/world/random.ts'
 import type { Database } from '../db/database.ts'
 import type { OperationCall } from '../operate/operation.ts'
 import { stepGroupOf } from '../model/workflows/workflow.ts'
@@ -34,7 +33,7 @@ const NOT_ENDED_BY_CHILD: RepairOutcome = {
 /** Runs one batch. */
 export function retryGroup(call: OperationCall): Promise<GroupRepair> {
   const ancestors = new Map<string, RepairOutcome>()
-  return repairGroup(call, async (member, { hasOldError, isMember }) => {
+  return repairGroup(call, async (member, { hasOldError, isMember }, operator) => {
     const known = member.hasEnded && ancestors.get(member.parent?.key ?? '')
     if (known) return known
     const ancestor = await findFailedAncestor(call.database, member, hasOldError)
@@ -46,7 +45,11 @@ export function retryGroup(call: OperationCall): Promise<GroupRepair> {
       conditionSql: ancestor ? hasOldError : isMember,
     }
     const run = { name: name.slice(WORKFLOW_JOB_PREFIX.length), id: runId, filter }
-    const outcome = await retryOne(call, run, ancestor ? `Its run of '${run.name}'` : 'The run')
+    const outcome = await retryOne(
+      { ...call, operator },
+      run,
+      ancestor ? `Its run of '${run.name}'` : 'The run',
+    )
     if (ancestor && member.parent) ancestors.set(member.parent.key, outcome)
     return outcome
   })
@@ -98,15 +101,13 @@ async function retryOne(
   run: RunTarget,
   subject: string,
 ): Promise<RepairOutcome> {
-  const { database, parameters, work, world, canReadPayloads } = call
+  const { database, parameters, work, operator, canReadPayloads } = call
   const request = {
     ...run,
     allow: readAllowed(parameters),
     isDryRun: parameters.flag('dryRun') === true,
     repeatableJobs: listRepeatable(work.jobs),
   }
-  // Each run has its own audit entry, which its timeline shows.
-  const operator = { ...call.operator, entryId: uuid(world.random, world.clock.wallMs()) }
   try {
     const report = await retryRun(operatorStore(database), request, operator)
     return {

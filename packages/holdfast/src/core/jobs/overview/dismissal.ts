@@ -7,7 +7,6 @@ import { usageError } from '../../base/errors/error.ts'
 import { auditStatement } from '../../db/audit.ts'
 import type { Database } from '../../db/database.ts'
 import { isHeldSql, isOwnedSql } from '../../db/bucket-fence.ts'
-import { uuid } from '../../base/world/random.ts'
 import type { OperationCall } from '../../operate/operation.ts'
 import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
 import { DISMISS_SQL } from '../expiry.ts'
@@ -16,6 +15,7 @@ import { type Bind, buildStatement } from '../selection.ts'
 import { operatorStore } from '../store.ts'
 import { selectRows } from './bounded-reads.ts'
 import { combine, describeGroupAction, type GroupRepair, readBatch } from './group-repair.ts'
+import { type GroupChange, operatorOf, readTotal } from './repair-total.ts'
 
 /** Whether a job or a run has ended with a failure that still counts, or with one that was dismissed. */
 export interface Dismissal {
@@ -63,15 +63,14 @@ export async function dismissGroup(call: OperationCall): Promise<GroupRepair> {
   const { members, conditions, next, revision } = await readBatch(call)
   const ended = members.filter(({ hasEnded }) => hasEnded)
   const entry = { action: describeGroupAction('dismiss', ended) }
-  const marked = isDryRun
-    ? ended
-    : await mark(call, call.database, ended, conditions.isMember, entry)
+  const change = { verb: 'dismiss', revision } as const
+  const marked = isDryRun ? ended : await mark(call, change, ended, conditions.isMember, entry)
   const outcomes = members.map(({ tenant, id, runId, hasEnded }) => {
     const isRepaired = marked.some((each) => each.id === id && each.tenant === tenant)
     const refusal = hasEnded ? LINES.changed : LINES.unfinished
     return [runId ?? id, { isRepaired, lines: [isRepaired ? LINES.dismissed : refusal] }] as const
   })
-  return { outcomes: combine(outcomes), next, revision }
+  return { outcomes: combine(outcomes), next, revision, total: await readTotal(call, change, next) }
 }
 
 /** Checks that the operator has given a reason. @throws HF_USAGE (effect none) */
@@ -101,8 +100,8 @@ const markSql = (bind: Bind, rows: readonly WorkKey[], condition: string): strin
 
 /** Marks the rows that meet a condition, and returns them. Jobs share one audit entry, and each run has its own. */
 async function mark(
-  { operator, world }: OperationCall,
-  database: Database,
+  call: OperationCall,
+  change: GroupChange,
   rows: readonly WorkRow[],
   conditionSql: (bind: Bind) => string,
   jobEntry: { readonly action: string },
@@ -110,17 +109,22 @@ async function mark(
   const name = rows[0]?.name
   if (name === undefined) return []
   const { text, params } = buildStatement((bind) => markSql(bind, rows, conditionSql(bind)))
-  return operatorStore(database).transact(async ({ executor }) => {
+  return operatorStore(call.database).transact(async ({ executor }) => {
     const { rows: marked } = await executor.query<WorkRow>(text, params)
     const runIds = marked.flatMap(({ runId }) => runId ?? [])
     const entries = runIds.map((item) =>
-      auditStatement(
-        { ...operator, entryId: uuid(world.random, world.clock.wallMs()) },
-        { kind: 'workflow', name: name.slice(WORKFLOW_JOB_PREFIX.length), item, action: 'dismiss' },
-      ),
+      auditStatement(operatorOf(call, change), {
+        kind: 'workflow',
+        name: name.slice(WORKFLOW_JOB_PREFIX.length),
+        item,
+        action: 'dismiss',
+      }),
     )
     const count = marked.length - runIds.length
-    if (count > 0) entries.push(auditStatement(operator, { kind: 'job', name, count, ...jobEntry }))
+    if (count > 0)
+      entries.push(
+        auditStatement(operatorOf(call, change), { kind: 'job', name, count, ...jobEntry }),
+      )
     for (const entry of entries) await executor.query(entry.text, entry.params)
     return marked
   })

@@ -11,7 +11,7 @@
  *     each row.
  */
 import { usageError } from '../../base/errors/error.ts'
-import { auditStatement } from '../../db/audit.ts'
+import { auditStatement, type Operator } from '../../db/audit.ts'
 import { PATTERN_SQL } from '../../queue/error-pattern.ts'
 import { breakerThresholds } from '../../queue/measure.ts'
 import type { OperationCall } from '../../operate/operation.ts'
@@ -32,6 +32,7 @@ import { JOBS } from '../snapshots.ts'
 import { operatorStore } from '../store.ts'
 import { selectRows } from './bounded-reads.ts'
 import { groupIdSql, readSalt } from './group-id.ts'
+import { operatorOf, readTotal } from './repair-total.ts'
 
 /** What a repair does with one member of a group, or why it leaves that member out. */
 export interface RepairOutcome {
@@ -48,6 +49,8 @@ export interface GroupRepair {
   readonly next: string | null
   /** Pass that of the dry run to the repair. Without it, the first batch takes the place of the preview. */
   readonly revision: string
+  /** What all batches have changed, including any whose response was lost. Only the last batch has it. */
+  readonly total: number | null
 }
 
 /** A job or a run in a group. */
@@ -66,7 +69,11 @@ export interface GroupConditions {
 }
 
 /** Repairs a run, or a failed job through the run that has started it. */
-export type RepairRun = (member: GroupMember, conditions: GroupConditions) => Promise<RepairOutcome>
+export type RepairRun = (
+  member: GroupMember,
+  conditions: GroupConditions,
+  operator: Operator,
+) => Promise<RepairOutcome>
 
 /** `queue` is the stored name, and `group` the ID of the group. */
 export const GROUP_PARAMETERS: readonly string[] = ['queue', 'group', 'after', 'dryRun', 'revision']
@@ -150,19 +157,21 @@ export async function repairGroup(
   repairRun?: RepairRun,
 ): Promise<GroupRepair> {
   const { members, conditions, selection, next, revision } = await readBatch(call)
+  const change = { verb: 'retry', revision } as const
   const outcomes = await retryJobs(
-    call,
+    { ...call, operator: operatorOf(call, change) },
     selection,
     members.filter((each) => !needsRun(each)),
   )
   for (const member of members.filter(needsRun)) {
-    const outcome = await repairRun?.(member, conditions)
+    // Each run has its own audit entry, which its timeline shows.
+    const outcome = await repairRun?.(member, conditions, operatorOf(call, change))
     outcomes.push([
       member.runId ?? member.id,
       outcome ?? { isRepaired: false, lines: [LINES.child] },
     ])
   }
-  return { outcomes: combine(outcomes), next, revision }
+  return { outcomes: combine(outcomes), next, revision, total: await readTotal(call, change, next) }
 }
 
 async function readCursor({ database, parameters }: OperationCall): Promise<string> {
