@@ -75,6 +75,19 @@ export interface JobPayloads {
   readonly result: unknown
 }
 
+/**
+ * When the job's function has last started, in milliseconds. A claim also sets `started_at` if it only parks the job,
+ * but the history has each start that has not succeeded (every-failed-start-is-recorded in `history.ts`). If an
+ * operator has recorded the success, the last claim is the one that has parked the job.
+ */
+const LAST_START_SQL = `coalesce(
+  case when status not in ('running', 'completed')
+      or status = 'completed' and error_code = 'HF_OUTCOME_UNKNOWN' and setback_at >= started_at
+    then (attempt_history -> -1 ->> 'startedAtMs')::float8
+  end,
+  ${epochMs(STARTED_AT_SQL)}
+)`
+
 const REMARK_SQL = `case
   when status not in ('running', 'completed') and ${HAS_UNKNOWN_OUTCOME_SQL} then '${EFFECT_WORDS.unknown}'
   when status in ('completed', 'failed') and cancel_reason is not null then '${EFFECT_WORDS.tooLate}'
@@ -98,7 +111,7 @@ export function summarySql(bind: Bind, selection: Selection): string {
     ${epochMs(ENDED_AT_SQL)} as "endedAtMs",
     split_part(context->>'traceparent', '-', 2) as "traceId",
     ${epochMs('enqueued_at')} as "enqueuedAtMs",
-    ${epochMs(STARTED_AT_SQL)} as "startedAtMs",
+    ${LAST_START_SQL} as "startedAtMs",
     case when status in ('scheduled', 'ready', 'parked')
       then ${epochMs(`greatest(wake_at, case when ${isBreakerOpen} then ${cooldownEndSql('job', thresholds)} end)`)}
     end as "dueAtMs",

@@ -5,6 +5,7 @@ import { assert } from '../../base/errors/assert.ts'
 import type { Database } from '../../db/database.ts'
 import { epochMs } from '../../db/sql-times.ts'
 import { addCounts, type BoundedCount, selectNames, selectRows } from './bounded-reads.ts'
+import { countEndings } from './endings.ts'
 import {
   addTo,
   type Counter,
@@ -115,25 +116,30 @@ export function toPoints(shards: readonly Statistics[], name: string): ChartPoin
   const { widthMs, length } = PERIODS[shards[0].period]
   const beforeMs = startOf(shards[0].nowMs, widthMs) - widthMs * length
   const backlogs = shards.map(({ intervals }) => intervals.get(name, beforeMs)?.backlog ?? 0)
-  return Array.from({ length }, (_, index) => {
-    const startMs = beforeMs + (index + 1) * widthMs
-    const [counts, waits, durations]: [Counts<Counter>, Counts, Counts] = [{}, {}, {}]
+  const starts = Array.from({ length }, (_, index) => beforeMs + (index + 1) * widthMs)
+  const sums = starts.map((startMs) =>
+    shards.reduce<Counts<Counter>>(
+      (sum, { intervals }) => addTo(sum, intervals.get(name, startMs)?.counts),
+      {},
+    ),
+  )
+  return starts.map((startMs, index) => {
+    const [waits, durations]: [Counts, Counts] = [{}, {}]
     let backlog = 0
     for (const [shard, { intervals }] of shards.entries()) {
       const interval = intervals.get(name, startMs)
-      addTo(counts, interval?.counts)
       addTo(waits, interval?.waits)
       addTo(durations, interval?.durations)
       backlogs[shard] = interval?.backlog ?? backlogs[shard] ?? 0
       backlog += interval?.backlogMax ?? backlogs[shard]
     }
-    const { sampled = 0, claimed = 0, completed = 0, rejected = 0, failed = 0, errors = 0 } = counts
+    const { sampled = 0, claimed = 0, errors = 0 } = sums[index] ?? {}
     return {
       atMs: startMs,
       arrived: Math.max(sampled, claimed),
-      completed,
-      rejected,
-      failed,
+      completed: countEndings(sums, index, 'completed'),
+      rejected: countEndings(sums, index, 'rejected'),
+      failed: countEndings(sums, index, 'failed'),
       errors,
       backlog,
       wait: toPercentiles(waits),

@@ -17,9 +17,13 @@ export type Period = keyof typeof PERIODS
  *
  * - `sampled` and `claimed` both count arrivals, at the time of the enqueue. A sample misses the rows that commit after
  *   it or are deleted before it, and claims miss the work that has not started. A chart shows the higher number.
+ * - `sampled-completed` and its like count endings from the rows (`endings.ts`). The others are counted by workers.
  * - `failed` includes work that was parked, and `errors` counts the failed attempts of jobs and steps.
  */
-export type Counter = 'sampled' | 'claimed' | 'completed' | 'rejected' | 'failed' | 'errors'
+export type Counter = 'sampled' | 'claimed' | Ending | `sampled-${Ending}` | 'errors'
+
+/** How work can end. */
+export type Ending = 'completed' | 'rejected' | 'failed'
 
 /** Numbers by key. A missing key stands for 0. */
 export type Counts<Key extends string = string> = Partial<Record<Key, number>>

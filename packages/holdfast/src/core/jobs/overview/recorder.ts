@@ -5,7 +5,7 @@
  *   attempts-never-wait-for-recorder: No attempt waits for the recorder or runs a statement for it. It has its own
  *     loop, so that a slow sample cannot delay a heartbeat.
  *   counts-are-never-added-twice: Nothing is added twice. A write that fails is not repeated, so it loses its counts,
- *     as a crash does.
+ *     as a crash does. A sample restores those of the endings (`endings.ts`).
  *   sample-periods-never-overlap: The periods of the stored samples do not overlap, however many workers there are.
  */
 import { assert } from '../../base/errors/assert.ts'

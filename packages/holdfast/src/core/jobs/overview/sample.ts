@@ -1,6 +1,7 @@
 /**
- * Counts the arrivals since a time, and the backlog, from the rows themselves. It therefore sees what any process or
- * SQL has enqueued. Workers store their samples, and the console takes its own for the time since the last stored one.
+ * Counts the arrivals and the endings since a time, and the backlog, from the rows themselves. It therefore sees what
+ * any process or SQL has enqueued. Workers store their samples, and the console takes its own for the time since the
+ * last stored one.
  */
 import { atMs, epochMs } from '../../db/sql-times.ts'
 import type { Database } from '../../db/database.ts'
@@ -9,6 +10,7 @@ import { sqlTag } from '../../db/statement-tags.ts'
 import { type Bind, STORED_JOB_STATUSES } from '../selection.ts'
 import { IN_CREATED_INDEX } from '../tables.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from './bounded-reads.ts'
+import { type EndedMinute, selectEndings } from './endings.ts'
 import { type Observation, PERIODS } from './intervals.ts'
 
 /** Without a `name`, all are sampled. `budget` applies once to the arrivals and once to the backlogs. */
@@ -30,9 +32,13 @@ export interface Sample {
   readonly storedBacklog: number
   /** Each minute that has arrivals, oldest first. `ready` counts those that are still in the backlog. */
   readonly minutes: readonly Readonly<Record<'atMs' | 'arrived' | 'ready', number>>[]
+  readonly ended: readonly EndedMinute[]
   /** If the budget did not suffice, arrivals before this time are missing. */
   readonly cutAtMs: number | null
 }
+
+/** The share of the budget that is added for endings. They only have to cover what a crash has lost. */
+const ENDINGS_RATIO = 0.025
 
 const IS_OVERDUE = `status = 'scheduled' and wake_at <= now()`
 
@@ -57,7 +63,8 @@ const selectDue = (name: string, limit: string): string => `
   limit ${limit}`
 
 function sampleSql(bind: Bind, { name, fromMs, toMs, budget }: SampleRequest): string {
-  const isNew = `enqueued_at >= ${atMs(bind(fromMs))} and enqueued_at < ${atMs(bind(toMs))}`
+  const [from, to] = [atMs(bind(fromMs)), atMs(bind(toMs))]
+  const isNew = `enqueued_at >= ${from} and enqueued_at < ${to}`
   const selectNew = (limit: string): string => `
     select enqueued_at, wake_at
     from hf.job
@@ -82,8 +89,10 @@ function sampleSql(bind: Bind, { name, fromMs, toMs, budget }: SampleRequest): s
       -- The names that have a backlog.
       select name, ${shareSql(budget)}
       from queue, lateral (${selectDue('queue.name', '1')}) as head
-    )
+    ),
+    ending as materialized (${selectEndings(from, to, Math.ceil(budget * ENDINGS_RATIO))})
     select name, arrivals.*, due.*,
+      coalesce((select ended from ending where ending.name = queue.name), '[]') as ended,
       coalesce((
         select backlog
         from hf.job_statistic
@@ -132,12 +141,12 @@ export const countNewlyReady = ({ minutes }: Sample): number =>
  * since, which is exact if no worker has run. An idle name has no observation.
  */
 export function toObservations(sample: Sample, toMs: number): Observation[] {
-  const { name, backlog, storedBacklog, minutes } = sample
+  const { name, backlog, storedBacklog, minutes, ended } = sample
   let earlier = Math.max(0, backlog.count - countNewlyReady(sample))
   const all: Observation[] = minutes.map((minute) => {
     earlier += minute.ready
     return { name, atMs: minute.atMs, counts: { sampled: minute.arrived }, backlog: earlier }
   })
   if (backlog.count + storedBacklog > 0) all.push({ name, atMs: toMs, backlog: backlog.count })
-  return all
+  return [...all, ...ended.map((minute) => ({ name, atMs: minute.atMs, counts: minute.counts }))]
 }
