@@ -32,7 +32,7 @@ import {
   RESTORE_RETENTION_SQL,
   RETAIN_CANCELED_SQL,
 } from './expiry.ts'
-import { CAN_DISMISS_SQL } from './failures.ts'
+import { CAN_DISMISS_SQL, IS_DISMISSED_SQL } from './failures.ts'
 import { HAS_MISSED_SLOTS_SQL } from './missed-slots.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
 import {
@@ -75,6 +75,7 @@ export const REFUSALS = {
   erased: 'Its payloads were erased.',
   child: 'Its run may have acted on the failure. Retry that run, which also runs its failed jobs.',
   needed: 'The run that has started it still needs it. Erase that run when it has ended.',
+  dismissed: 'Its failure was dismissed. To run it anyway, retry it by its ID.',
   superseded: 'A later job has its unique key. Retry that job, or enqueue a new one.',
   unstarted: 'It has never started. Name it by its ID, or use `runNow`.',
   unknown:
@@ -153,7 +154,7 @@ const assumptionRefusalSql = (): string =>
 
 /**
  * A job that still waits for its first attempt is retried only by its ID. Otherwise a retry of all jobs after an outage
- * would also send next month's reminders.
+ * would also send next month's reminders. The same goes for a failure that was dismissed.
  */
 function retryRefusalSql(bind: Bind, selection: Selection, { allow }: ChangeOptions): string {
   const { ids, thresholds = '{}' } = selection
@@ -161,6 +162,7 @@ function retryRefusalSql(bind: Bind, selection: Selection, { allow }: ChangeOpti
     when status = 'failed' or ${IS_OUTCOME_UNKNOWN_SQL} or ${IS_STILL_RUNNING_SQL} and not is_canceled then case
       when ${IS_ERASED_SQL} then 'erased'
       when status = 'failed' and parent is not null then 'child'
+      when ${ids === undefined} and ${IS_DISMISSED_SQL} then 'dismissed'
       when ${IS_SUPERSEDED_SQL} then 'superseded'
       when ${hasUnnamedRiskSql(allow)} then 'risk'
     end

@@ -207,7 +207,8 @@ function nameOf({ parameters }: OperationCall): RunName {
 }
 
 function targetOf(call: OperationCall): RunTarget {
-  const filter = { ...readSelection(call), bucketSql: 'true' }
+  // The operator has not chosen the ID if a filter has found it.
+  const filter = { ...readSelection(call), ids: undefined, bucketSql: 'true' }
   const isBulk =
     call.parameters.flag('bulk') === true || (filter.statuses ?? filter.error) !== undefined
   return { ...nameOf(call), filter: isBulk ? filter : undefined }

@@ -34,7 +34,7 @@ import { ERASE_SQL } from '../jobs/changes.ts'
 import { eraseKeysSql } from '../jobs/erase-keys.ts'
 import { EFFECT_WORDS } from '../jobs/effects.ts'
 import { DISMISS_SQL } from '../jobs/expiry.ts'
-import { CAN_DISMISS_SQL, IS_EXPIRED_SQL } from '../jobs/failures.ts'
+import { CAN_DISMISS_SQL, IS_DISMISSED_SQL, IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { HAS_MISSED_SLOTS_SQL } from '../jobs/missed-slots.ts'
 import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
 import { HAS_CHANGED } from '../jobs/revisions.ts'
@@ -256,6 +256,7 @@ interface SelectedRun extends StoredRow {
   readonly isErased: boolean
   readonly isNeeded: boolean
   readonly canDismiss: boolean
+  readonly isDismissed: boolean
   readonly eventTypes: readonly string[]
 }
 
@@ -267,6 +268,7 @@ const selectRunSql = (bind: Bind, { name, id, filter }: RunTarget): string => `
     ${RUN_STATUS_SQL} as "shownStatus",
     ${IS_ERASED_SQL} as "isErased",
     ${CAN_DISMISS_SQL} is true as "canDismiss",
+    (${IS_DISMISSED_SQL}) is true as "isDismissed",
     hf.is_job_needed(parent) is true as "isNeeded"
   from hf.job as job
   where name = ${bind(WORKFLOW_JOB_PREFIX + name)}
@@ -509,6 +511,8 @@ export function retryRun(
       // This comes first, because another refusal could advise the operator to force a repair that has been made.
       if (revision?.startsWith(`${row.revision}_`) === false) throw changed()
       if (row.isErased) throw refuse(run, 'was erased', 'Start a run with another ID.')
+      if (row.isDismissed && filter !== undefined && filter.ids === undefined)
+        throw refuse(run, 'was dismissed', 'To run it anyway, retry it by its ID.')
       if (hasRunEnded(row)) await assertAwaited(query, row)
       else if (row.isHeld) {
         const { problem, fix } = explainHeld(row)
