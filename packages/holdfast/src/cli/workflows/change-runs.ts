@@ -180,10 +180,10 @@ async function apply(change: Change, id: string): Promise<Outcome> {
   }
   const { steps, children } = await run('workflows.abandon', target)
   const lines = [
-    describeAbandonedSteps(steps) ?? false,
+    describeAbandonedSteps(steps),
     children > 0 &&
       `Also ended ${plural(children, 'unfinished descendant')}, without undoing anything.`,
-  ].filter((line) => line !== false)
+  ].filter((line) => typeof line === 'string')
   return { outcome: 'abandoned', lines, fields: { steps, children } }
 }
 

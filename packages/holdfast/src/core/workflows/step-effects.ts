@@ -29,13 +29,12 @@ export function effectsOf(entry: Entry, children: readonly ChildEffects[] = []):
 
 /** True if the step itself has no known outcome, whatever its compensation has done since. */
 export function lacksAnswer(entry: Entry): boolean {
-  return isUnanswered(entry, entry.step)
+  return isOutcomeUnknown({ ...entry, undo: undefined })
 }
 
-function isUnanswered(entry: Entry, task: Task): boolean {
-  // A query has no `sentAtMs`, and no effect.
-  if (task.state === 'running') return entry.kind !== 'call' || task.sentAtMs !== undefined
-  return isOutcomeUnknown({ ...entry, step: task, undo: undefined })
+/** The same rule tells whether a compensation that has not ended may have undone its step. */
+function mayHaveUndone(entry: Entry, undo: Task): boolean {
+  return undo.state === 'running' || lacksAnswer({ ...entry, step: undo })
 }
 
 function ownEffectOf(entry: Entry): Effect {
@@ -43,7 +42,7 @@ function ownEffectOf(entry: Entry): Effect {
   const hasResult = savedOutputOf(entry) !== undefined && step.effect === 'possible'
   const effect = hasResult ? 'stands' : lacksAnswer(entry) ? 'unknown' : 'none'
   if (undo === undefined || effect === 'none') return effect
-  if (!hasEnded(undo)) return isUnanswered(entry, undo) ? 'unknown' : effect
+  if (!hasEnded(undo)) return mayHaveUndone(entry, undo) ? 'unknown' : effect
   // A callee reports whether it has found anything to undo.
   return effect === 'unknown' && undo.effect === 'none' && entry.kind === 'call' ? 'none' : 'undone'
 }
