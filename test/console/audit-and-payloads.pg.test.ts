@@ -25,6 +25,30 @@ test('the audit log pages through entries with the same time, and its filter rea
   assert.deepEqual((await read({ text: 'secret' })).entries, [])
 })
 
+test('a user who may not read payloads sees that an outcome was recorded', async (t) => {
+  const rig = await openRig(t)
+  await rig.start({ jobs: [mail] })
+  await rig.sql(`
+    insert into hf.audit (id, at, kind, name, item, action, count, actor, reason)
+    select gen_random_uuid(), now() - place * interval '1 second', kind, 'pay', 'a', action, 1, 'ada', 'checked'
+    from (values
+      (1, 'job', 'retry error="secret" assume="succeeded"'),
+      (2, 'workflow', 'assume that ''charge'' failed, allowing canceled'),
+      (3, 'job', 'retry error="secret"')
+    ) as given(place, kind, action)`)
+
+  const { entries } = await callConsole(rig.url, 'GET /api/audit', {}, false)
+
+  assert.deepEqual(
+    entries.map(({ message }) => message),
+    [
+      'Recorded as succeeded: 1 job named pay a: checked',
+      "Recorded as failed: 'charge' of the workflow pay a: checked",
+      "Requested 'retry' for 1 job named pay a: checked",
+    ],
+  )
+})
+
 test('a 64-bit number in an input is not rounded', async (t) => {
   const rig = await openRig(t)
   await (await rig.start({ jobs: [mail] })).drain()

@@ -148,6 +148,38 @@ test('a change applies only to the state that the operator has seen', async (t) 
     })
 })
 
+test('the total of a repair or a dismissal includes a batch whose response was lost', async (t) => {
+  const rig = await openRig(t)
+  const send = job({ name: 'send', input: z.string(), run: ({ fail }) => fail('declined') })
+  const claim = workflow({
+    name: 'claim',
+    input: z.string(),
+    id: (id) => id,
+    run: (w) => w.step('check', ({ fail }) => fail('declined')),
+  })
+  const worker = await rig.start({ jobs: [send], workflows: [claim] })
+  for (const id of ['a', 'b']) {
+    await worker.jobs.enqueue(send, id)
+    await worker.workflows.start(claim, id)
+  }
+
+  for (const action of ['repair', 'dismiss'] as const) {
+    await worker.settle()
+    for (const name of ['send', 'workflow:claim']) {
+      const { id: group, hasRuns } = await rig.groupOf(name)
+      const target = { service: 'worker', name, group, ...(action === 'repair' && { hasRuns }) }
+      const post = (more: object) =>
+        callConsole(rig.url, `POST /api/errors/${action}`, { ...target, reason: 'a test', ...more })
+      const { revision } = await post({ dryRun: true })
+      await post({ revision })
+      let batch = await post({ revision })
+      assert.deepEqual(batch.outcomes, [])
+      while (batch.next !== null) batch = await post({ revision, after: batch.next })
+      assert.equal(batch.total, 2)
+    }
+  }
+})
+
 test('a cancellation by filter leaves out the jobs that were added since its preview', async (t) => {
   const rig = await openRig(t)
   const mail = job({ name: 'mail', input: z.string(), run() {} })

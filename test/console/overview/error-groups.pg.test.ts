@@ -373,6 +373,11 @@ test('a dismissal only marks its job or run, clears its schedule, and ends with 
     audit: [{ action: 'dismiss', actor: 'ada', reason: 'closed' }],
   })
 
+  const all = { service: 'worker', name: 'send', all: true, status: 'failed', dryRun: true }
+  const preview = await callConsole(rig.url, 'POST /api/jobs/retry', all)
+  assert.match(preview.message, /retry 0 jobs.*Skipped 1 job.*was dismissed/)
+  assert.equal((await worker.workflows.retry(claim, { status: 'failed' })).changed, 0)
+
   const { revision } = await callConsole(rig.url, 'GET /api/job', {
     service: 'worker',
     name: sent.name,

@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
 import type { QueueCharts } from '../../../packages/holdfast/src/console/api/overview.ts'
+import { countEndings } from '../../../packages/holdfast/src/core/jobs/overview/endings.ts'
 import {
   binOf,
   increment,
@@ -72,6 +73,34 @@ test('two workers count each job and run once in every period, even after its ro
       assert.ok([jobs, runs].every(({ points }) => points.some((each) => each[key].p95 !== null)))
     await rig.sql('delete from hf.job')
   }
+})
+
+test('the endings that a killed worker had not stored are counted from their rows', async (t) => {
+  const rig = await openRig(t)
+  const first = await rig.start({ jobs: [mail] })
+  await first.settle()
+  for (const input of [1, 2, -1]) await first.jobs.enqueue(mail, input)
+  await first.settle()
+  await first.drain()
+  await rig.sql(`
+    delete from hf.job_statistic;
+    update hf.job_sample set taken_at = now() - interval '20 minutes'`)
+  const totals = { arrived: 3, completed: 2, rejected: 0, failed: 1 }
+
+  assert.deepEqual(totalsOf(await rig.charts('mail')), totals)
+
+  // The next worker stores them.
+  await (await rig.start({ jobs: [other] })).settle()
+  await rig.sql('delete from hf.job')
+  assert.deepEqual(totalsOf(await rig.charts('mail')), totals)
+})
+
+test('an ending that a worker and a sample place in different intervals counts once', () => {
+  const intervals = [{ 'sampled-completed': 3, completed: 1 }, { completed: 1 }]
+  assert.deepEqual(
+    intervals.map((_, index) => countEndings(intervals, index, 'completed')),
+    [2, 1],
+  )
 })
 
 test('a backlog is seen to grow while every worker is down, and later to shrink', async (t) => {
