@@ -212,7 +212,7 @@ suite('the console in a browser', () => {
     await button('Remove all faults').click()
 
     await page.locator('.work-summary .badge', { hasText: 'Compensated' }).waitFor()
-    await page.locator('.step-row', { hasText: /Done.*inventory.reserve/ }).waitFor()
+    await page.locator('.step-row', { hasText: /Done.*inventory.reserve.*Undone/ }).waitFor()
     await page
       .locator('.step-row', { hasText: /(Failed|Unknown|Interrupted).*payments.authorize/ })
       .waitFor()
@@ -297,6 +297,28 @@ suite('the console in a browser', () => {
 
     await see('This list is incomplete')
     assert.equal(await page.getByText('No dead letters').count(), 0)
+    await page.unrouteAll({ behavior: 'ignoreErrors' })
+  })
+
+  test('a filter without errors does not claim that nothing has failed', async () => {
+    await openView(page, 'errors?service=orders&name=repaired')
+
+    await see('No errors in repaired')
+    await page.getByRole('link', { name: 'Show all errors' }).click()
+    assert.equal(new URL(page.url()).hash, '#/errors')
+  })
+
+  test("a job's page names the tenant for which it is paused", async () => {
+    const target = 'orders#export'
+    const json = {
+      overrides: [{ target, subject: `${target} for tenant acme`, limits: 'paused' }],
+      targets: [{ name: target, kind: 'job' }],
+      unavailable: [],
+    }
+    await page.route(/api=overrides/, (route) => route.fulfill({ json }))
+    await openView(page, 'queue?service=orders&name=export')
+
+    await see('for tenant acme: paused')
     await page.unrouteAll({ behavior: 'ignoreErrors' })
   })
 
