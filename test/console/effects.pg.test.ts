@@ -1,5 +1,6 @@
 /** The console and the command line say what is undone, in effect or unknown, and when a cancellation came too late. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { test, type TestContext } from 'node:test'
 import { stripVTControlCharacters } from 'node:util'
 import { job, type Job, workflow, type Workflow } from 'holdfast'
@@ -21,7 +22,7 @@ function loseResponse(): void {
 /** Starts the run `a` of the first workflow, and reads it as a user who may not see payloads. */
 async function startRun(
   t: TestContext,
-  workflows: readonly [Workflow<z.ZodString>, ...Workflow[]],
+  workflows: readonly [Workflow<string>, ...Workflow[]],
   jobs: readonly Job[] = [],
 ) {
   const rig = await openRig(t)
@@ -204,8 +205,12 @@ test('a job that has ended says whether its outcome is unknown, or its cancellat
   const [declined, lost] = [await enqueue('declined'), await enqueue('lost')]
   await worker.settle()
 
-  await callConsole(rig.url, 'POST /api/jobs/cancel', { ...lost, reason: 'a test' })
+  const { message } = await callConsole(rig.url, 'POST /api/jobs/cancel', {
+    ...lost,
+    reason: 'a test',
+  })
 
+  assert.match(message, /^Canceled 1 job\. Its outcome is unknown/)
   assert.partialDeepStrictEqual(await show(declined), { effect: 'none', remark: null })
   assert.partialDeepStrictEqual(await show(slow), {
     effect: 'stands',
@@ -218,6 +223,28 @@ test('a job that has ended says whether its outcome is unknown, or its cancellat
   const args = ['jobs', 'show', 'charge', lost.id]
   const { out } = await runCli(args, { DATABASE_URL: rig.url }, 'docs')
   assert.ok(out.includes(explanation), out)
+})
+
+test('a job that is canceled during an attempt does not claim to have had no effect', async (t) => {
+  const rig = await openRig(t)
+  const started = Promise.withResolvers<void>()
+  const charge = job({
+    name: 'charge',
+    async run({ signal }) {
+      started.resolve()
+      // The payment succeeds all the same.
+      await once(signal, 'abort')
+    },
+  })
+  const worker = await rig.start({ jobs: [charge] })
+  const { id } = await worker.jobs.enqueue(charge)
+  await started.promise
+
+  await worker.jobs.cancel(charge, id)
+  await worker.settle()
+
+  const shown = await callConsole(rig.url, 'GET /api/job', { service, name: 'charge', id })
+  assert.partialDeepStrictEqual(shown, { effect: 'unknown', remark: 'outcome unknown' })
 })
 
 test('a job whose worker was killed shows when it started, and not when it was parked', async (t) => {

@@ -6,6 +6,7 @@ import { formatProgress } from '../format-progress.ts'
 import { formatWaits } from '../format-waits.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { usageError } from '../../core/base/errors/error.ts'
+import { explainJob } from '../../core/jobs/explanations.ts'
 import { toDeclaredName } from '../../core/model/worker-name.ts'
 import { formatTimestamp } from '../../core/base/world/timestamp.ts'
 import type { OperationResults } from '../../serve/extensions.ts'
@@ -80,7 +81,7 @@ export async function runShow(
   const job = { service: service.name, ...details }
   if (options.json) return printJson({ job })
   print(formatJob(job))
-  print(`  ${job.explanation}`)
+  print(`  ${explainJob(job)}`)
   const facts = {
     enqueued: formatTimestamp(job.enqueuedAtMs),
     started: job.startedAtMs === null ? null : formatTimestamp(job.startedAtMs),

@@ -51,8 +51,8 @@ export interface JobSelection extends ListFilter {
 /** One line of a list of jobs. */
 export type JobSummary = Results['jobs.list'][number] & InService
 
-/** Everything that is stored about a job, and why it waits. */
-export type JobDetails = Results['jobs.show'] & InService
+/** Everything that is stored about a job, why it waits, and what has become of it. `explanation` has no payloads. */
+export type JobDetails = Results['jobs.show'] & InService & { readonly explanation: string }
 
 /** An attempt of a job or a step that has not succeeded. */
 export type FailedAttempt = JobDetails['history'][number]

@@ -2,6 +2,7 @@
  * The console's routes for jobs.
  */
 import { plural } from '../../core/base/errors/plural.ts'
+import { explainJob } from '../../core/jobs/explanations.ts'
 import { TIME_RANGE } from '../../core/jobs/search-operations.ts'
 import type { FailedAttempt, JobRoutes, JobSummary, WaitReason } from '../api/jobs.ts'
 import { type FieldMasks, keepCode } from '../redaction.ts'
@@ -75,7 +76,8 @@ export const JOB_ROUTES: Handlers<JobRoutes> = {
     },
     run: async ({ read }, given) => {
       const service = given.text('service')
-      return { service, ...(await read(service, 'jobs.show', given.all())) }
+      const job = await read(service, 'jobs.show', given.all())
+      return { service, ...job, explanation: explainJob(job) }
     },
   },
   'POST /api/jobs/retry': changeRoute('retry', 'Retried', ['allow', 'assume', 'result']),

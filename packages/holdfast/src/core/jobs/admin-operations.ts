@@ -35,7 +35,7 @@ import {
   type JobAction,
   REFUSALS,
 } from './changes.ts'
-import { explainJob } from './explanations.ts'
+import { UNKNOWN_OUTCOME } from './explanations.ts'
 import { isJobId } from './filter.ts'
 import { assertDismissalReason, type Dismissal, readDismissal } from './overview/dismissal.ts'
 import { countUnresolved } from './overview/error-count.ts'
@@ -72,8 +72,6 @@ export interface JobResults {
   'jobs.find': SearchResult<Found<JobSummary>>
   'jobs.show': JobSummary &
     Dismissal & {
-      /** Sentences without payloads that say what has become of the job. */
-      readonly explanation: string
       readonly waitsFor: readonly WaitReason[]
       readonly payloads: JobPayloads | null
       readonly history: readonly AttemptRecord[]
@@ -86,7 +84,7 @@ export interface JobResults {
 /** The result of a change, or of its dry run. */
 export interface ChangedJobs {
   readonly count: number
-  /** Sentences about the jobs that match but were left out. */
+  /** Sentences about the jobs that match but were left out, or about a canceled job that may have taken effect. */
   readonly notes: readonly string[]
   /** After the dry run of a change by filter. One that passes it leaves out the jobs that have changed since. */
   readonly revision?: string
@@ -134,7 +132,6 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
     return {
       ...redact(call, job),
       ...dismissal,
-      explanation: explainJob(job),
       waitsFor,
       payloads,
       history: await readHistory(database, job),
@@ -191,10 +188,11 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
     return changed
   }
   if (!isAll) {
-    const count = await run((await findOne(call)).database)
+    const { database, job } = await findOne(call)
+    const count = await run(database)
     if (count === 0)
       throw explainRefusal(verb, (await findOne(call)).job, revision, skipped.firstReason)
-    return { count, notes: [] }
+    return { count, notes: verb === 'cancel' && job.effect === 'unknown' ? [UNKNOWN_OUTCOME] : [] }
   }
   const isPreview = parameters.flag('dryRun') === true
   const preview = isPreview && { revision: (await onEachDatabase(call, readSetRevision)).join('_') }

@@ -5,6 +5,9 @@ import { plural } from '../base/errors/plural.ts'
 import type { JobSummary } from './admin.ts'
 import { EFFECT_WORDS } from './effects.ts'
 
+/** What an operator must know about a job whose `effect` is unknown. */
+export const UNKNOWN_OUTCOME = 'Its outcome is unknown: an attempt may have taken effect.'
+
 /** Says where a job stands, what has become of a cancellation, and what is left of its effect. */
 export function explainJob(job: JobSummary): string {
   return [describeStatus(job), describeCancellation(job), describeEffect(job)]
@@ -32,8 +35,7 @@ function describeCancellation({ status, isCanceled, isUnwanted }: JobSummary): s
 
 function describeEffect({ status, effect, failures, error }: JobSummary): string | undefined {
   const isUnderWay = status === 'running' && failures === 0 && error === null
-  if (effect === 'unknown' && !isUnderWay)
-    return 'Its outcome is unknown: an attempt may have taken effect.'
+  if (effect === 'unknown' && !isUnderWay) return UNKNOWN_OUTCOME
   if (effect === 'stands' && (status === 'failed' || status === 'canceled'))
     return `What it has committed up to its checkpoint is ${EFFECT_WORDS.stands}.`
   return undefined

@@ -122,7 +122,10 @@ function toStep(entry: Entry, run: WorkflowDetails): TimelineStep {
   const waits = step.state === 'sleeping' || entry.children !== undefined
   const effects = effectsOf(entry, run.childEffects)
   const effect = combineEffects(effects)
-  const isUnderWay = isOpen && step.setback === undefined && step.history === undefined
+  const children = run.children.find((each) => each.step === name)
+  const hasErrors =
+    step.history !== undefined || children?.items.some(({ error }) => error !== null)
+  const isUnderWay = isOpen && step.setback === undefined && hasErrors !== true
   return {
     name,
     kind,
@@ -142,7 +145,7 @@ function toStep(entry: Entry, run: WorkflowDetails): TimelineStep {
     note: setback === undefined ? noteOf(entry, run) : undefined,
     ...resultOf(entry),
     history: step.history ?? [],
-    children: run.children.find((each) => each.step === name),
+    children,
   }
 }
 

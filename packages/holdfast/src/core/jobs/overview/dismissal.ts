@@ -27,7 +27,8 @@ type WorkKey = Readonly<Record<'name' | 'tenant' | 'id', string>>
 type WorkRow = WorkKey & { readonly runId: string | null }
 
 const LINES = {
-  dismissed: 'It no longer counts as a problem. It can be retried by its ID until its retention ends.',
+  dismissed:
+    'It no longer counts as a problem. It can be retried by its ID until its retention ends.',
   unfinished: 'It has not ended. Repair it or cancel it.',
   changed: 'It has changed since the dismissal began.',
 }
