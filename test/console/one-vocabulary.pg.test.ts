@@ -54,7 +54,7 @@ test('work in every status has the same word everywhere, and each count is the l
           compensate: () => (id === 'compensating' ? held : undefined),
         })
       if (id.startsWith('compensat') || id === 'failed')
-        await w.step('pay', fail, { retry: ['1ms'] })
+        await w.step('pay', (context) => context.fail('declined'))
     },
   })
   await rig.start({ jobs: [task], workflows: [flow] })
