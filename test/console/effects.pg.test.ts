@@ -16,7 +16,7 @@ const UNDOABLE = { compensate() {} }
 const pay = job({ name: 'pay', input: z.string(), run() {} })
 
 function loseResponse(): void {
-  throw new Error('The bank has answered 504.')
+  throw new Error('The bank has responded with 504.')
 }
 
 /** Starts the run `a` of the first workflow, and reads it as a user who may not see payloads. */
@@ -97,7 +97,7 @@ test('a canceled run names the child job that has paid, and the child that was o
   assert.match(printed, /child +book +paid +compensated +\[partly undone]/)
 })
 
-test('a failed run names a step without an answer, and what a branch had done before it lost', async (t) => {
+test('a failed run names a step with an unknown outcome, and what a branch had done before it lost', async (t) => {
   const order = workflow({
     name: 'order',
     ...BY_ID,
@@ -125,7 +125,7 @@ test('a failed run names a step without an answer, and what a branch had done be
   })
 })
 
-test('a step is unknown while its compensation has had no answer, and an abandoned run says so', async (t) => {
+test('a step is unknown while its compensation may have run, and an abandoned run says so', async (t) => {
   const order = workflow({
     name: 'order',
     ...BY_ID,

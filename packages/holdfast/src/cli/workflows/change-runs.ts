@@ -8,7 +8,7 @@ import { escapeText } from '../../core/base/errors/escape.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
 import { nodeTimers } from '../../core/base/world/node.ts'
 import { qualifyId } from '../../core/runtime/tenant-id.ts'
-import { CANCEL_SENTENCES, describeAbandonedSteps } from '../../core/workflows/explanations.ts'
+import { CANCEL_MESSAGES, describeAbandonedSteps } from '../../core/workflows/explanations.ts'
 import { describeRepair } from '../../core/workflows/repair-report.ts'
 import { IN_FLIGHT } from '../../core/workflows/repair-store.ts'
 import { isRefusal } from '../../core/workflows/admin.ts'
@@ -176,7 +176,7 @@ async function apply(change: Change, id: string): Promise<Outcome> {
   if (action === 'cancel') {
     const result = await run('workflows.cancel', target)
     if (result === 'too-late') process.exitCode = 1
-    return { outcome: CANCEL_SENTENCES[result], fields: { result } }
+    return { outcome: CANCEL_MESSAGES[result], fields: { result } }
   }
   const { steps, children } = await run('workflows.abandon', target)
   const lines = [

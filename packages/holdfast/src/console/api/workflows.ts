@@ -64,7 +64,7 @@ export interface WorkflowDetails
       StoredRun,
       'waitsFor' | 'history' | 'pendingEvents' | 'cycle' | 'canDismiss' | 'isDismissed'
     > {
-  /** Sentences without payloads that say where the run stands, and what is left of its steps. */
+  /** Where the run stands, and what is left of its steps. It has no payloads. */
   readonly explanation: string
   /** Why it has stopped going forward, or else the request for a cancellation that has not stopped it. */
   readonly cause: string | null

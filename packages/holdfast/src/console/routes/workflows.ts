@@ -4,7 +4,7 @@
 import { parseExactJson } from '../../core/base/exact-json.ts'
 import { TIME_RANGE } from '../../core/jobs/search-operations.ts'
 import {
-  CANCEL_SENTENCES,
+  CANCEL_MESSAGES,
   describeAbandonedSteps,
   describeCause,
   explainRun,
@@ -115,8 +115,8 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
     withoutPayloads: { message: 'show' },
     run: async (context, given) => {
       const { steps } = await change(context, given, 'workflows.abandon')
-      const sentences = ['The run was abandoned, with any children.', describeAbandonedSteps(steps)]
-      return { message: sentences.filter(Boolean).join(' ') }
+      const parts = ['The run was abandoned, with any children.', describeAbandonedSteps(steps)]
+      return { message: parts.filter(Boolean).join(' ') }
     },
   },
   'POST /api/workflow/cancel': {
@@ -124,7 +124,7 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
     parameters: [...WORKFLOW, 'reason'],
     withoutPayloads: { message: 'show' },
     run: async (context, given) => ({
-      message: CANCEL_SENTENCES[await change(context, given, 'workflows.cancel')],
+      message: CANCEL_MESSAGES[await change(context, given, 'workflows.cancel')],
     }),
   },
 }

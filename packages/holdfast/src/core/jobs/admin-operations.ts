@@ -84,7 +84,7 @@ export interface JobResults {
 /** The result of a change, or of its dry run. */
 export interface ChangedJobs {
   readonly count: number
-  /** Sentences about the jobs that match but were left out, or about a canceled job that may have taken effect. */
+  /** Notes about the jobs that match but were left out, or about a canceled job that may have taken effect. */
   readonly notes: readonly string[]
   /** After the dry run of a change by filter. One that passes it leaves out the jobs that have changed since. */
   readonly revision?: string

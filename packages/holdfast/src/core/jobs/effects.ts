@@ -9,7 +9,7 @@ import { HAS_UNKNOWN_OUTCOME_SQL } from './unknown-outcome.ts'
  * - `none`: It has had no effect.
  * - `stands`: It has taken effect, and at least a part of that was not undone.
  * - `undone`: A compensation has undone whatever effect it had.
- * - `unknown`: An attempt of the work or of its compensation is in progress, or has ended without an answer.
+ * - `unknown`: An attempt of the work or of its compensation is in progress, or has left its outcome open.
  */
 export type Effect = 'none' | 'stands' | 'undone' | 'unknown'
 

@@ -1,5 +1,5 @@
 /**
- * The sentences in which the console and the command line say what has become of a job. They have no payloads.
+ * The words in which the console and the command line say what has become of a job. They have no payloads.
  */
 import { plural } from '../base/errors/plural.ts'
 import type { JobSummary } from './admin.ts'

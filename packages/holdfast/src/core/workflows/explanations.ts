@@ -1,5 +1,5 @@
 /**
- * The sentences in which the console and the command line say what has become of a run. Apart from `describeCause`,
+ * The words in which the console and the command line say what has become of a run. Apart from `describeCause`,
  * they have no payloads.
  */
 import { type Effect, EFFECT_WORDS } from '../jobs/effects.ts'
@@ -26,7 +26,7 @@ const DURING_PIVOT =
   'Its pivot is in progress. It and its children are canceled only if the pivot fails.'
 
 /** What an operator's cancellation has achieved. */
-export const CANCEL_SENTENCES: Readonly<Record<OperatorCancelResult, string>> = {
+export const CANCEL_MESSAGES: Readonly<Record<OperatorCancelResult, string>> = {
   canceled:
     'It was canceled, together with any children. Only the steps that have a compensation will be undone.',
   pending: DURING_PIVOT,

@@ -28,19 +28,19 @@ export function effectsOf(entry: Entry, children: readonly ChildEffects[] = []):
 }
 
 /** True if the step itself has no known outcome, whatever its compensation has done since. */
-export function lacksAnswer(entry: Entry): boolean {
+export function wasUnknown(entry: Entry): boolean {
   return isOutcomeUnknown({ ...entry, undo: undefined })
 }
 
 /** The same rule tells whether a compensation that has not ended may have undone its step. */
 function mayHaveUndone(entry: Entry, undo: Task): boolean {
-  return undo.state === 'running' || lacksAnswer({ ...entry, step: undo })
+  return undo.state === 'running' || wasUnknown({ ...entry, step: undo })
 }
 
 function ownEffectOf(entry: Entry): Effect {
   const { step, undo } = entry
   const hasResult = savedOutputOf(entry) !== undefined && step.effect === 'possible'
-  const effect = hasResult ? 'stands' : lacksAnswer(entry) ? 'unknown' : 'none'
+  const effect = hasResult ? 'stands' : wasUnknown(entry) ? 'unknown' : 'none'
   if (undo === undefined || effect === 'none') return effect
   if (!hasEnded(undo)) return mayHaveUndone(entry, undo) ? 'unknown' : effect
   // A callee reports whether it has found anything to undo.
@@ -66,7 +66,7 @@ function inferUnread(
   if (children?.hasUnknown) return 'unknown'
   const wasKept = undo === undefined || children?.mayUndo === false
   if (read.includes('stands') || (step.state === 'succeeded' && wasKept)) return 'stands'
-  // A single job that has failed with an answer has left nothing. A run may have left any of its steps.
+  // A single job that has failed with a known outcome has left nothing. A run may have left any of its steps.
   const isJob = kind === 'child' && !target?.startsWith(WORKFLOW_JOB_PREFIX)
   return isJob && step.state === 'failed' ? 'none' : 'unknown'
 }

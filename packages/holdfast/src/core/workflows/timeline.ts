@@ -9,7 +9,7 @@ import type { WaitReason } from '../jobs/wait-reasons.ts'
 import type { WorkflowDetails } from './admin.ts'
 import type { StepChildren } from './child-summaries.ts'
 import { ON_COMPENSATED } from './journal.ts'
-import { effectsOf, lacksAnswer } from './step-effects.ts'
+import { effectsOf, wasUnknown } from './step-effects.ts'
 import type { StoredEvent } from './value-schemas.ts'
 import {
   type Entry,
@@ -32,8 +32,8 @@ export interface TimelineStep {
   /** The operation or the child, or else the kind of the step. */
   readonly action: string
   /**
-   * How far its own attempts have got. An `unknown` step has had no answer, and an `interrupted` one was stopped. An
-   * `incomplete` compensation has undone only a part of what the step's children have done.
+   * How far its own attempts have got. An `unknown` step may have taken effect, and an `interrupted` one was stopped.
+   * An `incomplete` compensation has undone only a part of what the step's children have done.
    */
   readonly status:
     | 'running'
@@ -166,7 +166,7 @@ function resultOf(entry: Entry): Pick<TimelineStep, 'result' | 'event'> {
 
 function statusOf(entry: Entry, effect: Effect): TimelineStep['status'] {
   if (savedOutputOf(entry) !== undefined) return 'done'
-  if (entry.children === undefined ? lacksAnswer(entry) : effect === 'unknown') return 'unknown'
+  if (entry.children === undefined ? wasUnknown(entry) : effect === 'unknown') return 'unknown'
   return entry.step.state === 'failed' ? 'failed' : 'interrupted'
 }
 
