@@ -1,8 +1,8 @@
 /**
- * A job that has had an attempt without an answer may have taken effect.
+ * A job that has had an inconclusive attempt may have taken effect.
  */
 import assert from 'node:assert/strict'
-import { after, beforeEach, test } from 'node:test'
+import { after, test } from 'node:test'
 import { type AttemptEnding, job, type JobContext } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
@@ -32,9 +32,9 @@ const patient = job({ ...options, name: 'patient', keyRetention: '7d' })
 const errors = [charge, patient].map(({ name }) => ({ operation: `worker#${name}`, error: /./ }))
 const app = await startTestSystem({ jobs: [charge, patient] }, { allow: { errors } })
 after(() => app.stop())
-beforeEach(() => app.reset())
 
 async function start(given: readonly Step[], declared = charge): Promise<string> {
+  await app.reset()
   script = given
   starts = 0
   wasUnknown = undefined
@@ -91,7 +91,7 @@ for (const [subject, given, declared, expected] of [
     charge,
     'parked',
   ],
-  ['only answers', [wait], charge, 'completed'],
+  ['no error', [wait], charge, 'completed'],
   ['an error and a new checkpoint', [lose, saveAndWait], charge, 'completed'],
   ['an error, with a longer `keyRetention`', [lose, wait], patient, 'completed'],
 ] satisfies [string, Step[], typeof charge, string][])

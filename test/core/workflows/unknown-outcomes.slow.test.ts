@@ -2,7 +2,7 @@
  * A bank pays, but its responses are lost. Nothing may refund, cancel or repeat that payment by itself.
  */
 import assert from 'node:assert/strict'
-import { after, beforeEach, test } from 'node:test'
+import { after, test } from 'node:test'
 import { job, StepFailed, workflow, type WorkflowSteps } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { latency } from '../../../examples/recipes/latency.ts'
@@ -53,14 +53,12 @@ const app = await startTestSystem(
   { allow: { errors: operations.map((operation) => ({ operation, error: /./ })) } },
 )
 after(() => app.stop())
-beforeEach(async () => {
-  await app.reset()
-  ledger.length = 0
-  isDown = true
-})
 
 /** Starts a run, and lets time pass. Returns a function that reads the run. */
 async function play(given: Body, duration: '30s' | '3m' = '3m', flow = payout) {
+  await app.reset()
+  ledger.length = 0
+  isDown = true
   body = given
   await app.workflows.start(flow, 'p')
   await app.advance(duration)
@@ -82,7 +80,7 @@ for (const [subject, payment] of Object.entries(PAYMENTS)) {
     await payment(w)
   }
 
-  test(`${subject} whose retries end without an answer is parked, and a retry completes the run`, async () => {
+  test(`${subject} whose retries end in errors is parked, and a retry completes the run`, async () => {
     const read = await play(debitAndPay)
     assert.match((await read()).error ?? '', /may have taken effect, so nothing was undone/)
 
@@ -93,7 +91,7 @@ for (const [subject, payment] of Object.entries(PAYMENTS)) {
     assert.deepEqual([(await read()).status, count('refunded')], ['completed', 0])
   })
 
-  test(`a cancellation undoes nothing before ${subject} that has had no answer`, async () => {
+  test(`a cancellation undoes nothing before ${subject} whose response was lost`, async () => {
     const read = await play(debitAndPay, '30s')
 
     await app.workflows.cancel(payout, 'p')

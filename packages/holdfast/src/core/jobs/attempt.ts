@@ -106,7 +106,7 @@ export interface ClaimedJob extends ClaimedItem {
   readonly finalError: string | null
   /** True if a cancellation has come too late for an earlier attempt. */
   readonly isUnwanted: boolean
-  /** The start of the first attempt without an answer that nothing has settled. */
+  /** The start of the first inconclusive attempt that nothing has settled. */
   readonly unansweredSinceMs: number | null
   readonly runId: string | null
   readonly wakes: number
@@ -762,7 +762,7 @@ export class Attempt implements WorkAttempt {
     }
   }
 
-  /** Notes whether the attempt has had an answer, and returns its record. */
+  /** Notes whether the attempt was conclusive, and returns its record. */
   #toRecord(error: unknown): AttemptRecord {
     const { runtime, job, claimed } = this.options
     const sentAtMs = claimed.nowMs + (this.#advancedMs ?? 0)

@@ -313,6 +313,31 @@ const ERASE_KEYS = eraseKeysSql(
   'json_to_recordset($1::text::json) as given(name text, account text, tenant text, key text)',
 )
 
+const IS_REFUSED = `(name, tenant, id) = (job_name, job_tenant, job_id)
+  and is_match
+  and refusal is not null
+  and ${isHeldSql('job_bucket')}`
+
+/** The parts of `changeSql` for the jobs that the application could not cancel. */
+const NOTE_REFUSED_SQL = `
+  noted as (
+    -- A cancellation that comes too late keeps later retries away.
+    update hf.job
+    set ${NOTE_CANCELLATION_SQL}, ${RETAIN_CANCELED_SQL}
+    from batch
+    where ${IS_REFUSED}
+      and status <> 'completed'
+      and not ${AWAITS_REPETITION_SQL}
+  ),
+  parked as (
+    -- See unknown-jobs-are-parked-not-canceled in unknown-outcome.ts.
+    update hf.job
+    set ${NOTE_CANCELLATION_SQL}, ${PARK_UNWANTED_SQL}
+    from batch
+    where ${IS_REFUSED}
+      and ${AWAITS_REPETITION_SQL}
+  ),`
+
 /** Returns the statement that changes a batch. It selects its jobs as a JSON array of `Candidate`. */
 function changeSql(
   bind: Bind,
@@ -343,31 +368,7 @@ function changeSql(
         and ${isHeldSql('job_bucket')}
       returning job_name, job_tenant, job_id, job_scope, status
     ),
-    noted as (
-      -- A cancellation that comes too late keeps later retries away.
-      update hf.job
-      set ${NOTE_CANCELLATION_SQL}${action === 'withdraw' ? `, ${RETAIN_CANCELED_SQL}` : ''}
-      from batch
-      where ${action === 'withdraw'}
-        and (name, tenant, id) = (job_name, job_tenant, job_id)
-        and is_match
-        and refusal is not null
-        and status <> 'completed'
-        and not ${AWAITS_REPETITION_SQL}
-        and ${isHeldSql('job_bucket')}
-    ),
-    parked as (
-      -- See unknown-jobs-are-parked-not-canceled in unknown-outcome.ts.
-      update hf.job
-      set ${NOTE_CANCELLATION_SQL}, ${PARK_UNWANTED_SQL}
-      from batch
-      where ${action === 'withdraw'}
-        and (name, tenant, id) = (job_name, job_tenant, job_id)
-        and is_match
-        and refusal is not null
-        and ${AWAITS_REPETITION_SQL}
-        and ${isHeldSql('job_bucket')}
-    ),
+    ${action === 'withdraw' ? NOTE_REFUSED_SQL : ''}
     cooled as (
       -- End the cooldown of the circuit breakers of the retried jobs (retry-ends-breaker-cooldown).
       update hf.job_breaker

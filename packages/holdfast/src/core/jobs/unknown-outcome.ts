@@ -12,7 +12,7 @@ import type { Job } from '../model/jobs/job.ts'
 import { totalDelayMs } from '../model/retry-policy.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 import { IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
-import { ANSWER_CODES, KEY_RETENTION_MS, KEY_RETENTION_RATIO } from '../queue/unanswered.ts'
+import { CONCLUSIVE_CODES, KEY_RETENTION_MS, KEY_RETENTION_RATIO } from '../queue/unanswered.ts'
 import { RELEASE_KEY_SQL } from './unique-keys.ts'
 
 /** The SQL for `unansweredSinceOf`. An attempt that has crashed counts from its last checkpoint. */
@@ -22,7 +22,7 @@ export const UNANSWERED_SINCE_SQL: string = `(case when attempt_history is not n
     select place >= coalesce(max(place) filter (where record->'unansweredSinceMs' is not null) over (), 0) as is_current,
       case
         when record->'unansweredSinceMs' is not null then (record->>'unansweredSinceMs')::float8
-        when record->>'code' not in ('${ANSWER_CODES.join("', '")}')
+        when record->>'code' not in ('${CONCLUSIVE_CODES.join("', '")}')
           then greatest((record->>'startedAtMs')::float8, (context->>'checkpointAtMs')::float8)
       end as since_ms
     from jsonb_array_elements(attempt_history) with ordinality as history(record, place)
@@ -47,14 +47,14 @@ export function settleSql(condition = 'true', row = ''): string {
   end`
 }
 
-/** The assignment for a retry whose risks have been allowed. Whoever allows a duplicate has settled the outcome. */
+/** The assignment for a retry whose risks have been allowed. Allowing a duplicate settles the outcome. */
 export const SETTLE_DUPLICATE_SQL: string = settleSql(
   `${IS_OUTCOME_UNKNOWN_SQL} or ${HAS_KEY_EXPIRED_SQL}`,
 )
 
 /** Says why a job is parked instead of canceled. */
 export const CANCELED_UNANSWERED =
-  'it was canceled and does not run again, but an attempt without an answer may have taken effect. ' +
+  'it was canceled and does not run again, but an inconclusive attempt may have taken effect. ' +
   'Find out what has happened'
 
 /** True for a job that a cancellation parks (unknown-jobs-are-parked-not-canceled). */
@@ -68,7 +68,7 @@ export const PARK_UNWANTED_SQL: string = `status = 'parked', wake_at = null, set
   ${setErrorSql(`'HF_OUTCOME_UNKNOWN: ${CANCELED_UNANSWERED}'`)}, error_code = 'HF_OUTCOME_UNKNOWN',
   ${RELEASE_KEY_SQL}`
 
-/** Returns a sentence if the `retry` of a job or a workflow asks for attempts that the default retention rules out. */
+/** Returns a warning if the `retry` of a job or a workflow asks for attempts that the default retention rules out. */
 export function describeLateRetries({
   name,
   workflow,

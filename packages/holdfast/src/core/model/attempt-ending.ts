@@ -11,7 +11,7 @@ export interface AttemptEnding {
 /** The options of `fail` and `w.abort`. */
 export interface FailOptions {
   /**
-   * Declares that no attempt has had an effect, not even an earlier one that got no answer. Pass it only if the
+   * Declares that no attempt has had an effect, not even an earlier one that has thrown. Pass it only if the
    * provider has said so, as with a decline that it keeps under the idempotency key.
    *
    * @defaultValue false

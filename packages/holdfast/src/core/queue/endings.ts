@@ -17,13 +17,13 @@ export class FailRequest extends HoldfastError implements AttemptEnding {
   /** True if it says that no attempt has had an effect. */
   readonly isFinal: boolean
   /** True if it says that this attempt has had none. An error that was caught does not (`unanswered.ts`). */
-  readonly isAnswer: boolean
+  readonly isConclusive: boolean
 
   constructor(reason: unknown, options: FailOptions | undefined) {
     const cause = isError(reason) ? reason : undefined
     super('HF_FAIL_REQUESTED', { detail: describeError(reason), cause })
     this.isFinal = options?.final === true
-    this.isAnswer = this.isFinal || Object(reason) !== reason
+    this.isConclusive = this.isFinal || Object(reason) !== reason
   }
 }
 

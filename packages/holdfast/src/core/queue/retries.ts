@@ -15,7 +15,7 @@ import { type ErrorClass, errorCodeOf, unwrapError } from './classify-error.ts'
 import { RETRY_AFTER_MS_MIN, RetryRequest } from './endings.ts'
 import { InterruptedError } from './function-runner.ts'
 import type { Release } from './transitions.ts'
-import { isAnswer } from './unanswered.ts'
+import { isConclusive } from './unanswered.ts'
 
 /** What the decision depends on. */
 export interface RetryState {
@@ -54,7 +54,7 @@ export function afterAttempt(
   const code = errorCodeOf(cause)
   const retryAfterMs = (isHoldfastError(cause) && cause.retryAfterMs) || 0
   const isFailure = errorClass === 'failed' || errorClass === 'permanent'
-  if (state.hasUsedOnlyStart === true && !isAnswer(cause))
+  if (state.hasUsedOnlyStart === true && !isConclusive(cause))
     return { ...parkOnlyStart(error), isFailure }
   if (errorClass === 'permanent') return { status: 'failed', error, code, isFailure }
   if (errorClass === 'failed')

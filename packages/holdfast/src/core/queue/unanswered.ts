@@ -1,13 +1,13 @@
 /**
- * The one rule for jobs and steps: an attempt without an answer leaves the outcome of its work unknown (ADR 0144).
+ * The one rule for jobs and steps: an inconclusive attempt leaves the outcome of its work unknown (ADR 0144).
  *
- * An answer is a result, `retryAfter`, or `fail` with a text. Each record of the history says since when the outcome
+ * A result, `retryAfter`, and `fail` with a text are conclusive. Each record of the history says since when the outcome
  * has been unknown, so that time outlasts the records that the history drops. A record without that field, such as
  * that of a crash, is judged by its code.
  *
  * Invariants:
- *   answers-speak-for-one-attempt: An answer that is no result leaves earlier attempts as unknown as they were, unless
- *     it is `final`.
+ *   endings-speak-for-one-attempt: `retryAfter` and `fail` leave earlier attempts as unknown as they were, unless `fail`
+ *     is `final`.
  *   no-resend-after-key-expiry: Work with an unknown outcome does not start again once its receiver may have forgotten
  *     the idempotency key.
  */
@@ -27,7 +27,7 @@ export const KEY_EXPIRED =
   'it may have taken effect, and its receiver may no longer retain the idempotency key. Find out what has happened'
 
 /** The codes of the attempts that have ended with `fail` or `retryAfter`. */
-export const ANSWER_CODES: readonly Code[] = ['HF_FAIL_REQUESTED', 'HF_RETRY_REQUESTED']
+export const CONCLUSIVE_CODES: readonly Code[] = ['HF_FAIL_REQUESTED', 'HF_RETRY_REQUESTED']
 
 type History = readonly AttemptRecord[] | undefined
 
@@ -37,9 +37,9 @@ export function keyExpiryMs(sinceMs: number, retentionMs: number = KEY_RETENTION
 }
 
 /** True if a function has said that the attempt which ends with this value has had no effect. */
-export function isAnswer(thrown: unknown): boolean {
+export function isConclusive(thrown: unknown): boolean {
   const ending = unwrapError(thrown)
-  return ending instanceof FailRequest ? ending.isAnswer : classifyError(ending) === 'postponed'
+  return ending instanceof FailRequest ? ending.isConclusive : classifyError(ending) === 'postponed'
 }
 
 /** Returns since when the outcome is unknown after one more attempt, or null if it is known. */
@@ -50,7 +50,7 @@ export function unansweredAfter(
 ): number | null {
   const ending = unwrapError(thrown)
   if (ending instanceof FailRequest && ending.isFinal) return null
-  return earlierMs ?? (isAnswer(ending) ? null : Math.round(startedAtMs))
+  return earlierMs ?? (isConclusive(ending) ? null : Math.round(startedAtMs))
 }
 
 /** Returns the start of the first unanswered attempt that nothing has settled, or null. */
@@ -58,7 +58,7 @@ export function unansweredSinceOf(history: History): number | null {
   let sinceMs: number | null = null
   for (const { unansweredSinceMs, code, startedAtMs } of history ?? [])
     if (unansweredSinceMs !== undefined) sinceMs = unansweredSinceMs
-    else if (!ANSWER_CODES.includes(code)) sinceMs ??= startedAtMs
+    else if (!CONCLUSIVE_CODES.includes(code)) sinceMs ??= startedAtMs
   return sinceMs
 }
 

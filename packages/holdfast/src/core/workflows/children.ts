@@ -122,7 +122,7 @@ const FIND_UNKNOWN = `
       end as is_unknown,
       case
         when run_id is not null then checkpoint->'hasUnsettled' is not null
-        -- Whoever cancels a job that is parked with an unknown outcome has decided about it.
+        -- The cancellation of a job that is parked with an unknown outcome is a decision about it.
         else ${HAS_UNKNOWN_OUTCOME_SQL} and (is_canceled and error_code = 'HF_OUTCOME_UNKNOWN') is not true
       end as is_unsettled
     from (${childrenSql('*', `in (${canceling}, ${failed})`, 'all')}) as child

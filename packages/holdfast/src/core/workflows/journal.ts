@@ -7,15 +7,15 @@
 import { assert } from '../base/errors/assert.ts'
 import type { Code } from '../base/errors/code.ts'
 import type { WorkflowChange } from '../telemetry/events.ts'
-import type { Payments } from './payments.ts'
 import type { ReceivedRecord } from './received-values.ts'
 import {
   type Attempts,
   type Entry,
   hasEnded,
   isUnknownPivot,
-  awaitsVerdict,
+  awaitsOperator,
   needsOutcome,
+  type Payments,
   type Phase,
   type Setback,
   type StoredFailure,
@@ -158,7 +158,7 @@ export class Journal {
 
   #isNeeded(entry: Entry): boolean {
     if (entry.undo !== undefined) return !hasEnded(entry.undo)
-    if (awaitsVerdict(entry)) return this.#phase.state !== 'ended'
+    if (awaitsOperator(entry)) return this.#phase.state !== 'ended'
     return needsOutcome(entry) && (this.failure === undefined || entry.name === ON_COMPENSATED)
   }
 

@@ -12,15 +12,8 @@
  */
 import type { Journal } from './journal.ts'
 import type { Request } from './requests.ts'
-import { hasEnded, isUnknownPivot } from './states.ts'
+import { hasEnded, isUnknownPivot, type Payments } from './states.ts'
 import { isOutcomeUnknown } from './unknown-outcomes.ts'
-
-/** The payments of one run. Its header has these fields too, for its ancestors. */
-export interface Payments {
-  readonly isPaying?: boolean | undefined
-  /** When the last one without a compensation has succeeded. */
-  readonly paidAtMs?: number | undefined
-}
 
 /** True for a payment that is no pivot. */
 export function isSingleAttempt(request: Request): boolean {

@@ -38,7 +38,7 @@ import type { Journal } from './journal.ts'
 import { Losers, paidLoserError } from './losers.ts'
 import { halt, stateAfter } from './outcomes.ts'
 import { CANNOT_CONTINUE } from './parking.ts'
-import { findPayments, isSingleAttempt, listPayingKeys, type Payments } from './payments.ts'
+import { findPayments, isSingleAttempt, listPayingKeys } from './payments.ts'
 import type { PendingEvent } from './pending-events.ts'
 import type { Circumstances, Next, Plan } from './plan.ts'
 import { assertMayTake, assertMayWait } from './repeated-waits.ts'
@@ -50,10 +50,11 @@ import {
   hasEnded,
   isInFlight,
   isUnknownPivot,
-  awaitsVerdict,
+  awaitsOperator,
   mayHaveEffect,
   needsOutcome,
   NEW_TASK,
+  type Payments,
   savedOutputOf,
   type StoredFailure,
   taskOf,
@@ -901,7 +902,7 @@ class Planner {
     this.#wakeAtMs = Infinity
     this.hasDueWork = false
     if (entries.some(isInFlight)) return undefined
-    if (entries.some(awaitsVerdict)) return this.#parkForOperator()
+    if (entries.some(awaitsOperator)) return this.#parkForOperator()
     const [last] = entries
       .filter((each) => this.#attempts.needsUndo(each))
       .toSorted(

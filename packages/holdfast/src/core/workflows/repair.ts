@@ -49,7 +49,7 @@ import {
   type Entry,
   hasEnded,
   isUnknownPivot,
-  awaitsVerdict,
+  awaitsOperator,
   NEW_TASK,
   savedOutputOf,
   taskOf,
@@ -148,9 +148,9 @@ function wasStoppedByParent({ journal: { failure } }: RunTree): boolean {
 /** True for a step that has thrown in its only attempt, which version 0.3 has stored as an ordinary failure. */
 function hasThrownOnce({ kind, step }: Entry): boolean {
   const { failures, code = 'HF_FAIL_REQUESTED', retryAtMs } = step.setback ?? {}
-  const isAnswer = code === 'HF_FAIL_REQUESTED' || code === 'HF_RETRY_REQUESTED'
+  const isConclusive = code === 'HF_FAIL_REQUESTED' || code === 'HF_RETRY_REQUESTED'
   // A step that too many interruptions have halted has attempts left.
-  const hasThrown = !isAnswer && code !== 'HF_JOB_INTERRUPTED'
+  const hasThrown = !isConclusive && code !== 'HF_JOB_INTERRUPTED'
   return kind === 'step' && failures === 1 && retryAtMs === undefined && hasThrown
 }
 
@@ -528,7 +528,7 @@ class RepairPlanner {
       return this.#retry(entry, task.effect === 'refused' && task.input !== undefined)
     }
     const isGivenUp = this.#run.status === 'compensating' || entry.delivery.state === 'dropped'
-    if (awaitsVerdict(entry) && isGivenUp && !hasRunEnded(this.#run))
+    if (awaitsOperator(entry) && isGivenUp && !hasRunEnded(this.#run))
       throw new RepairRefused(
         `no longer needs step '${entry.name}', which may have taken effect`,
         'Find out whether it has, and record that with `--assume`.',
@@ -604,7 +604,7 @@ class RepairPlanner {
         state: 'ready',
         setback: undefined,
         effect: needsNewKey ? 'none' : effect,
-        // Whoever allows a duplicate has settled the outcome.
+        // Allowing a duplicate settles the outcome.
         history: isExpired || isUnknown ? settle(history) : history,
         ...times,
       },

@@ -158,6 +158,13 @@ export type Delivery =
 /** The state of the pivots of some runs: `sent` while one may have taken effect, and `passed` once that is final. */
 export type PivotState = 'sent' | 'passed'
 
+/** The payments of one run (`payments.ts`). Its header has these fields too, for its ancestors. */
+export interface Payments {
+  readonly isPaying?: boolean | undefined
+  /** When the last one without a compensation has succeeded. */
+  readonly paidAtMs?: number | undefined
+}
+
 /** What a `child` or a `fanOut` has started. */
 export interface Children {
   /** The step's key, which each child has in its `parent`. */
@@ -262,7 +269,7 @@ export function isUnknownPivot(entry: Entry): boolean {
  * True for a step whose function may have taken effect, and that may not be repeated. Until an operator has recorded
  * its outcome, its run undoes nothing, even if the step has a compensation.
  */
-export function awaitsVerdict({ kind, step, undo }: Entry): boolean {
+export function awaitsOperator({ kind, step, undo }: Entry): boolean {
   return (
     kind === 'step' &&
     undo === undefined &&
@@ -277,7 +284,7 @@ export function needsOutcome(entry: Entry): boolean {
   return (
     entry.delivery.state !== 'dropped' ||
     isUnknownPivot(entry) ||
-    awaitsVerdict(entry) ||
+    awaitsOperator(entry) ||
     entry.children?.pivot !== undefined
   )
 }

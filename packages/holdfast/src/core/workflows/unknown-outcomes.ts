@@ -13,7 +13,7 @@ import { settle, unansweredSinceOf } from '../queue/unanswered.ts'
 import type { Journal } from './journal.ts'
 import { follows } from './repair-tree.ts'
 import type { Request } from './requests.ts'
-import { awaitsVerdict, type Entry, hasEnded, savedOutputOf, type Task } from './states.ts'
+import { awaitsOperator, type Entry, hasEnded, savedOutputOf, type Task } from './states.ts'
 
 /** Returns the start of the first unanswered attempt of a step's function or its compensation, or null. */
 export function unansweredSince({ startedAtMs }: Entry, task: Task): number | null {
@@ -34,7 +34,7 @@ export function isOutcomeUnknown(entry: Entry): boolean {
   if (kind === 'call')
     return step.effect === 'possible' || (isRunning && step.sentAtMs !== undefined)
   if (kind !== 'step' || step.effect !== 'possible') return false
-  return isRunning || awaitsVerdict(entry) || unansweredSince(entry, step) !== null
+  return isRunning || awaitsOperator(entry) || unansweredSince(entry, step) !== null
 }
 
 /** Returns an entry whose attempts and children so far no longer leave its outcome unknown. */

@@ -62,7 +62,7 @@ export interface JobOptions<
   /** The time after which an attempt has failed. A crash is noticed sooner. @defaultValue '1h' */
   readonly timeout?: Duration
   /**
-   * How long the job's provider keeps an idempotency key. After an attempt without an answer, the job is repeated only
+   * How long the job's provider keeps an idempotency key. After an inconclusive attempt, the job is repeated only
    * within this time, and is then parked.
    *
    * @defaultValue '24h'

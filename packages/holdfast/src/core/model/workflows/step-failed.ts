@@ -14,7 +14,7 @@ export class StepFailed extends Error {
    * For a child, it is the code of the step that has ended it, the argument of its `abort`, `canceled` or `timeout`.
    */
   readonly code: string
-  /** True if the step may have taken effect anyway, in an attempt without an answer. A fallback could then pay twice. */
+  /** True if the step may have taken effect anyway, in an inconclusive attempt. A fallback could then pay twice. */
   readonly isOutcomeUnknown: boolean
 
   constructor(step: string, code: string, message: string, isOutcomeUnknown = false) {

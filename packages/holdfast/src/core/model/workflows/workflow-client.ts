@@ -84,7 +84,7 @@ export interface WorkflowFailure {
   readonly code?: string | undefined
   /** The data of the business error. */
   readonly data?: unknown
-  /** True if a step may have taken effect in an attempt without an answer, and nothing has undone it. */
+  /** True if a step may have taken effect in an inconclusive attempt, and nothing has undone it. */
   readonly isOutcomeUnknown?: boolean | undefined
   /** A description for operators. */
   readonly message: string

@@ -104,7 +104,7 @@ export interface ProviderOptions {
    * How long that system keeps an idempotency key. The step or its compensation is repeated only within this time after
    * its first start, and then waits for an operator.
    *
-   * @defaultValue the workflow's, which for a step that is no pivot counts from the first attempt without an answer
+   * @defaultValue the workflow's, which for a step that is no pivot counts from the first inconclusive attempt
    */
   readonly keyRetention?: Duration
 }
