@@ -185,7 +185,7 @@ export class AttemptPlanner {
   /** Returns a new entry, without adding it to the journal. @throws HF_WORKFLOW_INVALID if the journal is full. */
   create(request: StepIdentity): Entry {
     const journal = this.#journal
-    const { name, kind, target, isPivot, compensation } = request
+    const { name, kind, target, isPivot, compensation, mayStand } = request
     const chars = journal.entries.reduce(
       (sum, each) => sum + (each.step.input?.length ?? 0) + (savedOutputOf(each)?.length ?? 0),
       0,
@@ -203,6 +203,7 @@ export class AttemptPlanner {
       target,
       isPivot,
       compensation,
+      mayStand: mayStand || undefined,
       position: journal.nextPosition,
       startedAtMs,
       generation: 0,

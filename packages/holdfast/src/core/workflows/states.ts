@@ -203,6 +203,8 @@ export interface StepIdentity {
   readonly isPivot?: boolean | undefined
   /** Set if the step can be undone: the operation, or else `'function'`. */
   readonly compensation?: string | undefined
+  /** True with `compensate: false`. It counts only if the function no longer asks for the step. */
+  readonly mayStand?: boolean | undefined
 }
 
 /** One step in the journal. */

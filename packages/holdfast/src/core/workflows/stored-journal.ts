@@ -177,6 +177,7 @@ function readEntry(stored: StoredEntry): Entry {
     delivery: readDelivery(stored),
     children,
     received: stored.received,
+    mayStand: stored.mayStand,
   }
 }
 
@@ -267,6 +268,7 @@ function toStoredEntry(entry: Entry): StoredEntry {
     kind: entry.kind,
     isPivot: entry.isPivot,
     compensation: entry.compensation,
+    mayStand: (step.state !== 'succeeded' && entry.mayStand) || undefined,
     position: entry.position,
     startedAtMs: entry.startedAtMs,
     received: entry.received,

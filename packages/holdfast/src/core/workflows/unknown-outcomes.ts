@@ -67,7 +67,7 @@ export class UnsettledSteps {
     this.#compensations = compensations
     this.all = journal.entries.filter((entry) => {
       const { name, children, compensation, isPivot } = entry
-      if (compensations.requests.get(name)?.mayStand === true) return false
+      if ((compensations.requests.get(name) ?? entry).mayStand === true) return false
       if (children !== undefined) return children.hasUnsettled === true
       return compensation === undefined && isPivot !== true && isOutcomeUnknown(entry)
     })
