@@ -253,6 +253,9 @@ export class AttemptPlanner {
     let times: Partial<Attempts> | undefined = {}
     if (keyRetentionMs !== undefined) times = this.#useKey(entry, task, keyRetentionMs)
     else if (sentAtMs !== null) times = this.#useKey(entry, { ...task, sentAtMs }, inheritedMs)
+    // After a crash, `recordInterruptions` needs the start of this attempt. That of the first one is in the entry.
+    else if (entry.undo !== undefined || task.history !== undefined)
+      times = { sentAtMs: this.#circumstances.now.earliestMs, keyExpiresAtMs: undefined }
     return times && { ...times, effect: 'possible' }
   }
 

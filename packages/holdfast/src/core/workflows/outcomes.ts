@@ -189,6 +189,8 @@ export function recordInterruptions(
       message,
       worker,
       release,
+      unansweredSinceMs:
+        before.kind === 'step' ? unansweredAfterCrash(before, startedAtMs) : undefined,
     }
     // A query has no `sentAtMs`, and no effect.
     const wasSent = taskOf(before).sentAtMs !== undefined
@@ -203,6 +205,16 @@ export function recordInterruptions(
       haltInterrupted(journal, entry, nowMs)
     else journal.move(entry, { state: 'ready' })
   }
+}
+
+/** The last claim can be much later than the attempt in flight, if the claims between them have saved nothing. */
+function unansweredAfterCrash(entry: Entry, claimedAtMs: number): number {
+  const task = taskOf(entry)
+  // Version 0.4 has not recorded when a compensation began.
+  const {
+    sentAtMs = entry.undo === undefined ? entry.startedAtMs : claimedAtMs || entry.startedAtMs,
+  } = task
+  return unansweredSince(entry, task) ?? sentAtMs
 }
 
 /** See interruptions-are-bounded and progress-forgives-interruptions in `queue/interruptions.ts`. */
