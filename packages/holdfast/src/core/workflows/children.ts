@@ -323,8 +323,10 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
   const count = invalid + (last?.count ?? 0)
   if (!isDone && count <= maxFailures) return waiting
   const outcomes = last === undefined ? NO_UNKNOWN : await findUnknown(look, known)
-  const children = { ...known, ...outcomes, pivot: await findPivot(look) }
-  if (!isDone && children.pivot !== undefined) return { ...waiting, children }
+  const found = { ...known, ...outcomes, pivot: await findPivot(look) }
+  if (!isDone && found.pivot !== undefined) return { ...waiting, children: found }
+  // The children that are still at work may take effect.
+  const children = isDone ? found : { ...found, hasUnknown: true }
   const fail = (advice: string): StepOutcome => {
     const message = describeFailure(look, children, last) + advice
     return { kind: 'child-failed', children, message, code: last?.code ?? undefined }
