@@ -59,6 +59,7 @@ import { describeLeftOver, type LeftOverEvent, selectLeftOver } from './pending-
 import { type Circumstances, type Inbox, isTransactional, type Plan } from './plan.ts'
 import { plan } from './planner.ts'
 import { RunProgress } from './progress.ts'
+import { isSingleAttempt } from './payments.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import { RunReporter } from './reporter.ts'
 import { runAsCaller } from './requests.ts'
@@ -701,7 +702,8 @@ export class WorkflowAttempt implements WorkAttempt {
       const next = await outside.runInAsyncScope(() =>
         this.#prepare((journal) => recordOutcome(journal, ended)),
       )
-      if (next.isOverdue) throw new Rollback()
+      // The deadline has waited for such a child, and would wait again after a rollback.
+      if (next.isOverdue && !isSingleAttempt(action.request)) throw new Rollback()
       return next
     }
     const { request } = action
