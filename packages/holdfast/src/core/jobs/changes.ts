@@ -227,7 +227,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     refusalSql: (bind, _, { singleAttempts = [], isForced = false }) => `case ${HAS_ENDED}
       when ${isForced} then null
       when ${mayTakeEffectSql(`job.name = any(${listSql(bind, singleAttempts)})`)} then 'unknown'
-      when ${HAS_UNKNOWN_OUTCOME_SQL} and final_error is null then 'unknown'
+      when ${HAS_UNKNOWN_OUTCOME_SQL} then 'unknown'
     end`,
     assignmentsSql: () => cancelSql('false'),
     tells: 'canceled',
