@@ -53,6 +53,7 @@ export interface FunctionRequest extends Common {
 export interface CallRequest extends Common {
   readonly kind: 'call'
   readonly operation: EdgeOperation
+  readonly result?: Schema | undefined
   readonly compensate: { readonly call: EdgeOperation; readonly input?: StepFunction } | undefined
 }
 
@@ -71,6 +72,7 @@ export interface ChildRequest extends Common {
   readonly workflow: Workflow | undefined
   readonly items: readonly unknown[] | StepFunction
   readonly maxFailures: number
+  readonly result?: Schema | undefined
 }
 
 /** A step that the function has asked for. */
@@ -164,6 +166,7 @@ export class RequestBuilder {
     const isCommand = operation.operation.kind === 'command'
     const common = this.#common(name, options, [
       'retry',
+      'result',
       ...(isCommand ? ['pivot', 'compensate'] : []),
     ])
     const { compensate: given } = options
@@ -175,7 +178,8 @@ export class RequestBuilder {
     const compensation = compensate && this.#checkOperation(compensate.call)
     if (compensate !== undefined) assertUndoes(compensate, operation)
     const copy = copyForAttempt(input)
-    return { ...common, kind: 'call', target, operation, input: copy, compensate, compensation }
+    const own = { target, operation, input: copy, result: options.result }
+    return { ...common, ...own, kind: 'call', compensate, compensation }
   }
 
   sleep(name: string, until: TimerRequest['until']): Request {
@@ -195,9 +199,13 @@ export class RequestBuilder {
 
   child(name: string, child: object, input: unknown, options: Options): Request {
     assertNoPivot(options)
-    assertKnownOptions('options', options, ['compensate'])
+    assertKnownOptions('options', options, ['compensate', 'result'])
     const items = [copyForAttempt(input)]
-    return { ...this.fanOut(name, child, { ...options, items }), kind: 'child', input: items }
+    const { result, ...rest } = options
+    const request = this.fanOut(name, child, { ...rest, items })
+    if (result !== undefined && request.workflow === undefined)
+      throw invalidValue('a job declares its own `result`. Move the schema there')
+    return { ...request, kind: 'child', input: items, result }
   }
 
   fanOut(name: string, child: object, options: Options): ChildRequest {

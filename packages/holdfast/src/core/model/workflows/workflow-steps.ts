@@ -72,13 +72,23 @@ export interface PivotOption {
   readonly compensate?: PivotIsNeverCompensated
 }
 
+/** The option of every step that saves a result. */
+export interface ResultOption<Result> {
+  /**
+   * Parses the saved result, so that new defaults apply, and a deploy that it does not fit is refused.
+   * `unchecked()` states that the code handles every saved result as it is.
+   *
+   * @defaultValue a deploy is refused if its code visibly expects another shape
+   */
+  readonly result?: Schema<unknown, Result>
+}
+
 /** The options of `step` and `transaction`. */
-export type StepOptions<Context, Result> = RetryOption & {
-  /** For each attempt. A transaction can have 60 seconds. @defaultValue '1h' for a step, '5s' for a transaction */
-  readonly timeout?: Duration
-  /** Parses the stored result, so that new defaults apply, and a deploy that it does not fit is refused. @defaultValue none */
-  readonly result?: Schema<Result, Result>
-} & (
+export type StepOptions<Context, Result> = RetryOption &
+  ResultOption<Result> & {
+    /** For each attempt. A transaction can have 60 seconds. @defaultValue '1h' for a step, '5s' for a transaction */
+    readonly timeout?: Duration
+  } & (
     | PivotOption
     | {
         readonly pivot?: false
@@ -231,7 +241,7 @@ export interface WorkflowSteps<
     name: string,
     operation: Repeatable<Op>,
     input: CallerInput<NoInfer<Op>>,
-    options: CallStepOptions<NoInfer<Op>, Undo>,
+    options: CallStepOptions<NoInfer<Op>, Undo> & ResultOption<CallerOutput<NoInfer<Op>>>,
   ): Promise<CallerOutput<Op>>
   /** Only a query needs no options. */
   call<Op>(
@@ -260,7 +270,7 @@ export interface WorkflowSteps<
     name: string,
     child: Child<ChildInput, Result>,
     input: NoInfer<ChildInput>,
-    options?: ChildOptions,
+    options?: ChildOptions & ResultOption<NoInfer<Result>>,
   ): Promise<Result>
   /** Starts a child for each of any number of items, and waits for all. The child's own limits say how many run at once. */
   fanOut<ChildInput>(
