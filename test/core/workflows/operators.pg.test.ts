@@ -8,6 +8,8 @@ import { stripVTControlCharacters } from 'node:util'
 import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
 import { formatDetails } from '../../../packages/holdfast/src/cli/workflows/format-workflow.ts'
 import { retryRun, showRun } from '../../../packages/holdfast/src/core/workflows/admin.ts'
+import { assertResultFits } from '../../../packages/holdfast/src/core/workflows/operator-results.ts'
+import { serviceContextOf } from '../../../packages/holdfast/src/services/host/host.ts'
 import type { Assumption } from '../../../packages/holdfast/src/core/workflows/repair-request.ts'
 import { on, workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
 import { runCli } from '../../support/command-line.ts'
@@ -147,6 +149,15 @@ describe('holdfast workflows', () => {
 
     await assert.rejects(retry(rig, 'succeeded'), /needs the result of step 'charge'/)
     assert.match((await assume('--step=reserve', '--result=null')).errors, /no such failing step/)
+    await assert.rejects(
+      assertResultFits(
+        rig.trips,
+        serviceContextOf(rig.firstInstance).work,
+        { name: 'trip', id: 't1' },
+        { outcome: 'succeeded', result: '{"reciept":"r7"}', step: undefined },
+      ),
+      /step 'charge': the operator's result does not match the output of .*receipt/,
+    )
     assert.equal(
       (
         await assume(

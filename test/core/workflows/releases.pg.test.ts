@@ -4,9 +4,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
-import { admitRelease, checkRuns } from '../../../packages/holdfast/src/core/workflows/releases.ts'
-import { serviceContextOf } from '../../../packages/holdfast/src/services/host/host.ts'
 import {
   workflow,
   type Workflow,
@@ -84,36 +81,30 @@ describe('releases', () => {
     assert.deepEqual(await rig.lines('trips'), ['t1 a v1', 't1 late v2', 't1 b v2'])
   })
 
-  test('unchecked-steps-are-named: the check and a new release name the steps whose saved results have no schema', async () => {
-    const leg = release(async () => 1, { name: 'leg' })
+  test('a release that expects another shape of a saved result is refused, until the step has a schema', async () => {
     const quoting = release(async (w) => {
-      await w.child('child', leg, { id: 'leg1' })
-      await w.step('quote:1', () => ({ cents: 1 }))
-      await w.step('checked', () => 1, { result: z.number() })
-      await w.step('silent', () => {})
+      const quote = await w.step('quote', () => ({ rebate: 400 }))
       await wait(w)
+      return quote.rebate
     })
-    await using rig = await WorkflowRig.open(postgres, quoting, leg)
+    const renamed = (options: { result?: z.ZodType<{ discount: number }> }) =>
+      release(async (w) => {
+        const quote = await w.step('quote', () => ({ discount: 400 }), options)
+        await wait(w)
+        return quote.discount
+      })
+    await using rig = await WorkflowRig.open(postgres, quoting)
     await rig.start(quoting, { id: 't1' })
     await rig.untilWaiting('t1', 'wait')
-    const context = serviceContextOf(rig.firstInstance)
-    const warnings: string[] = []
-    const logs: ServiceContext['logs'] = {
-      level: 'warn',
-      write: ({ message }) => void warnings.push(message),
-    }
 
-    const { uncheckedSteps } = await checkRuns(rig.trips, context.work, [])
-    await rig.trips.query(`update hf.workflow_start set source = 'another'`)
-    await admitRelease({ ...context, logs })
-    await admitRelease({ ...context, logs })
-
-    assert.deepEqual(uncheckedSteps, ['trip.child', 'trip.quote'])
-    assert.equal(warnings.length, 1)
-    assert.match(
-      warnings.join(),
-      /the saved results of trip\.child, trip\.quote\. .*`result` schema/,
-    )
+    await assert.rejects(rig.addInstance([renamed({})]), {
+      code: 'HF_WORKFLOW_RELEASE_REFUSED',
+      message: /Step 'quote': its saved result lacks `discount`.*`result` schema/,
+    })
+    const old = z.object({ rebate: z.int() }).transform(({ rebate }) => ({ discount: rebate }))
+    const next = renamed({ result: z.union([z.object({ discount: z.int() }), old]) })
+    await rig.deliver('approved', 't1', await replaceFirstRelease(rig, next))
+    assert.equal((await rig.until(next, 't1')).result, 400)
   })
 
   test('a release with a shorter timeout does not compensate a run that started before it', async () => {

@@ -3,7 +3,6 @@
  */
 import { usageError } from '../../core/base/errors/error.ts'
 import { qualifyId } from '../../core/runtime/tenant-id.ts'
-import { describeUncheckedSteps } from '../../core/workflows/releases.ts'
 import type { Service } from '../../services/model/service.ts'
 import type { System } from '../../services/model/system.ts'
 import { plural } from '../format.ts'
@@ -96,9 +95,8 @@ export async function runCheck(
   const unfit = checks.flatMap(({ service, result }) =>
     result.unfit.map((each) => Object.assign({ service: service.name }, each)),
   )
-  const uncheckedSteps = checks.flatMap(({ result }) => result.uncheckedSteps)
   if (unfitCount > 0) process.exitCode = 1
-  if (options.json) return printJson({ checked, unfitCount, parkedCount, unfit, uncheckedSteps })
+  if (options.json) return printJson({ checked, unfitCount, parkedCount, unfit })
   for (const paragraph of formatUnfitRuns(unfit)) print(paragraph)
   const total = unfitCount + parkedCount
   if (total > unfit.length) print(`Not listed: ${plural(total - unfit.length, 'more run')}.`)
@@ -106,5 +104,4 @@ export async function runCheck(
   print(`Checked ${plural(checked, 'run')}. This code ${verdict} of them.`)
   if (parkedCount > 0)
     print(`Already parked, which does not fail the check: ${plural(parkedCount, 'run')}.`)
-  if (uncheckedSteps.length > 0) print(`${describeUncheckedSteps(uncheckedSteps)}.`)
 }

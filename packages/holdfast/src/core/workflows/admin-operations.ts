@@ -50,6 +50,7 @@ import {
   type WorkflowSummary,
 } from './admin.ts'
 import { retryGroup } from './group-retry.ts'
+import { assertResultFits } from './operator-results.ts'
 import { describeLeftOver } from './pending-events.ts'
 import { checkRuns, type ReleaseCheck } from './releases.ts'
 import type { RepairReport } from './repair-report.ts'
@@ -127,7 +128,6 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
         unfitCount: sum('unfitCount'),
         parkedCount: sum('parkedCount'),
         unfit: checks.flatMap(({ unfit }) => unfit),
-        uncheckedSteps: [...new Set(checks.flatMap((each) => each.uncheckedSteps))],
       }
     }),
     withoutTables: {
@@ -135,7 +135,6 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
       unfitCount: 0,
       parkedCount: 0,
       unfit: [],
-      uncheckedSteps: [],
     },
   },
   'workflows.retry': change(REPAIR, repair),
@@ -229,7 +228,10 @@ async function repair(call: OperationCall): Promise<RepairReport> {
   }
   if (request.isPreview && !request.isDryRun)
     throw usageError("the parameter 'listRisks' needs 'dryRun'")
-  return retryRun(operatorStore(await findOwner(call)), request, call.operator)
+  const database = await findOwner(call)
+  if (request.assumption !== undefined)
+    await assertResultFits(database, call.work, target, request.assumption)
+  return retryRun(operatorStore(database), request, call.operator)
 }
 
 function readList({ parameters }: OperationCall, name: string): string[] {

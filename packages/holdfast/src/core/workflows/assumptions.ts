@@ -2,6 +2,7 @@
  * Records in a journal what an operator has established about a step, without running the step. It does no I/O.
  */
 import { type Journal, ON_COMPENSATED } from './journal.ts'
+import { FROM_OPERATOR } from './received-values.ts'
 import { type Assumption, RepairRefused, type RepairRequest } from './repair-request.ts'
 import { follows, hasPivot, isTimerEntry } from './repair-tree.ts'
 import { type Entry, hasEnded, taskOf } from './states.ts'
@@ -39,7 +40,8 @@ export function assumeOutcome(
           'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}. ' +
           'The tag of a Temporal value is its class, as in {"~PlainDate":"2030-01-31"}.',
       )
-    journal.move(entry, { ...ended, state: 'succeeded', output: result ?? '', effect: 'possible' })
+    const marked = isBackward ? entry : { ...entry, received: FROM_OPERATOR }
+    journal.move(marked, { ...ended, state: 'succeeded', output: result ?? '', effect: 'possible' })
     return
   }
   if (isBackward) throw new RepairRefused('is already being compensated', BY_HAND)
@@ -115,6 +117,7 @@ export function correctResult(
   for (const each of journal.entries)
     if (each.delivery.state === 'pending' && each.step.effect === 'none' && follows(each, entry))
       journal.set(each, { delivery: { state: 'detached' } })
-  journal.set({ ...entry, step: { ...entry.step, output: result, isAssumed: true } })
+  const step = { ...entry.step, output: result, isAssumed: true }
+  journal.set({ ...entry, step }, { received: FROM_OPERATOR })
   return entry.step.output
 }

@@ -30,6 +30,14 @@ import { decodeResult, encodeResult, workflowValues } from './values.ts'
  */
 export type ReceivedRecord = Readonly<Record<string, string>>
 
+/** The record of a result that an operator has given. No schema has accepted it yet. */
+export const FROM_OPERATOR: ReceivedRecord = { operator: '' }
+
+/** True if an operator has given the result. Version 0.4 has not recorded that. */
+export function isFromOperator(record: ReceivedRecord | undefined): boolean {
+  return record?.['operator'] !== undefined
+}
+
 /** A stored value that has a schema. */
 export interface StoredValue {
   /** Names the value in an error. */

@@ -8,8 +8,6 @@
  *     that run's workflow is new (`starts.ts`). Runs that are already parked never count.
  *   known-code-can-start-again: Code that may have started before can start again, in any combination of workflows. It
  *     parks and reports such runs at once.
- *   unchecked-steps-are-named: The check names the steps whose saved results it could not check, because they have no
- *     schema.
  *   releases-check-only-declared-workflows: A starting release checks and parks only the names and versions that it
  *     declares. Other runs may belong to another program or to a newer release. If they do not, they are reported as
  *     orphaned when they are due.
@@ -27,7 +25,6 @@ import type { Principal } from '../model/principal.ts'
 import type { Work } from '../runtime/work.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
-import { createLogger } from '../telemetry/logger.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import type { Journal } from './journal.ts'
 import { CANNOT_CONTINUE, IS_PARKED_SQL } from './parking.ts'
@@ -58,10 +55,6 @@ export interface ReleaseCheck {
   /** The runs that are already parked, and that this release does not fit either. */
   readonly parkedCount: number
   readonly unfit: readonly UnfitRun[]
-  /**
-   * The steps, as `workflow.step`, of which a run holds a result that no schema describes (unchecked-steps-are-named).
-   */
-  readonly uncheckedSteps: readonly string[]
 }
 
 interface Key {
@@ -91,7 +84,6 @@ interface Verdict extends Pick<StoredRun, 'runId' | 'isParked' | 'savedBy'> {
 const SAMPLE = { runs: 1_000, candidates: 5_000, children: 10 }
 const PAGE_RUNS = 100
 const LISTED_MAX = 1_000
-const STEPS_MAX = 20
 /** A start records this many unfinished runs of each workflow, and as many finished ones. */
 const RECORDED_RUNS = 10
 const TIMEOUT = { timeoutMs: 60_000 }
@@ -160,6 +152,9 @@ const SELECT_RUNS = `
   where name = $1
     and not is_canceled`
 
+/** Selects the `Key` of the run with the name `$1` and the ID `$2`. */
+const SELECT_KEY = 'select tenant, id from hf.job where name = $1 and run_id = $2'
+
 const SELECT_WORKFLOW_NAMES = `
   select name
   from (${selectStoredNames('job')}) as stored
@@ -175,7 +170,6 @@ function declaredVersion({ jobs }: Work, jobName: string): number {
  * (releases-check-only-declared-workflows).
  */
 class Checker {
-  readonly uncheckedSteps = new Set<string>()
   readonly #database: Database
   readonly #work: Work
   readonly #isSample: boolean
@@ -197,7 +191,7 @@ class Checker {
   /** Replays runs and their completed children, which a run compensates if it fails later. */
   async *replayTrees(jobName: string, keys: readonly Key[]): AsyncGenerator<Verdict> {
     const limit = this.#isSample ? SAMPLE.children : null
-    for await (const [verdict, journal] of this.#replay(jobName, keys, this.uncheckedSteps)) {
+    for await (const [verdict, journal] of this.#replay(jobName, keys)) {
       yield verdict
       for (const { target, key } of listUndoableChildren(journal)) {
         const children = await this.query<Key>(SELECT_CHILDREN, key, limit)
@@ -210,14 +204,13 @@ class Checker {
   /** Replays runs only to compare this code with that of another start. */
   async replayRuns(jobName: string, keys: readonly Key[]): Promise<Verdict[]> {
     const verdicts: Verdict[] = []
-    for await (const [verdict] of this.#replay(jobName, keys, new Set())) verdicts.push(verdict)
+    for await (const [verdict] of this.#replay(jobName, keys)) verdicts.push(verdict)
     return verdicts
   }
 
   async *#replay(
     jobName: string,
     keys: readonly Key[],
-    unchecked: Set<string>,
   ): AsyncGenerator<readonly [Verdict, Journal]> {
     const name = jobName.slice(WORKFLOW_JOB_PREFIX.length)
     for (let from = 0; from < keys.length; from += PAGE_RUNS) {
@@ -226,7 +219,7 @@ class Checker {
         if (this.#isSample && run.version > declaredVersion(this.#work, jobName)) continue
         const { tenant, id, runId, isParked, savedBy, wakes, input, checkpoint } = run
         const journal = toJournal(checkpoint, run.archive)
-        const problem = await findProblem(this.#work, name, run, journal, unchecked)
+        const problem = await findProblem(this.#work, name, run, journal)
         const digest = hash('sha256', `${id} ${wakes} ${input} ${checkpoint}`, 'base64url')
         yield [{ jobName, run: { tenant, id, digest }, runId, isParked, savedBy, problem }, journal]
       }
@@ -281,7 +274,32 @@ export async function checkRuns(
       last = keys.at(-1)
     }
   }
-  return { ...result, uncheckedSteps: [...checker.uncheckedSteps] }
+  return result
+}
+
+/** Replays one run, unless it does not exist or `work` lacks its function. @throws HF_DB_* */
+export async function replayStoredRun(
+  database: Database,
+  work: Work,
+  { name, id }: { readonly name: string; readonly id: string },
+): Promise<{ readonly journal: Journal; readonly replay: Replay } | undefined> {
+  const workflow = work.workflows.find((each) => each.storedName === name)
+  if (workflow?.run === undefined) return undefined
+  const checker = new Checker(database, work, { isSample: false })
+  const keys = await checker.query<Key>(SELECT_KEY, workflow.job.name, id)
+  const [run] = await checker.query<StoredRun>(SELECT_RUNS, workflow.job.name, JSON.stringify(keys))
+  if (run === undefined) return undefined
+  const journal = toJournal(run.checkpoint, run.archive)
+  return { journal, replay: await replayOf(work, workflow, run, journal) }
+}
+
+function replayOf(
+  work: Work,
+  workflow: Workflow,
+  run: StoredRun,
+  journal: Journal,
+): Promise<Replay> {
+  return Replay.of({ ...run, work, workflow, principal: run.principal ?? undefined }, journal)
 }
 
 async function findProblem(
@@ -289,7 +307,6 @@ async function findProblem(
   name: string,
   run: StoredRun,
   journal: Journal,
-  unchecked: Set<string>,
 ): Promise<string | undefined> {
   const workflow = work.workflows.find((each) => each.storedName === name)
   if (workflow === undefined)
@@ -297,37 +314,16 @@ async function findProblem(
       `The workflow is not in this code's \`workflows\`. If you have renamed it, add \`storedName: '${name}'\`. ` +
       `If another program runs it, pass \`--other ${name}\``
     )
-  const replay = await Replay.of(
-    { ...run, work, workflow, principal: run.principal ?? undefined },
-    journal,
-  )
+  const replay = await replayOf(work, workflow, run, journal)
   await replay.checkEvents(run.events, journal)
-  for (const { name: step, step: task } of journal.entries) {
-    if (task.state !== 'succeeded') continue
-    const { output, isTransformed } = task
-    const request = replay.requests.get(step)
-    const hasNoSchema =
-      request?.kind === 'child' ? request.workflow : request && 'work' in request && !request.result
-    if (output && (hasNoSchema || isTransformed) && unchecked.size < STEPS_MAX)
-      unchecked.add(`${workflow.name}.${step.split(':', 1).join()}`)
-  }
   // A run that has failed or completed can only be compensated. Only its stored steps must then fit the code.
   return journal.failure === undefined && run.status !== 'completed'
     ? replay.problem
     : replay.misfit
 }
 
-/** Tells an operator what to do about `uncheckedSteps`. */
-export function describeUncheckedSteps(steps: readonly string[]): string {
-  return (
-    `Not checked: the saved results of ${toStoredText(steps.join(', '))}. ` +
-    'If this code expects another shape, unfinished runs get wrong values. ' +
-    'A step can have a `result` schema, which checks it. For a call or a child workflow, compare the shapes yourself'
-  )
-}
-
 /** What a release that may start has found. */
-interface Admission extends Pick<ReleaseCheck, 'uncheckedSteps'> {
+interface Admission {
   /** The runs that it has to park. */
   readonly unfit: readonly Verdict[]
   readonly fitted: ReadonlyMap<Workflow, readonly RunVersion[]>
@@ -382,7 +378,7 @@ export async function checkRelease(
           `such as '${workflow.name}' with the ID ${toStoredText(quoteStoredId(first.runId))}. ${first.problem}`,
       })
   }
-  return { unfit, fitted, uncheckedSteps: [...checker.uncheckedSteps] }
+  return { unfit, fitted }
 }
 
 /**
@@ -420,10 +416,8 @@ const OFFER_PARKED = `
 export async function admitRelease(context: Runtime): Promise<string | undefined> {
   const { database, work, settings, onTelemetry } = context
   if (work.workflows.length === 0) return undefined
-  const { unfit, fitted, uncheckedSteps } = await checkRelease(database, work, settings?.release)
-  const start = await recordStart(database, fitted, settings?.release)
-  if (uncheckedSteps.length > 0 && start.isChanged)
-    createLogger(context).warn(describeUncheckedSteps(uncheckedSteps))
+  const { unfit, fitted } = await checkRelease(database, work, settings?.release)
+  const startId = await recordStart(database, fitted, settings?.release)
   const jobs = work.workflows.map(({ job }) => job)
   await database.query(OFFER_PARKED, [
     jobs.map(({ name }) => name),
@@ -436,5 +430,5 @@ export async function admitRelease(context: Runtime): Promise<string | undefined
     const run = { service: work.name, workflow: name, id, step: undefined, traceId: undefined }
     onTelemetry({ type: 'workflow', ...run, change: 'parked', detail, mayBeDeploying: true })
   }
-  return start.id
+  return startId
 }

@@ -41,9 +41,16 @@ import {
   RequestBuilder,
   type TimerRequest,
 } from './requests.ts'
+import { checkShape } from './result-shapes.ts'
 import { type Decisions, searchDecisions } from './since.ts'
 import { type Entry, hasEnded, mayHaveEffect, savedOutputOf } from './states.ts'
-import { eventValue, inputValue, resultValue, type StoredEvent } from './value-schemas.ts'
+import {
+  eventValue,
+  inputValue,
+  isUnchecked,
+  resultValue,
+  type StoredEvent,
+} from './value-schemas.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
 
 /** What a function runs with, besides its journal. */
@@ -159,6 +166,8 @@ export class Replay {
   #inputRecord: ReceivedRecord | undefined
   /** The records of results that the journal does not have yet, by the name of the step. */
   readonly #newRecords = new Map<string, ReceivedRecord | undefined>()
+  /** The steps among those whose results have no schema (`result-shapes.ts`). */
+  readonly #newShapes = new Set<string>()
   readonly #open = new Map<string, Request>()
   readonly #promises = new Map<string, StepPromise>()
   readonly #unreached: Map<string, Entry>
@@ -291,15 +300,18 @@ export class Replay {
    * every effect follows a save, or commits with one.
    */
   recordValues(journal: Journal): void {
+    if (this.misfit !== undefined) return
     // A wrong value may be the cause of the problem, so a corrected schema must still be able to replace it.
-    if ((journal.failure === undefined ? this.problem : this.misfit) !== undefined) return
+    const isSound = journal.failure !== undefined || this.problem === undefined
     const { isChanged, header } = journal
-    if (header.received !== this.#inputRecord) journal.setHeader({ received: this.#inputRecord })
+    if (isSound && header.received !== this.#inputRecord)
+      journal.setHeader({ received: this.#inputRecord })
     for (const [name, received] of this.#newRecords) {
+      if (!isSound && !this.#newShapes.has(name)) continue
       const entry = journal.get(name)
       if (entry !== undefined) journal.set(entry, { received })
+      this.#newRecords.delete(name)
     }
-    this.#newRecords.clear()
     journal.isChanged = isChanged
   }
 
@@ -369,8 +381,19 @@ export class Replay {
       const payload = await this.#receive(entry, eventValue(this.#source.workflow, event))
       return { type: event.type, payload }
     }
-    const stored = request && resultValue(request, entry)
-    return stored === undefined ? decodeResult(output) : this.#receive(entry, stored)
+    if (request === undefined) return decodeResult(output)
+    const stored = resultValue(request, entry)
+    const value = stored === undefined ? decodeResult(output) : await this.#receive(entry, stored)
+    if (output && isUnchecked(request, stored)) this.#checkShape(entry, request, output, value)
+    return value
+  }
+
+  #checkShape({ name, received }: Entry, request: Request, text: string, value: unknown): void {
+    const known = this.#newRecords.get(name) ?? received
+    const record = checkShape({ workflow: this.#source.workflow, request, text, value }, known)
+    if (record === known) return
+    this.#newRecords.set(name, record)
+    this.#newShapes.add(name)
   }
 
   async #receive({ name, received }: Entry, stored: StoredValue): Promise<unknown> {

@@ -92,7 +92,7 @@ const RECORD = `
     from given
     on conflict do nothing
   )
-  select id, not exists (select from hf.workflow_start where (name, source) = (given.name, given.source)) as "isChanged"
+  select id
   from given`
 
 const HAS_TABLE = `select where to_regclass('hf.workflow_start') is not null`
@@ -118,23 +118,20 @@ export async function isNewCode(
   return true
 }
 
-/**
- * Records a start, with some runs that each workflow's code fits. Returns its ID, and whether a workflow has a version
- * or a text that has not started before.
- */
+/** Records a start, with some runs that each workflow's code fits, and returns its ID. */
 export async function recordStart(
   database: Database,
   fitted: ReadonlyMap<Workflow, readonly RunVersion[]>,
   release: string | undefined,
-): Promise<{ readonly id: string | undefined; readonly isChanged: boolean }> {
+): Promise<string | undefined> {
   const given = [...fitted].map(([each, runs]) => ({
     name: each.job.name,
     source: sourceOf(each),
     runs,
   }))
   const params = [JSON.stringify(given), release ?? null]
-  const { rows } = await database.query<{ id: string; isChanged: boolean }>(RECORD, params)
-  return { id: rows[0]?.id, isChanged: rows.some(({ isChanged }) => isChanged) }
+  const { rows } = await database.query<{ id: string }>(RECORD, params)
+  return rows[0]?.id
 }
 
 /** Returns the `savedBy` of a checkpoint. With the row's counters, a later save or event makes it void. */
