@@ -28,7 +28,15 @@ test('a job with one attempt', async (t) => {
     },
     onFailed: ({ input }) => void (input === 'declined' || ledger.push(`refunded ${input}`)),
   })
-  await using app = await startRepairs([], [pay])
+  const book = job({
+    name: 'book',
+    retry: { maxAttempts: 1 },
+    async run({ complete }) {
+      await Promise.reject(new Error('504'))
+      return complete(() => {})
+    },
+  })
+  await using app = await startRepairs([], [pay, book])
   const { jobs } = app.worker
   const settle = () => app.worker.settle({ timeout: '60s' })
   async function start(input: string): Promise<string> {
@@ -45,12 +53,52 @@ test('a job with one attempt', async (t) => {
     assert.match(await app.cli(`jobs retry pay ${id} --assume=failed`), /needs --reason/)
     assert.match(await app.cli(`jobs retry pay ${id} --assume=succeeded --reason=paid`), /--result/)
     await app.cli(`jobs retry pay ${id} --assume=succeeded --result="r7" --reason=paid`)
+    await settle()
     assert.partialDeepStrictEqual(await jobs.get(pay, id), { status: 'completed', result: 'r7' })
     assert.deepEqual(await queryOnce(app.url, 'select action, reason from hf.audit'), [
       { action: 'retry assume="succeeded"', reason: 'paid' },
     ])
     assert.match(await app.cli(`jobs retry pay ${id} --assume=failed --reason=no`), /not parked/)
     assert.deepEqual(ledger, ['sent a'])
+  })
+
+  await t.test(
+    'assumed-results-are-checked: is parked again for a result that does not fit',
+    async () => {
+      const id = await start('typo')
+      for (const result of ['7', 'null']) {
+        await app.cli(`jobs retry pay ${id} --assume=succeeded --result=${result} --reason=paid`)
+        await settle()
+        const { status, error } = (await jobs.get(pay, id)) ?? {}
+        assert.equal(status, 'parked')
+        assert.match(error ?? '', /was refused.*does not match its schema/)
+      }
+      await app.cli(`jobs retry pay ${id} --assume=succeeded --result="r7" --reason=paid`)
+      await settle()
+      assert.partialDeepStrictEqual(await jobs.get(pay, id), { status: 'completed', result: 'r7' })
+      assert.deepEqual(ledger, ['sent typo'])
+    },
+  )
+
+  await t.test(
+    'skipped-writes-are-named: skips its `complete` only if that is allowed',
+    async () => {
+      const { id } = await jobs.enqueue(book)
+      const assume = async (options: string): Promise<string> => {
+        await settle()
+        await app.cli(`jobs retry book ${id} --assume=succeeded --result=null ${options}`)
+        await settle()
+        const { status, error } = (await jobs.get(book, id)) ?? {}
+        return `${status} ${error}`
+      }
+      assert.match(await assume('--reason=paid'), /^parked .*`--allow incomplete`/)
+      assert.match(await assume('--reason=paid --allow=incomplete'), /^completed/)
+    },
+  )
+
+  await t.test('is refused a wrong result at once by a command that has its code', async () => {
+    const command = 'jobs retry letter --all --assume=succeeded --result=7 --reason=sent'
+    assert.match(await app.cli(command), /'letter' declares no result/)
   })
 
   await t.test('is refunded only after an operator has recorded its failure', async () => {

@@ -126,7 +126,9 @@ function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
   const [{ service, name, id, tenant, revision }] = useState(props.job)
   const [assume, setAssume] = useState<'succeeded' | 'failed'>()
   const [result, setResult] = useState('')
-  const target = { service, name, id, tenant: tenant || undefined, revision, assume }
+  const [hasWritten, setHasWritten] = useState(false)
+  const allow = assume === 'succeeded' && hasWritten ? ['incomplete'] : undefined
+  const target = { service, name, id, tenant: tenant || undefined, revision, assume, allow }
   const fields = (
     <>
       {(['succeeded', 'failed'] as const).map((each) => (
@@ -147,6 +149,14 @@ function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
           />
         </label>
       )}
+      {assume === 'succeeded' && (
+        <label class="choice">
+          <input type="checkbox" checked={hasWritten} onChange={() => setHasWritten(!hasWritten)} />
+          <span>
+            If it uses <code>complete</code>, I make those writes myself (<code>incomplete</code>)
+          </span>
+        </label>
+      )}
     </>
   )
   const given = assume === 'succeeded' ? result : undefined
@@ -159,8 +169,9 @@ function OutcomeDialog(props: { job: JobDetails; onClose: () => void }) {
       fields={fields}
       send={(reason) => request('POST /api/jobs/retry', { ...target, result: given, reason })}
     >
-      The job does not run again, so find out first what has happened. After a success, the writes
-      of its <code>complete</code> are left to you. After a failure, its <code>onFailed</code> runs.
+      The job does not run again, so find out first what has happened. After a success, a worker
+      completes it if the result fits, and otherwise parks it again. After a failure, its{' '}
+      <code>onFailed</code> runs.
     </ConfirmDialog>
   )
 }

@@ -131,7 +131,10 @@ export async function runChange(
   if (dryRun) print(`Nothing was changed. Pass --yes to ${change}.`)
   else if (assume) print(`${jobs} recorded as ${assume}`)
   else print(`${jobs} ${PAST_TENSES[action]}`)
-  if (assume === 'succeeded') print('The writes of `complete` are left to you.')
+  if (assume === 'succeeded')
+    print(
+      'A worker completes each job if the result fits, and otherwise parks it again with the reason.',
+    )
   if (assume === 'failed')
     print('`onFailed` then runs, also if it has run after an earlier failure.')
   for (const note of notes) print(note)

@@ -27,6 +27,7 @@ import {
   readPayloads,
   summarySql,
 } from './admin.ts'
+import { INCOMPLETE, judgeProposal } from './assumed-results.ts'
 import {
   type Candidate,
   changeJobs,
@@ -39,8 +40,9 @@ import { UNKNOWN_OUTCOME } from './explanations.ts'
 import { isJobId } from './filter.ts'
 import { assertDismissalReason, type Dismissal, readDismissal } from './overview/dismissal.ts'
 import { countUnresolved } from './overview/error-count.ts'
+import type { Proposal } from './proposals.ts'
 import { HAS_CHANGED, readSetRevision, REVISION_SQL, unchangedSince } from './revisions.ts'
-import { readAllowed } from './risks.ts'
+import { checkRisks, readAllowed } from './risks.ts'
 import {
   countOperation,
   readTimeRange,
@@ -155,6 +157,7 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
   if (status !== undefined && !CHANGEABLE[verb].includes(status))
     throw usage(`to ${verb} jobs, the status must be one of ${CHANGEABLE[verb].join(', ')}`)
   const [action, options] = readAction(call, verb)
+  if (options.proposal !== undefined) await assertFits(call, name, options.proposal)
   const scope = Object.entries({
     status,
     tenant: selection.account,
@@ -163,7 +166,7 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
     createdAfter: parameters.optionalText('createdAfter'),
     createdBefore: parameters.optionalText('createdBefore'),
     assume: parameters.optionalText('assume'),
-    allow: options.allow?.join() || undefined,
+    allow: options.proposal?.mayBeIncomplete ? INCOMPLETE : options.allow?.join() || undefined,
   }).flatMap(([field, value]) => (value === undefined ? [] : `${field}=${JSON.stringify(value)}`))
   const entry = { kind: 'job', name, item, action: [verb, ...scope].join(' ') }
   const revision = parameters.optionalText('revision')
@@ -220,10 +223,31 @@ function readAction(
     throw usage('--assume needs --reason, which says how you established the outcome')
   if (result === undefined) return ['assumeFailed', {}]
   try {
-    return ['assumeSucceeded', JSON.parse(result) === null ? {} : { result }]
+    JSON.parse(result)
   } catch {
     throw usage('--result must be JSON')
   }
+  const allowed: unknown[] = [parameters.raw('allow') ?? []].flat()
+  checkRisks(
+    allowed.filter((each) => each !== INCOMPLETE),
+    usage,
+  )
+  return [
+    'assumeSucceeded',
+    { proposal: { result, mayBeIncomplete: allowed.includes(INCOMPLETE) } },
+  ]
+}
+
+/** Refuses a proposal at once if this process has the job's code. A worker checks it in any case. */
+async function assertFits(
+  { work }: OperationCall,
+  name: string,
+  proposal: Proposal,
+): Promise<void> {
+  const job = work.jobs.find((each) => each.name === name && each.run !== undefined)
+  const verdict = job && (await judgeProposal(job, proposal))
+  if (verdict !== undefined && 'problem' in verdict)
+    throw usage(verdict.problem, 'Nothing was changed. Repeat the command.')
 }
 
 /** Counts the jobs that a change skips for each reason. */

@@ -99,7 +99,7 @@ export function summarySql(bind: Bind, selection: Selection): string {
   const isBreakerOpen = isBreakerOpenSql(thresholds)
   const byId = { ...selection, ids: [] }
   return `name, id, tenant, account, key, is_canceled as "isCanceled", failures, progress, error, parent,
-    version, priority,
+    abs(version) as version, priority,
     ${JOB_STATUS_SQL} as status,
     cancel_reason is not null as "isUnwanted",
     ${JOB_EFFECT_SQL} as effect,

@@ -61,6 +61,7 @@ import { createLogger } from '../telemetry/logger.ts'
 import { errorTypeOf } from '../telemetry/tracer.ts'
 import type { FailedWork, JobChange } from '../telemetry/events.ts'
 import { parseTraceparent } from '../telemetry/trace-context.ts'
+import { judgeProposal, parkRefused } from './assumed-results.ts'
 import { type AttemptCounts, countInterruption, noteOverdue, setCountSql } from './attempt-notes.ts'
 import { findKeyChange, type KeyChange } from './current-key.ts'
 import type { JobParent } from './enqueue.ts'
@@ -70,6 +71,7 @@ import { withShortLockWaits } from './lock-waits.ts'
 import type { MissedSlots } from './missed-slots.ts'
 import type { StatisticsRecorder } from './overview/recorder.ts'
 import { decodeValue, encodeProgress, encodeValue, fillInput, jobValues } from './values.ts'
+import { dropProposalSql, type Proposal } from './proposals.ts'
 import { correctRetention } from './retention.ts'
 import { RELEASE_KEY_SQL } from './unique-keys.ts'
 import { CANCELED_UNANSWERED } from './unknown-outcome.ts'
@@ -100,6 +102,8 @@ export interface ClaimedJob extends ClaimedItem {
     readonly priority?: number
     /** Set if it was started from a declaration without `run` (`retention.ts`). */
     readonly assumedRetentionMs?: number
+    /** The result that an operator has given. */
+    readonly proposal?: Proposal
   }
   readonly parent: JobParent | null
   readonly commits: number
@@ -307,6 +311,8 @@ export class Attempt implements WorkAttempt {
 
   async #run(): Promise<Outcome> {
     const { runtime, job, claimed } = this.options
+    const { proposal } = claimed.context
+    if (claimed.version < 0 && proposal !== undefined) return this.#settle(proposal)
     // Version 0.2 has counted crashes without storing a code.
     const lastCode = claimed.crashes > 0 ? 'HF_LEASE_EXPIRED' : claimed.errorCode
     if (
@@ -364,6 +370,19 @@ export class Attempt implements WorkAttempt {
       const outcome = await this.#end(input, next)
       // `fail` and an invalid result are about this job, and say nothing about the circuit breaker of its key.
       return { ...outcome, isFailure: classifyError(error) === 'failed' && !this.#isResultInvalid }
+    }
+    this.#report('completed', this.#elapsedMs())
+    return { status: 'completed', isFailure: false }
+  }
+
+  /** Completes the job with an operator's result, or parks it again (`proposals.ts`). */
+  async #settle(proposal: Proposal): Promise<Outcome> {
+    const verdict = await judgeProposal(this.options.job, proposal)
+    if ('problem' in verdict) return this.#release(parkRefused(verdict.problem), dropProposalSql())
+    try {
+      await this.#write(['assume', verdict.result])
+    } catch {
+      return this.#release({ status: 'ready' })
     }
     this.#report('completed', this.#elapsedMs())
     return { status: 'completed', isFailure: false }

@@ -34,6 +34,7 @@ import {
 } from './expiry.ts'
 import { CAN_DISMISS_SQL, IS_DISMISSED_SQL } from './failures.ts'
 import { HAS_MISSED_SLOTS_SQL } from './missed-slots.ts'
+import { HAS_PROPOSAL_SQL, type Proposal, proposeSql } from './proposals.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
 import {
   describeRisks,
@@ -122,8 +123,8 @@ export interface ChangeOptions extends RepairOptions {
   readonly singleAttempts?: readonly string[]
   /** For `withdraw`, true to cancel a job even if it may have taken effect. */
   readonly isForced?: boolean
-  /** For `assumeSucceeded`, the result as JSON text. */
-  readonly result?: string | undefined
+  /** For `assumeSucceeded`. */
+  readonly proposal?: Proposal
   /** True to report what would change. */
   readonly isDryRun?: boolean | undefined
   /** Runs in the transaction of each batch that has changed a job. */
@@ -150,7 +151,9 @@ const removalRefusalSql = (): string => `case
 end`
 
 const assumptionRefusalSql = (): string =>
-  `case when not ${IS_OUTCOME_UNKNOWN_SQL} then 'known' end`
+  `case
+  when not (${IS_OUTCOME_UNKNOWN_SQL} or ${HAS_PROPOSAL_SQL} and status in ('ready', 'parked')) then 'known'
+end`
 
 /**
  * A job that still waits for its first attempt is retried only by its ID. Otherwise a retry of all jobs after an outage
@@ -181,6 +184,7 @@ const NOTE_CANCELLATION_SQL = `cancel_reason = 'Canceled', wakes = wakes + 1`
  * it, because the application or its run would refund it then. `isSingle` is the SQL for `maxAttempts: 1`.
  */
 export const mayTakeEffectSql = (isSingle: string): string => `(${IS_OUTCOME_UNKNOWN_SQL}
+  or ${HAS_PROPOSAL_SQL}
   or ${isSingle} and status in ('ready', 'running') and ${STARTED_AT_SQL} is not null and final_error is null)`
 
 /** True for a canceled job whose function has not stopped. */
@@ -243,18 +247,19 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
       unique_key = case when final_error is null then ${UNIQUE_KEY_SQL} else unique_key end`,
     tells: 'enqueued',
   },
+  // A worker then checks the result, and completes the job.
   assumeSucceeded: {
     statuses: ['parked'],
     refusalSql: assumptionRefusalSql,
-    assignmentsSql: (bind, { result }) => `${setStatusSql(`'completed'`)},
-      result = ${result === undefined ? 'null' : `${bind(result)}::json`}, checkpoint = null, error = null`,
+    assignmentsSql: (bind, { proposal }) => proposeSql(bind(JSON.stringify(proposal))),
+    tells: 'enqueued',
   },
   // A worker then runs only `onFailed`.
   assumeFailed: {
     statuses: ['parked'],
     refusalSql: assumptionRefusalSql,
     assignmentsSql: () => `${setStatusSql(`'ready'`)}, context = ${RETRIED_CONTEXT_SQL},
-      ${settleSql()},
+      ${settleSql()}, version = abs(version),
       final_error = 'An operator recorded that it failed', error_code = 'HF_FAIL_REQUESTED'`,
     tells: 'enqueued',
   },

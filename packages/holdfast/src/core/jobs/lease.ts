@@ -15,6 +15,7 @@ import { appendRecordSql, attemptSql } from '../queue/history.ts'
 import type { Lease } from '../queue/kind.ts'
 import { renewSql } from '../queue/transitions.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
+import { dropProposalSql } from './proposals.ts'
 import { settleSql } from './unknown-outcome.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
@@ -130,6 +131,7 @@ const FENCES = {
     retried_ms = case when ${IS_SAME} then job.retried_ms else 0 end,
     retrying_since = case when ${IS_SAME} then job.retrying_since end`),
   complete: fencedSql(completeSql('$8::text')),
+  assume: fencedSql(`${completeSql('$8::text')}, ${dropProposalSql('job.')}`),
   giveUp: fencedSql(`${RENEW}, final_error = $8, ${COUNT_FAILURE}`),
   countFailure: fencedSql(`${RENEW}, ${setErrorSql('$8')}, ${COUNT_FAILURE},
     setback_at = now(),
@@ -150,7 +152,7 @@ const FENCES = {
  * - `input` replaces the input by one that has its defaults.
  * - `context` adds the members of an object to that column.
  * - `checkpoint` stores a checkpoint. If it has changed, crashes, interruptions and retry time count from 0 again.
- * - `complete` ends the job with a result.
+ * - `complete` ends the job with a result, and `assume` with one that an operator has proposed.
  * - `giveUp` records the final error before `onFailed` runs, and `fail` ends the job with that error.
  *   It also records whether there was an `onFailed` (`risks.ts`).
  * - `countFailure` records a failure after which the attempt keeps its lease.
@@ -159,7 +161,7 @@ const FENCES = {
 export type FencedChange =
   | readonly [kind: 'lock' | 'commit']
   | readonly [kind: 'fail', isHandled: boolean]
-  | readonly [kind: 'checkpoint' | 'complete' | 'context', json: string | null]
+  | readonly [kind: 'checkpoint' | 'complete' | 'assume' | 'context', json: string | null]
   | readonly [kind: 'giveUp' | 'countFailure', error: string, failures: number, record: string]
   | readonly [kind: 'input', json: string, version: number]
   | readonly [kind: 'extend', ms: number, error: string | null]

@@ -56,7 +56,7 @@ export const IS_ERASED_SQL = `(context->'isErased' is not null)`
 export const SNAPSHOT_COLUMNS: string = `
   json_strip_nulls(json_build_object(
     'name', name, 'id', id, 'status', ${JOB_STATUS_SQL}, 'tenant', nullif(tenant, ''), 'key', nullif(key, ''),
-    'version', version, 'priority', priority, 'enqueuedBy', context->'principal'->'id',
+    'version', abs(version), 'priority', priority, 'enqueuedBy', context->'principal'->'id',
     'createdAt', ${epochMs('enqueued_at')},
     'startedAt', ${epochMs(STARTED_AT_SQL)},
     'endedAt', ${epochMs(ENDED_AT_SQL)},

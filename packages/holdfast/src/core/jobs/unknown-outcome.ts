@@ -13,6 +13,7 @@ import { totalDelayMs } from '../model/retry-policy.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 import { IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
 import { CONCLUSIVE_CODES, KEY_RETENTION_MS, KEY_RETENTION_RATIO } from '../queue/unanswered.ts'
+import { HAS_PROPOSAL_SQL } from './proposals.ts'
 import { RELEASE_KEY_SQL } from './unique-keys.ts'
 
 /** The SQL for `unansweredSinceOf`. An attempt that has crashed counts from its last checkpoint. */
@@ -60,6 +61,7 @@ export const CANCELED_UNANSWERED =
 /** True for a job that a cancellation parks (unknown-jobs-are-parked-not-canceled). */
 export const AWAITS_REPETITION_SQL: string = `(status in ('scheduled', 'ready', 'blocked', 'parked')
   and not ${IS_OUTCOME_UNKNOWN_SQL}
+  and not ${HAS_PROPOSAL_SQL}
   and final_error is null
   and ${UNANSWERED_SINCE_SQL} is not null)`
 
