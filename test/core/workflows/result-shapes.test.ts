@@ -33,7 +33,7 @@ function findProblem(value: unknown, ...releases: readonly [Release, Release]): 
         .replace('PROMISE', `w.step('quote', ${step})`)
       const workflow = declare(compile(`async (w) => { ${body} }`))
       const request = { kind: 'step', name: 'quote', work: compile(step) } as never
-      record = checkShape({ workflow, request, text: JSON.stringify(value), value }, record)
+      record = checkShape({ workflow, request, text: JSON.stringify(value) ?? '', value }, record)
     }
     return ''
   } catch (error) {
@@ -91,6 +91,7 @@ const REFUSED: Record<string, readonly [unknown, Release, Release, RegExp]> = {
     [HELPER[0], 'let q; try { q = STEP } catch {} pay(q.off)'],
     /lacks `off`/,
   ],
+  'starts to return an object': [undefined, ['() => {}', 'STEP'], LITERAL, /is undefined/],
   'wraps a number in a helper': [
     1,
     [HELPER[0], 'pay(q)'],
@@ -155,6 +156,11 @@ const ACCEPTED: Record<string, readonly [unknown, Release, Release]> = {
     [1, { id: 1 }],
     [HELPER[0], 'pay(q)'],
     [HELPER[0], 'pay(q[1].note)'],
+  ],
+  'returns an object only sometimes': [
+    undefined,
+    ['() => {}', 'STEP'],
+    ['() => { if (a) return { a } }', 'pay(q)'],
   ],
   'moves its reads to a helper': [QUOTE, HELPER, [HELPER[0], 'pay(total(q))']],
   'computes the same shape in another way': [

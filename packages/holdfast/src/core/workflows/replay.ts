@@ -384,7 +384,8 @@ export class Replay {
     if (request === undefined) return decodeResult(output)
     const stored = resultValue(request, entry)
     const value = stored === undefined ? decodeResult(output) : await this.#receive(entry, stored)
-    if (output && isUnchecked(request, stored)) this.#checkShape(entry, request, output, value)
+    if (output !== undefined && isUnchecked(request, stored))
+      this.#checkShape(entry, request, output, value)
     return value
   }
 

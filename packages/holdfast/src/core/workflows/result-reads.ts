@@ -34,11 +34,17 @@ const STEP_METHODS = ['step', 'transaction', 'call', 'child']
 const SELECTING_METHODS = ['at', 'filter', 'find', 'findLast', 'slice', 'toSorted', 'toReversed']
 const VISITING_METHODS = ['every', 'findIndex', 'flatMap', 'forEach', 'map', 'reduce', 'some']
 
-/** Returns the reads by the name of the step, up to its first colon. `tokens` is the whole function. */
-export function findResultReads(tokens: readonly Token[]): ReadonlyMap<string, ResultReads> {
+/** Returns the reads of a step, unless the function does not visibly ask for that step. */
+export type ReadsByStep = (step: string) => ResultReads | undefined
+
+/** `tokens` is the whole function. */
+export function findResultReads(tokens: readonly Token[]): ReadsByStep {
   const finder = new ReadFinder()
   finder.visit(tokens, new Map(), true)
-  return finder.steps
+  const { named, prefixed } = finder
+  const prefixes = [...prefixed.keys()].toSorted((one, other) => other.length - one.length)
+  return (step) =>
+    named.get(step) ?? prefixed.get(prefixes.find((each) => step.startsWith(each)) ?? '')
 }
 
 function select({ reads, path }: Part, field: string): Part {
@@ -65,7 +71,9 @@ function bind(target: Token | undefined, part: Part | undefined, scope: Scope): 
 }
 
 class ReadFinder {
-  readonly steps = new Map<string, ResultReads>()
+  readonly named = new Map<string, ResultReads>()
+  /** The steps whose names are templates, by the text before the first expression. */
+  readonly prefixed = new Map<string, ResultReads>()
 
   /** `areStatements` is true for the inside of a block. */
   visit(tokens: readonly Token[], scope: Scope, areStatements: boolean): void {
@@ -151,8 +159,10 @@ class ReadFinder {
     const name = call?.kind === '(' ? call.inner[0] : undefined
     if (!is(dot, '.') || !is(method, ...STEP_METHODS)) return undefined
     if (name?.kind !== 'string' && name?.kind !== 'template') return undefined
-    const [group = ''] = name.text.split(':', 1)
-    return this.steps.getOrInsertComputed(group, () => ({ paths: new Set(), isUsed: false }))
+    const [start = ''] = name.text.split('${}', 1)
+    const steps = name.inner.length > 0 ? this.prefixed : this.named
+    if (start === '') return undefined
+    return steps.getOrInsertComputed(start, () => ({ paths: new Set(), isUsed: false }))
   }
 
   /** Returns the result of `(await w.step(…))`. A coverage tool puts its counter before the `await`. */

@@ -14,7 +14,7 @@
  * Invariants:
  *   unchanged-steps-always-fit: Only a finding that differs from the recorded ones counts, and no finding depends on
  *     formatting, comments or the names of variables. A text that is misread is misread in the same way each time.
- *   unrecorded-results-fit: A result without a record fits, and gets one.
+ *   unrecorded-results-fit: A result without a record fits, and gets one. The exception is `undefined`.
  *
  * A hash of the step's text was rejected. It changes with each build and each edit, but not with a helper.
  */
@@ -24,10 +24,10 @@ import { findReturnedShapes, type Shape } from '../base/source/returned-shapes.t
 import { findSelectedNames } from '../base/source/selected-names.ts'
 import { type Token, tokenize } from '../base/source/tokens.ts'
 import { isPlainObject } from '../model/serialization/shape.ts'
-import { stepGroupOf, type Workflow } from '../model/workflows/workflow.ts'
+import type { Workflow } from '../model/workflows/workflow.ts'
 import type { ReceivedRecord } from './received-values.ts'
 import type { Request } from './requests.ts'
-import { findResultReads, type ResultReads } from './result-reads.ts'
+import { findResultReads, type ReadsByStep, type ResultReads } from './result-reads.ts'
 import { workflowValues } from './values.ts'
 
 /** A saved result that no schema describes. */
@@ -42,6 +42,8 @@ export interface UnparsedResult {
 interface Producer {
   readonly shapes: readonly Shape[]
   readonly selected: ReadonlySet<string>
+  /** True if the text says nothing. */
+  readonly isOpaque: boolean
 }
 
 /** How a result compares with the code of one release. */
@@ -85,15 +87,16 @@ const ITEMS_MAX = 10
 /** The texts of functions that are cached. Only code that is generated at run time can exceed this. */
 const SOURCES_MAX = 10_000
 
-const producerOf = cachedBySource((tokens): Producer => ({
-  shapes: findReturnedShapes(tokens),
-  selected: findSelectedNames(tokens),
-}))
+const producerOf = cachedBySource((tokens): Producer => {
+  const [shapes, selected] = [findReturnedShapes(tokens), findSelectedNames(tokens)]
+  const isOpaque = selected.size === 0 && shapes.every(({ type }) => type === 'unknown')
+  return { shapes, selected, isOpaque }
+})
 
 const readsOf = cachedBySource(findResultReads)
 
 /** Saves the lookup by the text, which is long for the function of a workflow. */
-const readsByWorkflow = new WeakMap<Workflow, ReadonlyMap<string, ResultReads>>()
+const readsByWorkflow = new WeakMap<Workflow, ReadsByStep>()
 
 /** Returns the entry's record, which is the given one unless the result is new. @throws HF_WORKFLOW_INVALID */
 export function checkShape(
@@ -101,28 +104,55 @@ export function checkShape(
   record: ReceivedRecord | undefined,
 ): ReceivedRecord | undefined {
   const { workflow, request, text } = result
-  const reads = readsByWorkflow
-    .getOrInsertComputed(workflow, () => readsOf(workflow.run))
-    .get(stepGroupOf(request.name))
-  const producer = producerOf(functionOf(request))
-  const findings = compare(result, producer, reads)
-  const resultHash = toHash('r', text)
-  const recorded: readonly string[] = record?.[KEY]?.match(HASHES) ?? []
-  if (recorded[0] !== resultHash) {
-    const hashes = KINDS.flatMap((kind) =>
-      findings[kind].map((each) => toHash(LETTERS[kind], each)),
-    )
-    return { ...record, [KEY]: [resultHash, ...hashes].join('') }
-  }
+  const reads = readsByWorkflow.getOrInsertComputed(workflow, readsOfRun)(request.name)
   // A compensation receives the result too.
   const isUsed = reads?.isUsed !== false || ('work' in request && request.compensate !== undefined)
-  const change = isUsed ? findChange(findings, new Set(recorded), producer) : undefined
+  let change: string | undefined
+  if (text === '') change = isUsed ? findMissingObject(request) : undefined
+  else {
+    const producer = producerOf(functionOf(request))
+    if (!isUsed && producer.isOpaque) return record
+    const resultHash = toHash('r', text)
+    const recorded = record?.[KEY]
+    if (!recorded?.startsWith(resultHash))
+      return { ...record, [KEY]: resultHash + hashFindings(result, producer, reads) }
+    if (isUsed)
+      change = findChange(
+        compare(result, producer, reads),
+        new Set(recorded.match(HASHES)),
+        producer,
+      )
+  }
   if (change === undefined) return record
   const owner = request.kind === 'child' && request.workflow === undefined ? 'job' : 'step'
   throw workflowValues.invalidValue(
     `its saved result ${change}. Give the ${owner} a \`result\` schema that converts it. ` +
       `If the code handles it as it is, write \`result: ${owner === 'job' ? 'z.any()' : 'unchecked()'}\``,
   )
+}
+
+function readsOfRun({ run }: Workflow): ReadsByStep {
+  return readsOf(run)
+}
+
+/** Checks a step that has returned nothing. That is too common to get a record, and the contradiction needs none. */
+function findMissingObject(request: Request): string | undefined {
+  // A job without a schema drops its result.
+  if (request.kind === 'child' && request.workflow === undefined) return undefined
+  const { shapes } = producerOf(functionOf(request))
+  const isObject = shapes.every(({ type }) => type === 'object')
+  return isObject ? 'is undefined, but the step now returns an object' : undefined
+}
+
+function hashFindings(
+  result: UnparsedResult,
+  producer: Producer,
+  reads: ResultReads | undefined,
+): string {
+  // Most steps only call a helper, and this runs for each of them.
+  if (producer.isOpaque && (reads === undefined || reads.paths.size === 0)) return ''
+  const findings = compare(result, producer, reads)
+  return KINDS.flatMap((kind) => findings[kind].map((each) => toHash(LETTERS[kind], each))).join('')
 }
 
 function findChange(
@@ -240,9 +270,10 @@ function toHash(letter: string, text: string): string {
 /** Caches by the text, because each replay creates the functions of its steps anew. */
 function cachedBySource<T>(analyze: (tokens: readonly Token[]) => T): (code: unknown) => T {
   const cache = new Map<string, T>()
+  const compute = (source: string): T => analyze(tokenize(source))
   return (code) => {
     if (cache.size > SOURCES_MAX) cache.clear()
     const source = typeof code === 'function' ? Function.prototype.toString.call(code) : ''
-    return cache.getOrInsertComputed(source, () => analyze(tokenize(source)))
+    return cache.getOrInsertComputed(source, compute)
   }
 }

@@ -7,7 +7,7 @@ import type { Workflow } from '../model/workflows/workflow.ts'
 import { readStoredJson } from '../model/serialization/stored-json.ts'
 import { validate } from '../model/serialization/validate.ts'
 import { isFromOperator, type StoredValue } from './received-values.ts'
-import type { Request } from './requests.ts'
+import { isTimer, type Request } from './requests.ts'
 import { type Entry, savedOutputOf } from './states.ts'
 import { decodeResult, workflowValues } from './values.ts'
 
@@ -101,7 +101,7 @@ function hasResultOption(request: Request): request is Request & { readonly resu
 
 /** True if neither a schema nor the step's option `result` describes a result. `stored` is its `resultValue`. */
 export function isUnchecked(request: Request, stored: StoredValue | undefined): boolean {
-  if (request.kind === 'fanOut' || hasResultOption(request)) return false
+  if (request.kind === 'fanOut' || isTimer(request) || hasResultOption(request)) return false
   return stored === undefined || stored.schema['~standard'].vendor === 'unchecked'
 }
 

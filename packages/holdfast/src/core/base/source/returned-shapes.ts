@@ -76,7 +76,14 @@ export function findReturnedShapes(tokens: readonly Token[]): readonly Shape[] {
     ),
   )
   // The body of a bound function is not visible.
-  return shapes.length > 0 ? shapes : UNKNOWN
+  if (shapes.length === 0) return UNKNOWN
+  const alwaysReturns = found.body.some(
+    (token, at, body) =>
+      is(token, 'return') &&
+      !is(body[at - 1], 'else') &&
+      !is(body[at - 2], 'if', 'for', 'await', 'while'),
+  )
+  return alwaysReturns ? shapes : [...shapes, { type: 'undefined' }]
 }
 
 /** Returns the local names of the `ENDINGS` that a function destructures from its first parameter. */
@@ -175,7 +182,7 @@ class ShapeReader {
     return [{ type: TYPES.function.get(name) ?? TYPES.method.get(method ?? '') ?? 'unknown' }]
   }
 
-  /** Returns the forms of a variable that is assigned once. Later statements may add to an object or an array. */
+  /** Returns the forms of a variable that is assigned once. Other statements may add to it, or skip the assignment. */
   #readVariable(name: string): readonly Shape[] {
     const uses = this.#groups.flatMap((group) =>
       group.flatMap((token, at) =>
@@ -188,6 +195,7 @@ class ShapeReader {
     this.#variables += 1
     const shapes = this.read(readExpression(assignment.group, assignment.at + 2, ','))
     this.#variables -= 1
-    return uses.length > 2 ? shapes.map((shape) => ({ ...shape, isExact: false })) : shapes
+    if (uses.length <= 2) return shapes
+    return [...shapes.map((shape) => ({ ...shape, isExact: false })), { type: 'undefined' }]
   }
 }

@@ -2,7 +2,7 @@
  * Splits the text of a function into tokens, nested by their brackets. It drops comments and formatting.
  *
  * This is no parser of JavaScript. It never throws, and its callers treat what they do not recognize as unknown. A
- * parser from npm was rejected, because every worker would load it to answer a few questions about short functions.
+ * parser from npm was rejected, because every worker would load it to learn a few facts about short functions.
  */
 
 /** A word, a literal, an operator, or a pair of brackets. */
