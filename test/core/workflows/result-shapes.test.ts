@@ -283,3 +283,16 @@ for (const [kind, start] of Object.entries<(w: Steps) => Promise<unknown>>({
     const right = kind === 'fan-out' ? { completed: 1, failed: 0 } : { room: 'r2' }
     assert.deepEqual(await correct(right), right)
   })
+
+test('`unchecked` states that a release handles a saved result as it is', async () => {
+  const run = await openWaiting(async (w) => [
+    await w.step('get', () => 1),
+    await w.sleep('due', '1h'),
+  ])
+  await run.deploy(async (w) => {
+    const { suite } = await w.step('get', () => ({ suite: 1 }), { result: unchecked() })
+    await w.sleep('due', '1h')
+    return suite
+  })
+  assert.equal(run.next.kind, 'suspend')
+})

@@ -107,27 +107,33 @@ export function checkShape(
   const reads = readsByWorkflow.getOrInsertComputed(workflow, readsOfRun)(request.name)
   // A compensation receives the result too.
   const isUsed = reads?.isUsed !== false || ('work' in request && request.compensate !== undefined)
-  let change: string | undefined
-  if (text === '') change = isUsed ? findMissingObject(request) : undefined
-  else {
-    const producer = producerOf(functionOf(request))
-    if (!isUsed && producer.isOpaque) return record
-    const resultHash = toHash('r', text)
-    const recorded = record?.[KEY]
-    if (!recorded?.startsWith(resultHash))
-      return { ...record, [KEY]: resultHash + hashFindings(result, producer, reads) }
-    if (isUsed)
-      change = findChange(
-        compare(result, producer, reads),
-        new Set(recorded.match(HASHES)),
-        producer,
-      )
+  const producer = producerOf(functionOf(request))
+  if (!isUsed && producer.isOpaque) return record
+  if (text === '') {
+    if (isUsed && alwaysReturnsObject(request, producer))
+      throw misfit(request, 'is undefined, but the step now returns an object')
+    return record
   }
-  if (change === undefined) return record
-  const owner = request.kind === 'child' && request.workflow === undefined ? 'job' : 'step'
-  throw workflowValues.invalidValue(
+  const resultHash = toHash('r', text)
+  const recorded = record?.[KEY]
+  if (!recorded?.startsWith(resultHash))
+    return { ...record, [KEY]: resultHash + hashFindings(result, producer, reads) }
+  if (!isUsed) return record
+  const findings = compare(result, producer, reads)
+  const change = findChange(findings, new Set(recorded.match(HASHES)), producer)
+  if (change !== undefined) throw misfit(request, change)
+  return record
+}
+
+function isChildJob(request: Request): boolean {
+  return request.kind === 'child' && request.workflow === undefined
+}
+
+function misfit(request: Request, change: string): Error {
+  const [owner, anything] = isChildJob(request) ? ['job', 'z.any()'] : ['step', 'unchecked()']
+  return workflowValues.invalidValue(
     `its saved result ${change}. Give the ${owner} a \`result\` schema that converts it. ` +
-      `If the code handles it as it is, write \`result: ${owner === 'job' ? 'z.any()' : 'unchecked()'}\``,
+      `If the code handles it as it is, write \`result: ${anything}\``,
   )
 }
 
@@ -135,13 +141,10 @@ function readsOfRun({ run }: Workflow): ReadsByStep {
   return readsOf(run)
 }
 
-/** Checks a step that has returned nothing. That is too common to get a record, and the contradiction needs none. */
-function findMissingObject(request: Request): string | undefined {
+/** Such a step cannot have returned `undefined`. That result is too common to get a record, and needs none. */
+function alwaysReturnsObject(request: Request, { shapes }: Producer): boolean {
   // A job without a schema drops its result.
-  if (request.kind === 'child' && request.workflow === undefined) return undefined
-  const { shapes } = producerOf(functionOf(request))
-  const isObject = shapes.every(({ type }) => type === 'object')
-  return isObject ? 'is undefined, but the step now returns an object' : undefined
+  return !isChildJob(request) && shapes.every(({ type }) => type === 'object')
 }
 
 function hashFindings(

@@ -12,6 +12,7 @@ import type { JobReference } from '../jobs/job-client.ts'
 import type { PrincipalContext, PrincipalOf } from '../principal.ts'
 import type { Schema } from '../schema.ts'
 import type { Stored } from '../stored.ts'
+import type { Unchecked } from '../unchecked.ts'
 import type { QueueOptions, Quota } from '../work-queue.ts'
 import type { WorkflowReference } from './workflow-client.ts'
 
@@ -80,7 +81,7 @@ export interface ResultOption<Result> {
    *
    * @defaultValue a deploy is refused if its code visibly expects another shape
    */
-  readonly result?: Schema<unknown, Result>
+  readonly result?: Schema<unknown, Result> | Unchecked<unknown>
 }
 
 /** The options of `step` and `transaction`. */
