@@ -54,7 +54,7 @@ export const SETTLE_DUPLICATE_SQL: string = settleSql(
 )
 
 /** Says why a job is parked instead of canceled. */
-export const CANCELED_UNANSWERED =
+export const CANCELED_UNANSWERED: string =
   'it was canceled and does not run again, but an inconclusive attempt may have taken effect. ' +
   'Find out what has happened'
 
