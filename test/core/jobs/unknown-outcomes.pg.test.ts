@@ -22,6 +22,7 @@ test('a job with one attempt', async (t) => {
       ledger.push(`sent ${input}`)
       if (input.startsWith('slow')) await slow.promise
       if (input === 'slow and busy') return retryAfter('1ms')
+      if (attempt > 1 && input === '401') return fail('401')
       if (attempt > 1) return input === 'key' ? retryAfter('1h') : 'receipt'
       if (input === 'declined') return fail('declined')
       throw new Error('504')
@@ -108,6 +109,21 @@ test('a job with one attempt', async (t) => {
     await settle()
     assert.deepEqual(ledger, ['sent b', 'refunded b'])
     assert.match(await reasonOf(id), /pass `--allow handled`/)
+  })
+
+  await t.test('can be recorded as succeeded after a later attempt has failed it', async () => {
+    const id = await start('401')
+    await jobs.retry(pay, id, { allow: ['duplicate'] })
+    await settle()
+    assert.partialDeepStrictEqual(await jobs.get(pay, id), {
+      status: 'failed',
+      isOutcomeUnknown: true,
+    })
+
+    await app.cli(`jobs retry pay ${id} --assume=succeeded --result="r8" --reason=paid`)
+    await settle()
+
+    assert.partialDeepStrictEqual(await jobs.get(pay, id), { status: 'completed', result: 'r8' })
   })
 
   await t.test('takes its unique key back when it is retried', async () => {

@@ -540,6 +540,72 @@ suite('a repair', () => {
     await run.retryAllowing(['duplicate'])
   })
 
+  test('gives a step whose outcome is unknown a new key only with the risk `duplicate`', async () => {
+    const run = await afterOutage('parked', new Vendor(), {
+      main: (w) =>
+        w.step('pay', ({ fail, attempt }) => attempt > 1 || fail(new Error('reset')), PIVOT),
+    })
+
+    await run.retryAllowing(['duplicate'], { repeat: ['pay'] })
+  })
+
+  test('leaves the outcome unknown if an allowed duplicate is then declined', async () => {
+    const vendor = new Vendor()
+    const run = await afterOutage('parked', vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.step(
+          'wire',
+          ({ fail, attempt }) => (attempt > 1 ? fail('401') : assert.fail('504')),
+          {
+            retry: { maxAttempts: 1 },
+          },
+        )
+      },
+    })
+
+    await run.retry({ allow: ['duplicate'] })
+
+    await rig.time.advanceUntil(async () => (await run.until('parked')).error?.includes('401'))
+    assert.deepEqual(vendor.effects, ['debit'])
+  })
+
+  test('keeps the parent of an abandoned child with an unknown outcome from being undone', async () => {
+    const vendor = new Vendor(/wire/)
+    const run = await start(vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.child('pay', item, { id: `${w.id}.1` })
+      },
+      item: (w) => w.step('wire', vendor.apply('wire'), { retry: { maxAttempts: 1 } }),
+    })
+    await run.child(1).until('parked')
+
+    await abandonRun(operatorStore(rig.db), run.child(1).target, ANN)
+
+    await run.until('parked')
+    assert.deepEqual(vendor.effects, ['debit'])
+  })
+
+  test('undoes a canceled run around a step that has succeeded only if that is allowed', async () => {
+    const vendor = new Vendor(/pay/)
+    const run = await afterOutage('parked', vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.step('pay', vendor.apply('pay'))
+      },
+    })
+    await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
+    await rig.time.advanceUntil(async () => (await run.until('parked')).phase === 'compensating')
+    await assert.rejects(run.retry(), /no longer needs step 'pay'/)
+
+    const assumption = { outcome: 'succeeded', step: undefined, result: 'null' } as const
+    await assert.rejects(run.retry({ assumption }), { fix: /--allow compensated/ })
+    await run.retry({ assumption, allow: ['compensated'] })
+
+    await run.until('compensated')
+  })
+
   test('lets a helper that has lost a race return to its step whose effect stands', async () => {
     const vendor = new Vendor(/pay/)
     const body: Body = async (w) => {

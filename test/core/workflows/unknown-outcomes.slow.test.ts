@@ -194,6 +194,35 @@ test('a deadline parks a step that is being retried, and begins again with its r
   assert.deepEqual([(await read()).status, count('refunded')], ['completed', 0])
 })
 
+test('an unknown outcome in an earlier cycle of a child holds its parent', async () => {
+  childBody = async (w) => {
+    if (await w.step('isRepeated', () => count('sent') > 0)) w.abort('unpaid')
+    await w.step('pay', pay).catch(() => {})
+    return w.again('c' as never)
+  }
+  const read = await play(async (w) => {
+    await debit(w)
+    await w.child('pay', child, 'c')
+  })
+
+  assert.deepEqual([(await read()).status, count('refunded')], ['parked', 0])
+})
+
+test('a timer of the parent goes on soon after the payment of a child has ended', async () => {
+  childBody = async (w) => {
+    await w.step('wire', paySlowly, { retry: once })
+    await w.sleep('settlement', '30d')
+  }
+  await play((w) =>
+    Promise.all([
+      w.child('wire', child, 'c'),
+      w.sleep('patience', '5s').then(() => w.step('remind', () => note('reminded'))),
+    ]),
+  )
+
+  assert.deepEqual(ledger, ['paid', 'reminded'])
+})
+
 const SINGLE_ATTEMPTS: Record<string, Body> = {
   'a step': (w) => w.step('wire', paySlowly, { retry: once }),
   'a child job': (w) => w.child('wire', wireJob, undefined),

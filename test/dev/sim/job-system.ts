@@ -93,8 +93,8 @@ const batch = workflow(work, database, {
     await w.fanOut('items', item, {
       items: ({ after }) => (after ? [] : [{ id: 'a' }, { id: 'b' }]),
     })
-    await w.fanOut('pings', ping, { items: [1, 2, 3, 4, 5, 6] })
-    await w.step('decline', () => w.abort('declined'))
+    await w.fanOut('pings', ping, { items: [1, 2, 3, 4, 5, 6], compensate: false })
+    await w.step('decline', () => w.abort('declined', { final: true }))
   },
 })
 

@@ -55,12 +55,12 @@ import {
 import { IS_ERASED_SQL } from './snapshots.ts'
 import { ChangeTally, type Store, type StoreTransaction } from './store.ts'
 import { IS_SUPERSEDED_SQL } from './superseded.ts'
-import { UNIQUE_KEY_SQL } from './unique-keys.ts'
+import { RELEASE_KEY_SQL, UNIQUE_KEY_SQL } from './unique-keys.ts'
 import {
   AWAITS_REPETITION_SQL,
   HAS_UNKNOWN_OUTCOME_SQL,
   PARK_UNWANTED_SQL,
-  SETTLE_DUPLICATE_SQL,
+  restartRetentionSql,
   settleSql,
 } from './unknown-outcome.ts'
 
@@ -82,6 +82,7 @@ export const REFUSALS = {
   unknown:
     'It may have taken effect, so it gets no further attempt, but is not canceled without `force`.',
   known: 'It is not parked with an unknown outcome.',
+  failed: 'It has already failed. Dismiss it, or run it again with `--allow duplicate`.',
   resolved: 'It has not failed, or was already dismissed, canceled or erased.',
 } as const
 
@@ -149,6 +150,8 @@ const removalRefusalSql = (): string => `case
   when expires_at is null then 'unfinished'
   when hf.is_job_needed(parent) then 'needed'
 end`
+
+const HAS_FAILED_IN_DOUBT_SQL = `(status = 'failed' and ${HAS_UNKNOWN_OUTCOME_SQL})`
 
 const assumptionRefusalSql = (): string =>
   `case
@@ -242,7 +245,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     // A job that has only its `onFailed` left does not need its key.
     assignmentsSql: (_, { allow }) => `${RETRY_SQL}, context = ${RETRIED_CONTEXT_SQL},
       cancel_reason = null,
-      ${allow?.includes('duplicate') ? SETTLE_DUPLICATE_SQL : settleSql('false')},
+      ${restartRetentionSql(allow?.includes('duplicate') === true)},
       ${RESTORE_RETENTION_SQL},
       unique_key = case when final_error is null then ${UNIQUE_KEY_SQL} else unique_key end`,
     tells: 'enqueued',
@@ -250,14 +253,20 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
   // A worker then checks the result, and completes the job.
   assumeSucceeded: {
     statuses: ['parked'],
-    refusalSql: assumptionRefusalSql,
-    assignmentsSql: (bind, { proposal }) => proposeSql(bind(JSON.stringify(proposal))),
+    refusalSql: () => `case
+      when not ${HAS_FAILED_IN_DOUBT_SQL} then ${assumptionRefusalSql()}
+      when parent is not null then 'child'
+    end`,
+    // A later job can have the unique key of a failed one.
+    assignmentsSql: (bind, { proposal }) =>
+      `${proposeSql(bind(JSON.stringify(proposal)))}, ${RESTORE_RETENTION_SQL}, ${RELEASE_KEY_SQL}`,
     tells: 'enqueued',
   },
   // A worker then runs only `onFailed`.
   assumeFailed: {
     statuses: ['parked'],
-    refusalSql: assumptionRefusalSql,
+    refusalSql: () =>
+      `case when ${HAS_FAILED_IN_DOUBT_SQL} then 'failed' else ${assumptionRefusalSql()} end`,
     assignmentsSql: () => `${setStatusSql(`'ready'`)}, context = ${RETRIED_CONTEXT_SQL},
       ${settleSql()}, version = abs(version),
       final_error = 'An operator recorded that it failed', error_code = 'HF_FAIL_REQUESTED'`,

@@ -48,10 +48,14 @@ export function settleSql(condition = 'true', row = ''): string {
   end`
 }
 
-/** The assignment for a retry whose risks have been allowed. Allowing a duplicate settles the outcome. */
-export const SETTLE_DUPLICATE_SQL: string = settleSql(
-  `${IS_OUTCOME_UNKNOWN_SQL} or ${HAS_KEY_EXPIRED_SQL}`,
-)
+/** Returns the assignment for `restartRetention`, which applies if the operator has allowed a duplicate. */
+export function restartRetentionSql(isAllowed: boolean): string {
+  return `attempt_history = case
+    when ${isAllowed} and (${HAS_KEY_EXPIRED_SQL} or ${IS_OUTCOME_UNKNOWN_SQL} and ${UNANSWERED_SINCE_SQL} is not null)
+      then jsonb_set(attempt_history, '{-1,unansweredSinceMs}', to_jsonb(${epochMs('now()')}))
+    else attempt_history
+  end`
+}
 
 /** Says why a job is parked instead of canceled. */
 export const CANCELED_UNANSWERED: string =

@@ -64,6 +64,19 @@ export function unansweredSinceOf(history: History): number | null {
 
 /** Returns a history in which no attempt is unanswered any more. */
 export function settle(history: History): History {
+  return withUnansweredSince(history, null)
+}
+
+/**
+ * Returns the history of work that an operator repeats although that may be a duplicate. Its outcome stays unknown, but
+ * the retention of its key begins again.
+ */
+export function restartRetention(history: History, nowMs: number): History {
+  if (unansweredSinceOf(history) === null) return history
+  return withUnansweredSince(history, Math.floor(nowMs))
+}
+
+function withUnansweredSince(history: History, unansweredSinceMs: number | null): History {
   const last = history?.at(-1)
-  return last && history?.with(-1, { ...last, unansweredSinceMs: null })
+  return last && history?.with(-1, { ...last, unansweredSinceMs })
 }

@@ -62,7 +62,7 @@ import type { Entry } from './states.ts'
 import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from './status.ts'
 import { type ChildEffects, effectsOf } from './step-effects.ts'
 import { selectArchive } from './store.ts'
-import { type Checkpoint, toJournal, toStoredPhase } from './stored-journal.ts'
+import { type Checkpoint, toJournal, toStoredPhase, writeCheckpoint } from './stored-journal.ts'
 import {
   abandonDescendants,
   CANCELED_BY_PARENT,
@@ -398,6 +398,16 @@ export function abandonRun(
       const journal = toJournal(row.checkpoint, row.archive)
       const children = await abandonDescendants(query, journal)
       const { steps } = await readChildEffects(query, journal.entries)
+      const isUnsettled = (entry: Entry): boolean =>
+        entry.mayStand !== true && effectsOf(entry, steps).includes('unknown')
+      if (row.parent !== null && journal.entries.some(isUnsettled)) {
+        journal.setHeader({ hasUnsettled: true })
+        await query(`update hf.job set checkpoint = $3::text::json where ${HAS_NAME}`, [
+          run.name,
+          run.id,
+          writeCheckpoint(journal),
+        ])
+      }
       const remaining = journal.entries
         .filter((each) =>
           effectsOf(each, steps).some((effect) => effect === 'stands' || effect === 'unknown'),

@@ -118,7 +118,7 @@ const FIND_UNKNOWN = `
     select
       case
         when run_id is null then ${HAS_UNKNOWN_OUTCOME_SQL}
-        else checkpoint->'failure'->'isOutcomeUnknown' is not null
+        else coalesce(checkpoint->'failure'->'isOutcomeUnknown', checkpoint->'hasUnsettled') is not null
       end as is_unknown,
       case
         when run_id is not null then checkpoint->'hasUnsettled' is not null

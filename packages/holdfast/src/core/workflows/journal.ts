@@ -40,7 +40,9 @@ export interface Header extends Payments {
   readonly hasEarlierPivot?: boolean | undefined
   /** The unsettled steps because of which the run is parked (`unknown-outcomes.ts`). */
   readonly heldBy?: readonly string[] | undefined
-  /** True if the run has ended with a failure and an unsettled step, which then holds its parent. */
+  /** True if an earlier cycle has ended with an unsettled step. */
+  readonly hasEarlierUnsettled?: boolean | undefined
+  /** True if the run has ended without completing and with an unsettled step, which then holds its parent. */
   readonly hasUnsettled?: boolean | undefined
   /** The types of the events that earlier cycles have taken (`repeated-waits.ts`). */
   readonly takenTypes?: readonly string[] | undefined

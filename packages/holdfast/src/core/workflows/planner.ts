@@ -74,6 +74,9 @@ import { summarizeFanOuts } from './fan-out-progress.ts'
 const STEPS_LISTED = 10
 const CYCLE_MS_MIN = 1_000
 
+/** The time that a child has to complete after a payment for which its parent's timer has waited. */
+const AFTER_PAYMENT_MS = 30_000
+
 /**
  * Advances the journal as far as possible without I/O. `replay` must match the journal. Planning advances it
  * too, so the caller must continue with the `replay` of the result.
@@ -288,13 +291,16 @@ class Planner {
   #isHeldByPayment(dueAtMs: number): boolean {
     if (this.#payments.isPaying === true) return true
     const keys = listPayingKeys(this.#journal, this.#open)
-    const { descendants } = this.#circumstances
-    if (keys.length === 0 || (descendants !== undefined && descendants.paidAtMs < dueAtMs))
-      return false
+    const { descendants, now } = this.#circumstances
+    if (keys.length === 0) return false
     if (descendants === undefined) {
       this.#unreadKeys = keys
       this.hasDueWork = true
-    } else this.#wakeAtMs = Math.min(this.#wakeAtMs, descendants.recheckAtMs)
+      return true
+    }
+    const heldUntilMs = descendants.paidAtMs + AFTER_PAYMENT_MS
+    if (descendants.paidAtMs < dueAtMs || heldUntilMs <= now.earliestMs) return false
+    this.#wakeAtMs = Math.min(this.#wakeAtMs, descendants.recheckAtMs, heldUntilMs)
     return true
   }
 
@@ -754,6 +760,7 @@ class Planner {
       return { kind: 'finish', result: encodeResult(ending.value, "The function's result") }
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
     this.#assertMayRepeat()
+    if (this.#unsettled.all.length > 0) this.#journal.setHeader({ hasEarlierUnsettled: true })
     const input = await encodeInput(this.#circumstances.source.workflow.job, ending.input)
     // A cycle that has taken an event is not a busy loop, and more events may be waiting.
     if (this.#journal.entries.some((each) => each.kind === 'wait' && Boolean(savedOutputOf(each))))
@@ -911,14 +918,17 @@ class Planner {
     const unsettled = this.#unsettled
     // Children are stopped in any case, because that undoes nothing but their own work.
     const isStopping =
-      last !== undefined &&
-      (rankForUndo(last) > 0 || last.children?.mayUndo === false || unsettled.all.includes(last))
+      last !== undefined && (rankForUndo(last) > 0 || last.children?.mayUndo === false)
     const held = isStopping ? undefined : this.#parkForOutcomes(unsettled.holding)
     if (held !== undefined) return held
-    const final = { ...failure, isOutcomeUnknown: entries.some(isOutcomeUnknown) || undefined }
+    const { hasEarlierUnsettled } = this.#journal.header
+    const final = {
+      ...failure,
+      isOutcomeUnknown: entries.some(isOutcomeUnknown) || hasEarlierUnsettled,
+    }
     if (last !== undefined) await this.#attempts.undo(last)
     else if (!this.#attempts.startOnCompensated(final)) {
-      this.#journal.setHeader({ hasUnsettled: unsettled.all.length > 0 || undefined })
+      this.#journal.setHeader({ hasUnsettled: unsettled.all.length > 0 || hasEarlierUnsettled })
       this.#journal.end(final)
       return { kind: 'finish', result: '' }
     }

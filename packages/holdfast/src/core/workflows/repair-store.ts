@@ -10,7 +10,7 @@
  *   child-repair-needs-waiting-ancestors: A child that has ended is repaired by itself only while every ancestor waits
  *     for it and is not canceled.
  */
-import { SETTLE_DUPLICATE_SQL } from '../jobs/unknown-outcome.ts'
+import { restartRetentionSql } from '../jobs/unknown-outcome.ts'
 import { epochMs } from '../db/sql-times.ts'
 import { IS_STILL_RUNNING_SQL, RETRY_SQL } from '../queue/transitions.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
@@ -123,7 +123,7 @@ const STORE_REPAIRS = `
   update hf.job as job
   set context = context || jsonb_build_object(
     'repair', jsonb_build_object('checkpoint', given.checkpoint, 'wakes', job.wakes)),
-    ${SETTLE_DUPLICATE_SQL}
+    ${restartRetentionSql(true)}
   from json_to_recordset($1::text::json) as given(key json, checkpoint text)
   where (name, tenant, id) = (given.key->>0, given.key->>1, (given.key->>2)::uuid)`
 

@@ -20,7 +20,7 @@ import type { Risk } from '../model/jobs/work-filter.ts'
 import { stepGroupOf } from '../model/workflows/workflow.ts'
 import { findUnnamed, type FoundRisk } from '../jobs/risks.ts'
 import { isInterruption } from '../queue/classify-error.ts'
-import { keyExpiryMs, settle } from '../queue/unanswered.ts'
+import { keyExpiryMs, restartRetention, settle } from '../queue/unanswered.ts'
 import {
   assertNoPivotFollows,
   assumeOutcome,
@@ -244,7 +244,8 @@ class RepairPlanner {
     if (assumption === undefined || assumption.outcome === 'corrected' || entry === undefined)
       throw new RepairRefused(
         `no longer needs step '${holding[0]?.name}', which may have taken effect`,
-        'Find out whether it has, and record that with `--assume`.',
+        'Find out whether it has, and record that with `--assume`. ' +
+          'If you have deployed `compensate: false` for the step, cancel the run instead.',
       )
     if (other !== undefined)
       throw new RepairRefused('has several steps with unknown outcomes', 'Name one with `--step`.')
@@ -548,6 +549,11 @@ class RepairPlanner {
       isDeclined(this.#run.journal, entry) ||
       isNamedFailure
     if (!isNew && !isTimerEntry(entry)) return this.#retry(entry, false)
+    if (isNamedFailure && isOutcomeUnknown(entry))
+      this.#addRisk(
+        'duplicate',
+        `may have had an effect in step '${entry.name}', which would get a new idempotency key`,
+      )
     this.#renew(entry)
     this.#report(
       entry,
@@ -604,8 +610,7 @@ class RepairPlanner {
         state: 'ready',
         setback: undefined,
         effect: needsNewKey ? 'none' : effect,
-        // Allowing a duplicate settles the outcome.
-        history: isExpired || isUnknown ? settle(history) : history,
+        history: isExpired || isUnknown ? restartRetention(history, nowMs) : history,
         ...times,
       },
     )

@@ -163,6 +163,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
       startedAtMs: Math.max(nowMs, next.wakeAtMs),
       timeoutMs,
       hasEarlierPivot: journal.phase.state === 'committed' || header.hasEarlierPivot,
+      hasEarlierUnsettled: header.hasEarlierUnsettled,
       takenTypes: takenTypes.length > 0 ? takenTypes : undefined,
       outputEpoch: header.outputEpoch,
     })
