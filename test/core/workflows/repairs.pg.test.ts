@@ -484,6 +484,8 @@ suite('a repair', () => {
       bucketSql: 'true',
       names: ['wire'],
     })
+    await run.until('parked')
+    await run.retry({ assumption: { outcome: 'failed', step: undefined, result: undefined } })
     await run.until('compensated')
     await run.retryAllowing(['duplicate', 'compensated', 'canceled'])
     await run.until('completed')
@@ -604,6 +606,48 @@ suite('a repair', () => {
     await run.retry({ assumption, allow: ['compensated'] })
 
     await run.until('compensated')
+  })
+
+  test('refunds nothing because the child job of a canceled run is recorded as succeeded', async () => {
+    const vendor = new Vendor()
+    const run = await start(vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.child('wire', wire, w.id)
+      },
+    })
+    await rig.time.advanceUntil(() => vendor.effects.length === 2)
+    await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
+    const isParked = `select from hf.job where name = 'wire' and status = 'parked' and cancel_reason is not null`
+    await rig.time.advanceUntil(async () => (await rig.db.query(isParked)).rows.length > 0)
+
+    const selection = { kind: JOBS, bucketSql: 'true', names: ['wire'] }
+    const proposal = { result: 'null', mayBeIncomplete: false }
+    await changeJobs(operatorStore(rig.db), 'assumeSucceeded', selection, { proposal })
+
+    await run.until('parked')
+    assert.deepEqual(vendor.effects, ['debit', 'wire'])
+  })
+
+  test('parks a run whose step visibly returns other fields than the operator has given', async () => {
+    const run = await afterOutage('parked', new Vendor(), {
+      async main(w) {
+        const { cents } = await w.step(
+          'pay',
+          ({ fail, attempt }) => (attempt > 1 ? { cents: 5 } : fail(new Error('reset'))),
+          PIVOT,
+        )
+        return cents
+      },
+    })
+
+    await run.retry({
+      assumption: { outcome: 'succeeded', step: undefined, result: '{"cnets":5}' },
+    })
+
+    await rig.time.advanceUntil(async () =>
+      (await run.until('parked')).error?.includes('--correct pay'),
+    )
   })
 
   test('lets a helper that has lost a race return to its step whose effect stands', async () => {

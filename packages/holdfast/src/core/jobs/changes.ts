@@ -253,10 +253,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
   // A worker then checks the result, and completes the job.
   assumeSucceeded: {
     statuses: ['parked'],
-    refusalSql: () => `case
-      when not ${HAS_FAILED_IN_DOUBT_SQL} then ${assumptionRefusalSql()}
-      when parent is not null then 'child'
-    end`,
+    refusalSql: () => `case when not ${HAS_FAILED_IN_DOUBT_SQL} then ${assumptionRefusalSql()} end`,
     // A later job can have the unique key of a failed one.
     assignmentsSql: (bind, { proposal }) =>
       `${proposeSql(bind(JSON.stringify(proposal)))}, ${RESTORE_RETENTION_SQL}, ${RELEASE_KEY_SQL}`,

@@ -111,6 +111,16 @@ const PARK_JOBS = changeSql(
   `= ${open} and ${AWAITS_REPETITION_SQL}`,
 )
 
+/** Selects a row if an operator has recorded the success of a job that the step has tried to stop, after the time $2. */
+const FIND_ASSUMED = childrenSql(
+  '1 as found',
+  `= ${completed}
+    and cancel_reason is not null
+    and error_code = 'HF_OUTCOME_UNKNOWN'
+    and ${ENDED_AT_SQL} > ${atMs('$2::float8')}`,
+  '1',
+)
+
 /** Selects the fields of `Children` about unknown outcomes. Children that had stopped by the time $2 are settled. */
 const FIND_UNKNOWN = `
   select coalesce(bool_or(is_unknown), false) as "hasUnknown", coalesce(bool_or(is_unsettled), false) as "hasUnsettled"
@@ -120,11 +130,8 @@ const FIND_UNKNOWN = `
         when run_id is null then ${HAS_UNKNOWN_OUTCOME_SQL}
         else coalesce(checkpoint->'failure'->'isOutcomeUnknown', checkpoint->'hasUnsettled') is not null
       end as is_unknown,
-      case
-        when run_id is not null then checkpoint->'hasUnsettled' is not null
-        -- The cancellation of a job that is parked with an unknown outcome is a decision about it.
-        else ${HAS_UNKNOWN_OUTCOME_SQL} and (is_canceled and error_code = 'HF_OUTCOME_UNKNOWN') is not true
-      end as is_unsettled
+      case when run_id is null then ${HAS_UNKNOWN_OUTCOME_SQL} else checkpoint->'hasUnsettled' is not null end
+        as is_unsettled
     from (${childrenSql('*', `in (${canceling}, ${failed})`, 'all')}) as child
     where coalesce(${ENDED_AT_SQL}, setback_at) > ${atMs('$2::float8')}
   ) as stopped`
@@ -588,8 +595,11 @@ async function undo(look: ChildLook, access: JobAccess, children: Children): Pro
   if ((await query(look, isSingle ? AWAIT_LAST : AWAIT_STOPPED)).rowCount > 0)
     return { kind: 'waiting', children, seenWakes: look.wakes }
   const undone = !isJob && (await query(look, FIND_UNDONE)).rowCount > 0
-  const outcomes = await findUnknown(look, children)
-  return { kind: 'ok', output: '', children: { ...children, ...outcomes }, undone }
+  const stopped = { ...children, ...(await findUnknown(look, children)) }
+  // Saying that such a job has paid must not start the refund.
+  if (isSingle && (await query(look, FIND_ASSUMED, children.settledAtMs ?? 0)).rowCount > 0)
+    stopped.hasUnsettled = true
+  return { kind: 'ok', output: '', children: stopped, undone }
 }
 
 /** True if `lookAtChildren` has failed because of a mistake in the function, or needs another release. */

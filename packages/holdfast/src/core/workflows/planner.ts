@@ -326,9 +326,12 @@ class Planner {
   /** Halts an unsettled step, in place of a failure of the run (unknown-outcome-holds-compensation). */
   #haltUnsettled(entry: Entry, cause: string): void {
     const error = toStoredText(`${NOTHING_UNDONE}. ${cause}`)
-    // Within the retention of its key, a retry is safe, so it does not get the code HF_OUTCOME_UNKNOWN.
-    const { code = 'HF_FAIL_REQUESTED' } = entry.step.setback ?? {}
-    halt(this.#journal, entry, this.#circumstances.now.earliestMs, error, code)
+    const { earliestMs } = this.#circumstances.now
+    const { failures = 1, sinceMs = earliestMs, retriedMs = 0, code } = entry.step.setback ?? {}
+    // Within the retention of its key, a retry is safe. Any other code would make a repair suspect a single attempt.
+    const keptCode = code === 'HF_FAIL_REQUESTED' ? code : undefined
+    const setback = { error, code: keptCode, failures, sinceMs, retriedMs }
+    this.#journal.move(entry, { state: 'halted', setback })
   }
 
   #parkForMistake(): Next {

@@ -25,7 +25,7 @@ import { findSelectedNames } from '../base/source/selected-names.ts'
 import { type Token, tokenize } from '../base/source/tokens.ts'
 import { isPlainObject } from '../model/serialization/shape.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
-import type { ReceivedRecord } from './received-values.ts'
+import { isFromOperator, type ReceivedRecord } from './received-values.ts'
 import type { Request } from './requests.ts'
 import { findResultReads, type ReadsByStep, type ResultReads } from './result-reads.ts'
 import { workflowValues } from './values.ts'
@@ -116,13 +116,24 @@ export function checkShape(
   }
   const resultHash = toHash('r', text)
   const recorded = record?.[KEY]
-  if (!recorded?.startsWith(resultHash))
+  if (!recorded?.startsWith(resultHash)) {
+    if (isUsed && isFromOperator(record)) assertGivenShape(result, producer)
     return { ...record, [KEY]: resultHash + hashFindings(result, producer, reads) }
+  }
   if (!isUsed) return record
   const findings = compare(result, producer, reads)
   const change = findChange(findings, new Set(recorded.match(HASHES)), producer)
   if (change !== undefined) throw misfit(request, change)
   return record
+}
+
+/** An operator's result has not come from the step, so any difference from what that visibly returns counts. */
+function assertGivenShape({ request, value }: UnparsedResult, { shapes }: Producer): void {
+  const [conflict] = findConflicts(value, shapes, '')
+  if (conflict !== undefined)
+    throw workflowValues.invalidValue(
+      `the operator's result ${conflict}. Replace it with \`--correct ${request.name} --result JSON\``,
+    )
 }
 
 function isChildJob(request: Request): boolean {
