@@ -122,7 +122,7 @@ export const JOB_DUE_WORK: DueWork = {
       where expires_at is null
         and ${isOwnedSql()}
         and not ${isLeftOut}
-        -- Work with one attempt has asked to wait for an operator if a fault interrupts it.
+        -- Waiting for an operator is the right end if a fault has left an outcome unknown.
         and not ${IS_OUTCOME_UNKNOWN_SQL}
         and (status <> 'ready'
           or rate_end is not null

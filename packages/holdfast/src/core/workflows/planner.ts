@@ -352,7 +352,16 @@ class Planner {
     if (halted === undefined) return undefined
     const subject = `${halted.entry.undo ? 'The compensation of step' : 'Step'} '${halted.entry.name}'`
     const reason = `${subject} needs an operator: ${halted.setback.error}`
-    return { kind: 'park', reason, code: halted.setback.code, needsOperator: true }
+    // After `fail`, or without a code, only the unknown outcome has kept the step from failing.
+    const { code = 'HF_FAIL_REQUESTED' } = halted.setback
+    const isInDoubt =
+      code === 'HF_FAIL_REQUESTED' && !halted.entry.undo && isOutcomeUnknown(halted.entry)
+    return {
+      kind: 'park',
+      reason,
+      code: isInDoubt ? 'HF_OUTCOME_UNKNOWN' : halted.setback.code,
+      needsOperator: true,
+    }
   }
 
   /**

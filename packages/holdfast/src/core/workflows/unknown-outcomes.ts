@@ -18,9 +18,10 @@ import { awaitsOperator, type Entry, hasEnded, savedOutputOf, type Task } from '
 /** Returns the start of the first unanswered attempt of a step's function or its compensation, or null. */
 export function unansweredSince({ startedAtMs }: Entry, task: Task): number | null {
   const { history, setback, effect, sentAtMs = startedAtMs } = task
-  // Version 0.2 has kept no history.
-  if (history === undefined) return effect === 'possible' && setback?.failures ? sentAtMs : null
-  return unansweredSinceOf(history)
+  if (history !== undefined) return unansweredSinceOf(history)
+  // Version 0.2 has kept neither a history nor a code.
+  const hasFailed = setback !== undefined && setback.failures > 0 && setback.code === undefined
+  return effect === 'possible' && hasFailed ? sentAtMs : null
 }
 
 /** True if a step may or may not have taken effect, and nothing has undone it. That includes an attempt in flight. */

@@ -39,7 +39,7 @@ export function checkProgress(
   const check = 'ends completed or compensated'
   if (change === 'step-failed' && HOPELESS.test(detail))
     return { check, detail: `is stuck. Step '${step}' fails on every attempt: ${detail}` }
-  // A step with one attempt has asked to wait for an operator if a fault interrupts it.
+  // Waiting for an operator is the right end if a fault has left an outcome unknown.
   if (code === 'HF_OUTCOME_UNKNOWN') return undefined
   if (change !== 'parked' || (isDeploying && !detail.includes('needs an operator')))
     return undefined
