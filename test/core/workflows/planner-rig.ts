@@ -2,6 +2,7 @@
  * Plans one run without I/O. The test chooses the time, and the outcome of each action.
  */
 import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import type { AttemptRecord } from '../../../packages/holdfast/src/core/queue/history.ts'
 import type { Journal } from '../../../packages/holdfast/src/core/workflows/journal.ts'
 import {
   type Action,
@@ -117,12 +118,12 @@ export class PlannedRun {
   }
 
   /** Lets another worker continue from the stored journal. The pending actions are interrupted. */
-  claim(atMs = this.nowMs): Promise<string[]> {
+  claim(atMs = this.nowMs, lastClaim: AttemptRecord | null = null): Promise<string[]> {
     this.nowMs = atMs
     this.journal = toJournal(writeCheckpoint(this.journal), null)
     this.#replay = undefined
     this.pending = []
-    recordInterruptions(this.journal, atMs, null)
+    recordInterruptions(this.journal, atMs, lastClaim)
     return this.end()
   }
 

@@ -313,6 +313,15 @@ test('no call is repeated once the callee may have forgotten its key', async () 
   }
 })
 
+test('the retention of a key counts from an interrupted attempt, and not from a later claim', async () => {
+  const run = await begin((w) => w.step('pay', nothing), { keyRetention: '2h' })
+  const startedAtMs = 2 * HOUR_MS
+  const lastClaim = { attempt: 2, startedAtMs, code: 'HF_LEASE_EXPIRED', message: '' } as const
+
+  assert.deepEqual(await run.claim(3 * HOUR_MS, lastClaim), [])
+  assert.equal(run.journal.get('pay')?.step.setback?.code, 'HF_OUTCOME_UNKNOWN')
+})
+
 test('a sleeping run wakes for its timeout, and is compensated', async () => {
   const run = await begin(
     (w) => reserve(w, 'a').then(() => w.sleep('rest', new Date(48 * HOUR_MS))),

@@ -35,6 +35,11 @@ const once = { maxAttempts: 1 }
 const common = { id: (id: string) => id, retry: ['1m'] } as const
 const payJob = job({ name: 'pay', retry: ['1m'], run: pay })
 const wireJob = job({ name: 'wire', retry: once, run: paySlowly })
+const declinedJob = job({
+  name: 'declined',
+  retry: once,
+  run: ({ fail }) => latency(20_000).then(() => fail('declined')),
+})
 const child = workflow({ ...common, name: 'child', run: (w) => childBody(w) })
 const payout = workflow({ ...common, name: 'payout', run: (w) => body(w) })
 const timed = workflow({ ...common, name: 'timed', deadline: '10s', run: (w) => body(w) })
@@ -45,11 +50,11 @@ const notifying = workflow({
   onCompensated: () => note('refunded'),
 })
 
-const operations = ['worker#pay', 'worker:child/pay'].concat(
+const operations = ['worker#pay', 'worker#declined', 'worker:child/pay'].concat(
   ['payout', 'timed', 'notifying'].map((name) => `worker:${name}/pay`),
 )
 const app = await startTestSystem(
-  { workflows: [payout, timed, notifying, child], jobs: [payJob, wireJob] },
+  { workflows: [payout, timed, notifying, child], jobs: [payJob, wireJob, declinedJob] },
   { allow: { errors: operations.map((operation) => ({ operation, error: /./ })) } },
 )
 after(() => app.stop())
@@ -256,6 +261,33 @@ for (const [subject, payment] of Object.entries(SINGLE_ATTEMPTS)) {
     assert.deepEqual([(await read()).status, ledger], ['completed', ['paid']])
   })
 }
+
+test('a deadline applies once the only attempt of a child job has failed', async () => {
+  const read = await play(
+    async (w) => {
+      await debit(w)
+      await w
+        .child('pay', declinedJob, undefined)
+        .catch(() => w.step('fallback', () => note('fallback')))
+    },
+    '30s',
+    timed,
+  )
+
+  assert.deepEqual([(await read()).failure?.reason, ledger], ['timeout', ['refunded']])
+})
+
+test('a fan-out that fails while another child is at work has an unknown outcome', async () => {
+  childBody = (own) => (own.id === 'slow' ? own.step('wire', paySlowly) : own.abort('declined'))
+
+  await play((w) =>
+    w
+      .fanOut('pay', child, { items: ['slow', 'declined'] })
+      .catch((error: unknown) => w.step('report', () => note(Object(error).isOutcomeUnknown))),
+  )
+
+  assert.equal(count('true'), 1)
+})
 
 test('a single attempt that has lost a race before it began does not begin', async () => {
   await play(async (w) => {
