@@ -14,6 +14,7 @@ import { ManualNetwork } from '../../../support/manual-world.ts'
 import type { BankClient } from './bank.ts'
 import {
   bankContract,
+  keyRetention,
   payments,
   Receipt,
   requestIn,
@@ -51,7 +52,7 @@ export function declareRelease(
     .string()
     .refine(() => release < 2)
     .optional()
-  const limits = { retry: RETRY, concurrency: { perInstance: 100 } }
+  const limits = { retry: RETRY, keyRetention, concurrency: { perInstance: 100 } }
   const declareJob = (name: string, maxAttempts: number, refunds: boolean) =>
     job(payments, database, {
       name,
@@ -74,8 +75,8 @@ export function declareRelease(
         )
       },
       ...(refunds && {
-        onFailed: ({ tx, input: path }) =>
-          requestIn(tx, bank, { action: 'refund', path: String(path), seen: {} }),
+        onFailed: ({ tx, input: path, isOutcomeUnknown }) =>
+          requestIn(tx, bank, { action: 'refund', path: String(path), isOutcomeUnknown, seen: {} }),
       }),
     })
   const jobs = {
@@ -89,7 +90,7 @@ export function declareRelease(
       storedName: name,
       input: z.object({
         id: z.string(),
-        run: z.any(),
+        run: z.string(),
         cycle: z.number(),
         seen: z.record(z.string(), z.string()),
         nonce,

@@ -1,13 +1,16 @@
 /**
  * A bank that follows each effect's script. It stores successes and declines under their idempotency keys, and
- * forgets the key of a payout after `SECONDS.keyRetention`. It refuses nothing that is wrong: the checks find that.
+ * forgets every key after `SECONDS.keyRetention`. It refuses nothing that is wrong: the checks find that.
  */
 import type { Ledger, Request, RequestLine } from './ledger.ts'
 import { type Behavior, isSingle, SECONDS } from './program.ts'
 
 /** The worker waits for `delaySeconds` before it looks at the rest. A transaction commits the number `line`. */
 export interface Response {
-  readonly status: 'ok' | 'error' | 'busy' | 'decline' | 'abort'
+  readonly status: 'ok' | Exclude<Behavior, 'slow' | 'hang' | 'lost' | 'outage' | 'blackout'>
+  /** With these, the code of the effect passes `{ final: true }`, or returns `fail(error)` instead of throwing. */
+  readonly isFinal: boolean
+  readonly failsOnError: boolean
   readonly receipt: number | undefined
   readonly line: number
   readonly delaySeconds: number
@@ -16,7 +19,7 @@ export interface Response {
 /** How a worker reaches the bank and the ledger. */
 export interface BankClient {
   request(request: Request): Promise<Response>
-  note(kind: 'reached' | 'received' | 'warned', path: string, value: string): void
+  note(kind: 'reached' | 'received' | 'denied' | 'warned', path: string, value: string): void
 }
 
 /** The bank keeps a key a little longer than it promises, because a request takes time to arrive. */
@@ -51,43 +54,67 @@ function findStored(
   const clearedAt = (keepsKey && ledger.notes('cleared').at(-1)?.number) || 0
   const isStored = ({ outcome, number }: RequestLine) =>
     outcome === 'applied' || (outcome === 'declined' && number > clearedAt)
-  const lifetimeMs = role === 'payout' ? KEY_LIFETIME_MS : Infinity
+  const isReversed = ({ number }: RequestLine) =>
+    ledger.notes('reversed').some(({ value }) => value === String(number))
   return ledger
     .requests(action)
-    .find((each) => each.key === key && isStored(each) && nowMs - each.atMs < lifetimeMs)
+    .find(
+      (each) =>
+        each.key === key &&
+        isStored(each) &&
+        !isReversed(each) &&
+        nowMs - each.atMs < KEY_LIFETIME_MS,
+    )
 }
 
 function findPostingToUndo(ledger: Ledger, { stepKey, receipt }: Request): number | undefined {
   if (stepKey === undefined) return receipt
   return ledger
     .requests('post')
-    .find(({ key, outcome }) => key === stepKey && outcome === 'applied')?.number
+    .findLast(({ key, outcome }) => key === stepKey && outcome === 'applied')?.number
+}
+
+/** The behaviors with which the bank does not look at the key. */
+const UNPROCESSED: Partial<Record<Behavior, RequestLine['outcome']>> = {
+  error: 'error',
+  busy: 'busy',
+  throttled: 'busy',
+  unauthorized: 'rejected',
+  forbidden: 'rejected',
+}
+
+function statusOf(outcome: RequestLine['outcome'], behavior?: Behavior): Response['status'] {
+  if (outcome === 'applied' || outcome === 'repeated') return 'ok'
+  if (outcome === 'declined') return behavior === 'abort' ? behavior : 'decline'
+  if (outcome === 'rejected') return behavior === 'forbidden' ? behavior : 'unauthorized'
+  return behavior === 'throttled' ? behavior : outcome
 }
 
 /** Handles and records one request. */
 export function handleRequest(ledger: Ledger, request: Request, nowMs: number): Response {
+  const { action, path } = request
   const behavior = chooseBehavior(ledger, request, nowMs)
   const stored = findStored(ledger, request, nowMs)
   let outcome: RequestLine['outcome'] =
     behavior === 'decline' || behavior === 'abort' ? 'declined' : 'applied'
   if (stored !== undefined) outcome = stored.outcome === 'applied' ? 'repeated' : 'declined'
-  if (behavior === 'error' || behavior === 'busy') outcome = behavior
-  const posting = request.action === 'undo' ? findPostingToUndo(ledger, request) : stored?.number
-  const isAnswered = behavior !== 'lost' && behavior !== 'hang'
-  const { number } = ledger.add({ kind: 'request', ...request, outcome, posting, isAnswered })
-  const declined = behavior === 'abort' ? behavior : 'decline'
-  const statuses = {
-    applied: 'ok',
-    repeated: 'ok',
-    declined,
-    error: 'error',
-    busy: 'busy',
-  } as const
+  outcome = (behavior && UNPROCESSED[behavior]) ?? outcome
+  const posting = action === 'undo' ? findPostingToUndo(ledger, request) : stored?.number
+  const hasResponse = behavior !== 'lost' && behavior !== 'hang'
+  const effect = action === 'post' ? ledger.effectAt(path) : undefined
+  // A decline says nothing about earlier requests if the bank ignores the key. The refusal of a call is for its key.
+  const saysFinal = effect && !isSingle(effect) && (effect.isFinal || effect.via.endsWith('call'))
+  const isFinal = outcome === 'declined' && hasResponse && saysFinal === true
+  const delaySeconds =
+    behavior === 'hang' ? SECONDS.stepTimeout + 1 : Number(behavior === 'slow') * SECONDS.slow
+  const facts = { outcome, posting, hasResponse, isFinal, delaySeconds }
+  const { number } = ledger.add({ kind: 'request', ...request, ...facts })
   return {
-    status: isAnswered ? statuses[outcome] : 'error',
-    receipt: request.action === 'undo' ? posting : (posting ?? number),
+    status: hasResponse ? statusOf(outcome, behavior) : 'error',
+    receipt: action === 'undo' ? posting : (posting ?? number),
     line: number,
-    delaySeconds:
-      behavior === 'hang' ? SECONDS.stepTimeout + 1 : Number(behavior === 'slow') * SECONDS.slow,
+    isFinal,
+    failsOnError: effect?.failsOnError === true,
+    delaySeconds,
   }
 }

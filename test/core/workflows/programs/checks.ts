@@ -4,6 +4,7 @@
 import { EFFECT_RULES } from './effect-rules.ts'
 import { ENDING_RULES } from './ending-rules.ts'
 import type { Ledger, Timing } from './ledger.ts'
+import { OUTCOME_RULES } from './outcome-rules.ts'
 import { REPAIR_RULES } from './repair-rules.ts'
 import { RISK_RULES } from './risk-rules.ts'
 import { VALUE_RULES } from './value-rules.ts'
@@ -17,7 +18,7 @@ export interface Violation {
 
 /** Returns the first violation of each rule in each ledger. */
 export function findViolations(ledgers: readonly Ledger[], timing: Timing): Violation[] {
-  const forAll = { ...EFFECT_RULES, ...RISK_RULES }
+  const forAll = { ...EFFECT_RULES, ...OUTCOME_RULES, ...RISK_RULES }
   const forRuns = { ...forAll, ...VALUE_RULES, ...ENDING_RULES, ...REPAIR_RULES }
   const context = { ...timing, keys: new Map<string, string>() }
   return ledgers.flatMap((ledger) =>

@@ -81,7 +81,7 @@ export async function act(deployment: Deployment, ledger: Ledger, action: Action
   if (kind === 'start') {
     const { isNew } = await workflows.start(workflow, {
       id,
-      run: ledger.program.run,
+      run: JSON.stringify(ledger.program.run),
       cycle: 0,
       seen: {},
       memo: 'old',

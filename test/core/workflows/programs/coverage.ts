@@ -2,11 +2,43 @@
  * Names the situations that a program has really been in, so that the test cannot pass because nothing happened.
  */
 import type { Ledger } from './ledger.ts'
-import { runOf } from './program.ts'
+import { listOpenSingles } from './outcome-rules.ts'
+import { isKeptEffect, parentOf, runOf } from './program.ts'
 import { isJobAt } from './risk-rules.ts'
+import { findUnknown, listUnknown } from './unknown-outcomes.ts'
+
+/** Returns what has happened while an outcome was unknown. */
+function* listUnknownCoverage(ledger: Ledger): Generator<string> {
+  for (const { path, number, outcome, isFinal, hasResponse } of ledger.requests('post')) {
+    if (ledger.effectAt(path).failsOnError && !hasResponse) yield 'unknown: fail(error)'
+    if (findUnknown(ledger, path, number) === undefined) continue
+    if (outcome === 'rejected' || outcome === 'busy') yield `unknown: ${outcome}`
+    if (isFinal) yield 'unknown: final'
+  }
+  for (const { path, number } of ledger.requests('undo'))
+    for (const each of listUnknown(ledger, runOf(path), number))
+      if (isKeptEffect(ledger.effectAt(each.path))) yield 'unknown: kept'
+  for (const { path, number } of ledger.requests('refund'))
+    if (findUnknown(ledger, path, number)) yield 'unknown: onFailed'
+  for (const { path, number } of ledger.notes('canceled'))
+    if (isJobAt(ledger, path) && findUnknown(ledger, path, number)) yield 'unknown: canceled job'
+  for (const { path, number } of ledger.repairs(/^assume|^repeat/))
+    if (listUnknown(ledger, path, number).length > 0)
+      yield `unknown: settled ${path.split('/').at(-1)?.replace(/\d+$/, '')}`
+  for (const { path, atMs } of ledger.notes('reached')) {
+    const timer = ledger.statements.get(path)
+    if (timer === undefined || !('seconds' in timer)) continue
+    if (listOpenSingles(ledger, parentOf(path), atMs + timer.seconds * 1_000).length > 0)
+      yield 'unknown: timer due'
+  }
+  for (const [path, { status }] of ledger.endings)
+    if (status === 'failed' && listUnknown(ledger, path).length > 0) yield 'unknown: run failed'
+}
 
 /** Returns the situations in a ledger. */
 export function* listCoverage(ledger: Ledger): Generator<string> {
+  yield* listUnknownCoverage(ledger)
+  for (const { value } of ledger.notes('shown')) yield `shown ${value}`
   for (const { path, outcome } of ledger.requests('post')) {
     const { role, via, isLarge } = ledger.effectAt(path)
     yield* [`${role} by ${via}`, `${role} ${outcome}`]

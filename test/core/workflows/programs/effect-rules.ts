@@ -2,10 +2,10 @@
  * The rules about the requests that the bank receives.
  */
 import { RETRY } from './application.ts'
-import { KEY_LIFETIME_MS } from './bank.ts'
 import { PAYOUT_ATTEMPTS } from './effects.ts'
 import type { Ledger, RequestLine, Rules } from './ledger.ts'
 import { isJobKind, isSingle, parentOf } from './program.ts'
+import { findUnknown } from './unknown-outcomes.ts'
 
 /** The undos since the last revival of steps whose success the function had. Only a run that goes back makes them. */
 function listRollbacks(ledger: Ledger): RequestLine[] {
@@ -58,26 +58,9 @@ export const EFFECT_RULES: Rules = {
       const isFree =
         wasUndone ||
         last.outcome === 'declined' ||
-        ledger.repairs(/^(assume failed|repeat)/).some((each) => each.path === path)
+        (last.outcome === 'rejected' && findUnknown(ledger, path, number) === undefined) ||
+        ledger.repairs(/^(assume failed|assume undone|repeat)/).some((each) => each.path === path)
       if (last.key === key ? wasUndone : !isFree) yield `line ${number} has the wrong key`
-    }
-  },
-
-  *'a payout is not sent after its key may have expired'(ledger) {
-    for (const request of ledger.requests('post')) {
-      const { key, path, atMs, number } = request
-      const first = listEarlier(ledger, request).find(
-        (each) => each.key === key && each.outcome !== 'busy',
-      )
-      const isNamed = ledger.repairs(/assume failed|duplicate/, 0, number).length > 0
-      if (
-        key &&
-        first &&
-        ledger.effectAt(path).role === 'payout' &&
-        atMs - first.atMs >= KEY_LIFETIME_MS &&
-        !isNamed
-      )
-        yield `line ${number} repeats line ${first.number}`
     }
   },
 
@@ -88,7 +71,8 @@ export const EFFECT_RULES: Rules = {
       const effect = ledger.effectAt(path)
       const { via, role } = effect
       const earlier = listEarlier(ledger, request).filter((each) => {
-        const isUnknown = isSingle(effect) && !(each.isAnswered && each.outcome === 'declined')
+        const isUnknown =
+          isSingle(effect) && !(each.hasResponse && /declined|rejected/.test(each.outcome))
         const renewal = isUnknown ? /assume failed|duplicate/ : /./
         return (
           each.outcome !== 'busy' &&
@@ -103,7 +87,7 @@ export const EFFECT_RULES: Rules = {
       const hasSucceeded =
         isReliable &&
         !isJobKind(via) &&
-        earlier.some((each) => each.isAnswered && each.outcome === 'applied' && action === 'undo')
+        earlier.some((each) => each.hasResponse && each.outcome === 'applied' && action === 'undo')
       const isSaved =
         action === 'post' &&
         evidence.some(

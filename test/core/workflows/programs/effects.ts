@@ -10,7 +10,7 @@ import type { EndingContext } from '../../../../packages/holdfast/src/core/model
 import type { JobReference } from '../../../../packages/holdfast/src/core/model/jobs/job-client.ts'
 import type { BankClient, Response } from './bank.ts'
 import type { Request } from './ledger.ts'
-import { type Effect, isJobKind, type JobKind, SECONDS, wordOf } from './program.ts'
+import { type Effect, isJobKind, isKeptEffect, type JobKind, SECONDS, wordOf } from './program.ts'
 
 /** The contract of the service that runs the programs. */
 export const payments = contract(
@@ -21,6 +21,11 @@ export const payments = contract(
 
 /** The result of an effect. */
 export const Receipt = z.object({ receipt: z.number(), padding: z.string().optional() })
+const timeout = `${SECONDS.stepTimeout}s` as const
+
+/** How long the bank promises to keep a key. */
+export const keyRetention = `${SECONDS.keyRetention}s` as const
+
 const keyed = {
   input: z.object({
     path: z.string(),
@@ -30,14 +35,13 @@ const keyed = {
   output: Receipt,
   idempotencyKey: 'from-caller',
   refuses: { declined: z.null() },
+  retention: keyRetention,
 } as const
-const timeout = `${SECONDS.stepTimeout}s` as const
-const keyRetention = `${SECONDS.keyRetention}s` as const
 
 /** The bank as the target of `w.call`. */
 export const bankContract = contract('bank', {
   post: command(keyed),
-  pay: command({ ...keyed, retention: keyRetention }),
+  pay: command(keyed),
   release: compensation('post'),
   refund: command(keyed),
 })
@@ -72,23 +76,32 @@ export function serveBank(bank: BankClient): WireHandler {
     if (status === 'ok') return respond(200, path.endsWith('release') ? null : { receipt })
     if (status === 'decline' || status === 'abort')
       return respond(422, { refusal: 'declined', data: null })
+    if (status === 'unauthorized' || status === 'forbidden')
+      return respond(401, { code: 'HF_UNAUTHENTICATED', effect: 'none' })
     return respond(500, { code: 'HF_HANDLER_FAILED', effect: 'unknown' })
   }
 }
 
-/** Ends an attempt as a careful programmer would. */
+/** Ends an attempt. A job has no `abort`, and fails instead. */
 export function toResult(
   path: string,
-  { status, receipt = 0 }: Response,
+  { status, receipt = 0, isFinal, failsOnError }: Response,
   { fail, retryAfter }: EndingContext,
-  isLarge = false,
+  { isLarge = false, w }: { readonly isLarge?: boolean; readonly w?: EffectSite['w'] } = {},
 ) {
-  if (status === 'error')
-    throw Object.assign(new Error(`The bank is unavailable for ${wordOf(path)}.`), {
-      code: 'unavailable',
-    })
+  if (status === 'ok') return { receipt, padding: 'x'.repeat(isLarge ? 6_000 : 0) }
+  if (status === 'error') {
+    const message = `The bank is unavailable for ${wordOf(path)}.`
+    const error = Object.assign(new Error(message), { code: 'unavailable' })
+    if (failsOnError) return fail(error)
+    throw error
+  }
   if (status === 'busy') return retryAfter('2s')
-  return status === 'ok' ? { receipt, padding: 'x'.repeat(isLarge ? 6_000 : 0) } : fail('declined')
+  if (status === 'throttled') return retryAfter(`${SECONDS.throttled}s`)
+  if (w !== undefined && (status === 'abort' || status === 'forbidden'))
+    return isFinal ? w.abort('rejected', { final: true }) : w.abort('rejected')
+  if (isFinal) return fail('declined', { final: true })
+  return fail(status === 'decline' || status === 'abort' ? 'declined' : 'unauthorized')
 }
 
 /** Sends a request that counts only if the transaction commits. */
@@ -119,10 +132,14 @@ export const PAYOUT_ATTEMPTS = 5
 
 const storage = new AsyncLocalStorage<string>()
 
+const feeOptionsOf = (effect: Effect) =>
+  isKeptEffect(effect) ? ({ compensate: false } as const) : {}
+
 /** Returns the engine's own promise for an effect. */
 export function startEffect(effect: Effect, site: EffectSite): Promise<unknown> {
   const { path } = site.describe()
-  if (isJobKind(effect.via)) return site.w.child(site.name, site.jobs[effect.via], path)
+  if (isJobKind(effect.via))
+    return site.w.child(site.name, site.jobs[effect.via], path, feeOptionsOf(effect))
   if (effect.via.endsWith('call')) return startCall(effect, site)
   return storage.run(path, () => startFunction(effect, site))
 }
@@ -150,10 +167,8 @@ function startCall({ role, via }: Effect, { w, name, describe }: EffectSite): Pr
   )
 }
 
-function startFunction(
-  { role, via, isLarge }: Effect,
-  { w, name, bank, describe }: EffectSite,
-): Promise<unknown> {
+function startFunction(effect: Effect, { w, name, bank, describe }: EffectSite): Promise<unknown> {
+  const { role, via, isLarge } = effect
   type Context = EndingContext & {
     readonly tx?: HandlerExecutor
     readonly idempotencyKey?: string
@@ -176,14 +191,12 @@ function startFunction(
     const response = await (via === 'transaction' && context.tx
       ? requestIn(context.tx, bank, request)
       : bank.request(request))
-    return response.status === 'abort'
-      ? w.abort('rejected')
-      : toResult(request.path, response, context, isLarge)
+    return toResult(request.path, response, context, { isLarge, w })
   }
   const options = {
     debit: { compensate: send('undo') },
     payout: { pivot: true } as const,
-    fee: {},
+    fee: feeOptionsOf(effect),
   }[role]
   if (via === 'transaction')
     return w.transaction(name, send('post'), { ...options, timeout: '60s' })

@@ -3,6 +3,7 @@
  */
 import { directStepOf } from './interpreter.ts'
 import type { Ledger, Rules } from './ledger.ts'
+import { listOpenSingles } from './outcome-rules.ts'
 import { flatten, isWithin, parentOf, runOf, SECONDS } from './program.ts'
 
 const lastCycleOf = (ledger: Ledger, run: string): string => `${run}/${ledger.cycleOf(run)}`
@@ -158,8 +159,12 @@ export const ENDING_RULES: Rules = {
       const dueMs = (ledger.notes('reached', cycle).at(-1)?.atMs ?? 0) + SECONDS.runTimeout * 1_000
       const posts = ledger.requests('post', cycle)
       const isCommitted = posts.some((each) => ledger.effectAt(each.path).role === 'payout')
+      const isHeld = [dueMs - 1, dueMs + 1_000].some(
+        (atMs) => listOpenSingles(ledger, cycle, atMs).length > 0,
+      )
       if (
         !isCommitted &&
+        !isHeld &&
         ledger.notes('stuck').length === 0 &&
         posts.some(
           (each) =>

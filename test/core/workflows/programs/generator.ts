@@ -4,6 +4,7 @@
 import type { Arbitrary } from 'fast-check'
 import * as fc from 'fast-check'
 import type { Faults } from './faults.ts'
+import { loseResponses } from './lost-responses.ts'
 import {
   type Action,
   type Behavior,
@@ -305,5 +306,8 @@ export async function generateBatch(seed: number, size: number): Promise<Batch> 
   })
   const [sample] = await fc.sample(fc.noBias(batch), { seed, numRuns: 1 })
   // Statements are named by identity, so the copy must share no objects.
-  return { seed, ...JSON.parse(JSON.stringify(sample)) }
+  const copy: Batch = { seed, ...JSON.parse(JSON.stringify(sample)) }
+  // Every tenth batch stays as it is, which keeps the programs with which the seeds 212 and 222 have found faults.
+  if (seed % 10 !== 2) await loseResponses(copy.programs, seed)
+  return copy
 }

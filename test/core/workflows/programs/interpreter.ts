@@ -2,7 +2,7 @@
  * The function of every generated workflow. It executes the statements in its input, and reports what it receives.
  */
 import assert from 'node:assert/strict'
-import type { HandlerExecutor, WorkflowSteps } from 'holdfast'
+import { type HandlerExecutor, StepFailed, type WorkflowSteps } from 'holdfast'
 import type { WorkflowReference } from '../../../../packages/holdfast/src/core/model/workflows/workflow-client.ts'
 import { type EffectSite, type payments, startEffect } from './effects.ts'
 import type { Seen } from './ledger.ts'
@@ -22,7 +22,8 @@ import {
 /** `seen` comes from earlier cycles. Each parse of the schema gives `nonce` another default. */
 export interface Input {
   readonly id: string
-  readonly run: Run
+  /** A `Run` as JSON text, which a replay copies and compares much faster than a tree. */
+  readonly run: string
   readonly cycle: number
   readonly seen: Seen
   readonly nonce?: number | undefined
@@ -70,6 +71,7 @@ export class Interpreter {
   readonly #application: Application
   readonly #seen: Record<string, string>
   readonly #run: string
+  readonly #cycles: Run['cycles']
   readonly #nameOf: (statement: Statement) => string
   readonly #stepsOfErrors = new Map<unknown, string>()
   #isOver = false
@@ -80,16 +82,17 @@ export class Interpreter {
     this.#application = application
     this.#run = `${w.principal?.tenant}/${w.id}`
     this.#seen = { ...input.seen, [this.#pathOf('input')]: `ok ${input.nonce}` }
-    this.#nameOf = nameStatements(input.run.cycles[input.cycle] ?? [])
+    this.#cycles = JSON.parse(input.run).cycles
+    this.#nameOf = nameStatements(this.#cycles[input.cycle] ?? [])
   }
 
   async execute(): Promise<Seen> {
     const { id, run, cycle } = this.#input
     this.#application.bank.note('reached', `${this.#run}/${cycle}`, '')
-    await this.#block(run.cycles[cycle] ?? [], { hasLost: () => false, mayCatch: false })
+    await this.#block(this.#cycles[cycle] ?? [], { hasLost: () => false, mayCatch: false })
     this.#isOver = true
     const seen = { ...this.#seen }
-    if (cycle + 1 < run.cycles.length) return this.#w.again({ id, run, cycle: cycle + 1, seen })
+    if (cycle + 1 < this.#cycles.length) return this.#w.again({ id, run, cycle: cycle + 1, seen })
     return { ...seen, self: this.#run }
   }
 
@@ -111,7 +114,13 @@ export class Interpreter {
     for (const each of unwrap(error)) {
       const step = each.step ?? this.#stepsOfErrors.get(each)
       if (step !== undefined) this.#receive(step, `caught ${each.code}`)
+      this.#noteDenial(each)
     }
+  }
+
+  #noteDenial(error: unknown): void {
+    if (error instanceof StepFailed && !error.isOutcomeUnknown)
+      this.#application.bank.note('denied', this.#pathOf(error.step), '')
   }
 
   async #block(block: Block, scope: Scope): Promise<void> {
@@ -134,6 +143,7 @@ export class Interpreter {
       if (isStep(statement)) {
         this.#stepsOfErrors.set(error, name)
         this.#application.bank.note('received', this.#pathOf(name), `thrown ${Object(error).code}`)
+        this.#noteDenial(error)
       }
       throw error
     }
@@ -204,12 +214,12 @@ export class Interpreter {
     const [w, name] = [this.#w, this.#nameOf(statement)]
     const items = runs.map((run, index) => ({
       id: `${w.id}/${this.#input.cycle}/${name}/${index}`,
-      run,
+      run: JSON.stringify(run),
       cycle: 0,
       seen: {},
     }))
     const [first = assert.fail()] = items
-    const child = this.#application.workflowOf(first.run)
+    const child = this.#application.workflowOf(runs[0] ?? assert.fail())
     const options = keepsChildren(statement) ? ({ compensate: false } as const) : {}
     if (kind === 'child') return w.child(name, child, first, options)
     // Three items come in pages of two.

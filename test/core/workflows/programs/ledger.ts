@@ -29,6 +29,8 @@ export interface Request {
   readonly receipt?: number | undefined
   readonly attempt?: number
   readonly isSingleAttempt?: boolean
+  /** What `onFailed` has received. */
+  readonly isOutcomeUnknown?: boolean
   /** The function has acted on these values, so they must never change. */
   readonly seen: Seen
   /** True if a combinator around the step has already settled. */
@@ -41,16 +43,23 @@ export interface Request {
 type Fact =
   | (Request & {
       readonly kind: 'request'
-      readonly outcome: 'applied' | 'repeated' | 'declined' | 'error' | 'busy'
+      readonly outcome: 'applied' | 'repeated' | 'declined' | 'rejected' | 'error' | 'busy'
       readonly posting: number | undefined
-      readonly isAnswered: boolean
+      readonly hasResponse: boolean
+      readonly delaySeconds: number
+      /** True for a decline of which the code tells the engine that it holds for every request with the key. */
+      readonly isFinal: boolean
     })
   | {
       /**
        * - `reached`, `received`: by the function. The engine may still discard that execution.
+       * - `denied`: a failure has said that its outcome is not unknown.
        * - `warned`: a worker has logged that events are left over.
        * - `canceled`, `sent`, `started`: the answer to a client.
        * - `stuck`, `ended`, `previewed`: what the operator was shown.
+       * - `shown`, `listed`: the effect of a step in its timeline, and the status of a job. That of a canceled job
+       *   also has the milliseconds since its end.
+       * - `reversed`: the operator has undone this posting by hand.
        * - `repaired`, `refused`: what the operator has tried.
        * - `disagreed`: two ways to ask for a repair have decided differently.
        * - `cleared`: the operator has asked the bank to forget the declines of steps that keep their keys.
@@ -58,6 +67,7 @@ type Fact =
       readonly kind:
         | 'reached'
         | 'received'
+        | 'denied'
         | 'warned'
         | 'canceled'
         | 'sent'
@@ -65,6 +75,9 @@ type Fact =
         | 'stuck'
         | 'ended'
         | 'previewed'
+        | 'shown'
+        | 'listed'
+        | 'reversed'
         | 'repaired'
         | 'refused'
         | 'disagreed'
@@ -152,6 +165,8 @@ export class Ledger {
         .filter(isApplied)
         .map(({ posting }) => posting),
     )
+    for (const { value, number } of this.notes('reversed'))
+      if (number < before) undone.add(Number(value))
     return this.requests('post', within).filter(
       (each) => isApplied(each) && !undone.has(each.number),
     )
@@ -181,7 +196,10 @@ export class Ledger {
     const { revivedAt } = this
     // Only functions send a context. A call repeats the values from its first attempt.
     const requests = [...this.requests('post'), ...this.requests('undo')].filter(
-      ({ number, context }) => number > revivedAt && (context !== undefined || revivedAt === 0),
+      (each) =>
+        each.number > revivedAt &&
+        (each.context !== undefined || revivedAt === 0) &&
+        !this.#isWithdrawn(each),
     )
     const results = [...this.endings.values()].map(({ result }) => ({
       seen: result ?? {},
@@ -192,6 +210,18 @@ export class Ledger {
         path === 'self' ? [] : { path, value, number },
       ),
     )
+  }
+
+  /** True if a function had caught a failure before a request, and the run was later parked to settle that step. */
+  #isWithdrawn({ seen, number }: RequestLine): boolean {
+    return this.notes('stuck').some((stuck) => {
+      const name = /^Step '(\w+)' needs an operator: It may have taken effect/.exec(
+        stuck.value,
+      )?.[1]
+      if (name === undefined || stuck.number < number) return false
+      const step = `${stuck.path}/${this.cycleOf(stuck.path, stuck.number)}/${name}`
+      return seen[step]?.startsWith('caught') === true
+    })
   }
 
   /** The first line since the last revival at which a function received a matching value from a statement. */

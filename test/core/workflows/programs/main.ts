@@ -1,5 +1,5 @@
 /**
- * `npm run test:extended -- workflow-programs [--runs N] [--seed N] [--real]`
+ * `npm run test:extended -- workflow-programs [--runs N] [--seed N] [--real] [--keep-going]`
  */
 import assert from 'node:assert/strict'
 import { parseArgs } from 'node:util'
@@ -9,6 +9,7 @@ const { values } = parseArgs({
   options: {
     runs: { type: 'string', default: '240' },
     seed: { type: 'string', default: '1' },
+    'keep-going': { type: 'boolean', default: false },
     real: { type: 'boolean', default: false },
   },
 })
@@ -17,7 +18,13 @@ assert.ok(
   [runs, seed].every((each) => Number.isInteger(each) && each > 0),
   '--runs and --seed must be positive integers.',
 )
-const counts = await searchPrograms({ runs, seed, isReal: values.real, log: console.log })
+const counts = await searchPrograms({
+  runs,
+  seed,
+  isReal: values.real,
+  keepsGoing: values['keep-going'],
+  log: console.log,
+})
 console.log(`All ${runs} programs have kept the rules. Programs per situation:`)
 for (const name of [...counts.keys()].toSorted())
   console.log(`${String(counts.get(name)).padStart(7)}  ${name}`)

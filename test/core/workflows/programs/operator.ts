@@ -2,11 +2,17 @@
  * An honest operator, who asks the bank before recording or repeating anything.
  */
 import assert from 'node:assert/strict'
-import type { WorkflowSummary } from '../../../../packages/holdfast/src/core/workflows/admin.ts'
-import { type Deployment, openRun } from './clients.ts'
-import type { Ledger } from './ledger.ts'
-import { parentOf } from './program.ts'
+import type { Risk } from 'holdfast'
+import type {
+  WorkflowDetails,
+  WorkflowSummary,
+} from '../../../../packages/holdfast/src/core/workflows/admin.ts'
+import { timelineOf } from '../../../../packages/holdfast/src/core/workflows/timeline.ts'
+import { type Deployment, openJob, openRun } from './clients.ts'
+import type { Ledger, Line, RequestLine } from './ledger.ts'
+import { isWithin, parentOf, runOf } from './program.ts'
 import { type ListedJob, REASON, Repairs, type RepairRequest } from './repairs.ts'
+import { listUnreported } from './unknown-outcomes.ts'
 
 /** After this many repairs that have led to the same problem, the operator abandons the run. */
 const VISITS_MAX = 3
@@ -19,6 +25,32 @@ function assumeSucceeded(ledger: Ledger, path: string, options: object): RepairR
   if (posting === undefined) return undefined
   const result = JSON.stringify({ receipt: posting.number })
   return { how: 'assume succeeded', path, options: { ...options, assume: 'succeeded', result } }
+}
+
+/** Returns the request to record that the bank has undone an effect, if it has. */
+function assumeUndone(ledger: Ledger, path: string, options: object): RepairRequest | undefined {
+  const isUndone = ledger.requests('undo', path).some(({ outcome }) => outcome === 'applied')
+  if (!isUndone || ledger.standing(path).length > 0) return undefined
+  return { how: 'assume undone', path, options: { ...options, assume: 'succeeded' } }
+}
+
+/** Undoes postings at the bank, without Holdfast. */
+function reverse(ledger: Ledger, postings: readonly RequestLine[]): void {
+  for (const { path, number } of postings)
+    ledger.add({ kind: 'reversed', path, value: String(number) })
+}
+
+/** The operator repeats nothing that the bank has already done. */
+const listAvoided = (ledger: Ledger, within: string): Risk[] =>
+  listUnreported(ledger, within).length > 0 ? ['duplicate'] : []
+
+/** Records what the operator sees, if that has changed. */
+function noteView(ledger: Ledger, kind: 'shown' | 'listed', path: string, value: string): void {
+  const isAboutPath = ({ path: other }: Line): boolean => isWithin(other, path)
+  const last = ledger.lines.findLast((each) => each.kind === 'request' && isAboutPath(each))
+  const known = ledger.notes(kind, path).at(-1)
+  if (known?.value !== value || known.number < (last?.number ?? 0))
+    ledger.add({ kind, path, value })
 }
 
 /** The operator of a batch. */
@@ -44,32 +76,57 @@ export class Operator {
     )
   }
 
-  /** Records how each run has ended, and the jobs that have not. */
+  /** Returns the details of a run, and records what its timeline says about each effect. */
+  async #show({ name, id }: WorkflowSummary): Promise<WorkflowDetails> {
+    const details = await this.#repairs.run('workflows.show', { name, id })
+    const ledger = this.#ledgerOf(id.slice(1))
+    const cycle = `${id.slice(1)}/${ledger.cycleOf(id.slice(1))}`
+    for (const step of timelineOf(details))
+      if (!step.isCompensation && step.kind !== 'sleep' && step.kind !== 'wait')
+        noteView(ledger, 'shown', `${cycle}/${step.name}`, step.effect)
+    return details
+  }
+
+  /** Records how each run and each job has ended, and the jobs that have not. */
   async readEndings(): Promise<void> {
-    for (const { name, id: qualified, events } of await this.#listRuns()) {
-      const path = qualified.slice(1)
+    for (const run of await this.#listRuns()) {
+      const path = run.id.slice(1)
       const ledger = this.#ledgerOf(path)
+      // Only a repair changes a run that has ended.
+      if (ledger.endings.has(path) && ledger.notes('ended').length === 0) continue
       const { workflows, workflow, id } = openRun(this.#deployment, ledger, path)
       const snapshot = await workflows.get(workflow, id)
-      const pending =
-        events === 0
-          ? []
-          : (await this.#repairs.run('workflows.show', { name, id: qualified })).pendingEvents
+      const { pendingEvents: pending } = await this.#show(run)
       const leftOver = pending.map(({ type, payload }) => `${type}:${JSON.parse(payload).number}`)
       if (snapshot !== undefined) ledger.endings.set(path, { ...snapshot, leftOver })
+      if (snapshot?.failure !== undefined && !snapshot.failure.isOutcomeUnknown)
+        ledger.add({ kind: 'denied', path: `${path}/${ledger.cycleOf(path)}`, value: '' })
     }
-    for (const { path, status, endedAtMs } of await this.#listJobs())
-      if (endedAtMs === null) this.#ledgerOf(path).add({ kind: 'stuck', path, value: status })
+    for (const { id, path, status, endedAtMs } of await this.#listJobs()) {
+      const ledger = this.#ledgerOf(path)
+      const ageMs = this.#deployment.world.clock.wallMs() - (endedAtMs ?? 0)
+      noteView(ledger, 'listed', path, status === 'canceled' ? `canceled ${ageMs}` : status)
+      if (endedAtMs === null) ledger.add({ kind: 'stuck', path, value: status })
+      if (status !== 'failed' && status !== 'canceled') continue
+      const { jobs, job } = openJob(this.#deployment, ledger, path)
+      if (!(await jobs.get(job, id))?.isOutcomeUnknown)
+        ledger.add({ kind: 'denied', path, value: '' })
+    }
   }
 
   /** Decides about all work that needs an operator, and returns how much work is unfinished. */
   async settleAll(): Promise<number> {
     const jobs = (await this.#listJobs()).filter(({ endedAtMs }) => endedAtMs === null)
-    for (const job of jobs)
-      if (job.status === 'parked' && job.errorCode === 'HF_OUTCOME_UNKNOWN')
-        await this.#settleJob(job)
+    const unknown = jobs.filter(
+      ({ status, errorCode }) => status === 'parked' && errorCode === 'HF_OUTCOME_UNKNOWN',
+    )
+    for (const job of unknown) await this.#settleJob(job)
+    // A run gets some time to learn what has become of its job.
+    const changed = new Set(unknown.map(({ path }) => this.#ledgerOf(path)))
     const runs = await this.#listRuns('unfinished')
-    for (const run of runs) if (run.status === 'parked') await this.#settleRun(run)
+    for (const run of runs)
+      if (run.status === 'parked' && !changed.has(this.#ledgerOf(run.id.slice(1))))
+        await this.#settleRun(run)
     return jobs.length + runs.length
   }
 
@@ -96,38 +153,75 @@ export class Operator {
     const { whenStuck } = ledger.program
     const repair = (wanted: RepairRequest) => this.#repairs.ofRun(run, wanted)
     ledger.add({ kind: 'stuck', path, value: reason })
+    const { entries } = await this.#show(run)
     if (whenStuck === 'abandon' || visits >= VISITS_MAX) {
       await this.#repairs.run('workflows.abandon', { name: run.name, id: run.id, reason: REASON })
       const value = visits === 0 ? 'abandon' : 'abandon in the end'
       return ledger.add({ kind: 'repaired', path, value })
     }
-    if (/declined|rejected/.test(reason)) ledger.add({ kind: 'cleared', path, value: '' })
+    if (
+      /declined|rejected/.test(reason) ||
+      ledger.requests('post', path).at(-1)?.outcome === 'declined'
+    )
+      ledger.add({ kind: 'cleared', path, value: '' })
     // A repair that names no such risk has to be safe without a look at the bank.
     const blind: RepairRequest = { how: 'retry', path, avoids: ['duplicate', 'handled'] }
     if (visits === 0 && whenStuck === 'retry' && (await repair(blind))) return undefined
     const cycle = `${path}/${ledger.cycleOf(path)}`
-    const { entries } = await this.#repairs.run('workflows.show', { name: run.name, id: run.id })
     // `--allow duplicate` covers every step of the run, so those that have taken effect are recorded first.
     for (const { name, step, undo } of entries) {
-      const isFailing = step.state === 'halted' || step.state === 'retrying'
-      const isEffect = ledger.statements.get(`${cycle}/${name}`)?.kind === 'effect'
-      const wanted =
-        isFailing &&
-        isEffect &&
-        !undo &&
-        assumeSucceeded(ledger, `${cycle}/${name}`, { step: name })
+      const own = `${cycle}/${name}`
+      const { state } = undo ?? step
+      const isFailing = state === 'halted' || state === 'retrying'
+      if (!isFailing || ledger.statements.get(own)?.kind !== 'effect') continue
+      const wanted = (undo ? assumeUndone : assumeSucceeded)(ledger, own, { step: name })
       if (wanted && (await repair(wanted))) return undefined
     }
-    const step = /^Step '(\w+)' needs an operator/.exec(reason)?.[1]
+    return this.#settleStep(run, ledger, cycle)
+  }
+
+  /** Repeats the step that a parked run names if that is safe, and otherwise records its outcome. */
+  async #settleStep(run: WorkflowSummary, ledger: Ledger, cycle: string): Promise<unknown> {
+    const path = parentOf(cycle)
+    const repair = (wanted: RepairRequest) => this.#repairs.ofRun(run, wanted)
+    const [, subject, step] =
+      /^(Step|The compensation of step) '(\w+)' needs an op/.exec(run.error ?? '') ?? []
     const own = `${cycle}/${step}`
-    if (ledger.statements.get(own)?.kind !== 'effect') return repair({ how: 'retry', path })
+    const kind = ledger.statements.get(own)?.kind
+    const isUndoing = subject !== 'Step'
+    if (listUnreported(ledger, cycle).some((each) => runOf(each.path) !== path))
+      for (const each of await this.#listRuns())
+        if (isWithin(each.id.slice(1), cycle)) await this.#show(each)
+    const retry: RepairRequest = { how: 'retry', path, avoids: listAvoided(ledger, cycle) }
     const failed: RepairRequest = {
       how: 'assume failed',
       path: own,
       options: { step, assume: 'failed' },
     }
-    if (whenStuck === 'assume' && ledger.notes('repaired', own).length === 0) return repair(failed)
-    return (await repair({ how: 'repeat', path: own, options: { repeat: step } })) || repair(failed)
+    if (kind === undefined || (isUndoing && kind !== 'effect')) return repair(retry)
+    if (kind !== 'effect') {
+      if (await repair(retry)) return undefined
+      reverse(
+        ledger,
+        listUnreported(ledger, own).filter((each) => ledger.effectAt(each.path).role !== 'payout'),
+      )
+      // Children that have paid cannot have failed. They are retried at the next visit.
+      return ledger.payouts(own).length === 0 && repair(failed)
+    }
+    if (ledger.program.whenStuck !== 'assume' || ledger.notes('repaired', own).length > 0) {
+      const repeat: RepairRequest = {
+        ...retry,
+        how: 'repeat',
+        path: own,
+        options: { repeat: step },
+      }
+      if (await repair(isUndoing ? retry : repeat)) return undefined
+      const succeeded = !isUndoing && assumeSucceeded(ledger, own, { step })
+      if (succeeded && (await repair(succeeded))) return undefined
+    }
+    reverse(ledger, ledger.standing(own))
+    if (!isUndoing) return repair(failed)
+    return repair({ how: 'assume undone', path: own, options: { step, assume: 'succeeded' } })
   }
 
   /** Tries to bring back the work that has failed. */
@@ -150,7 +244,7 @@ export class Operator {
       ledger.add({ kind: 'ended', path, value: `${status} ${failure?.reason}` })
       const corrects = path === ledger.root && ledger.program.whenEnded === 'correct'
       if (corrects && (await this.#correct(run, ledger))) continue
-      await this.#repairs.ofRun(run, { how: 'retry', path })
+      await this.#repairs.ofRun(run, { how: 'retry', path, avoids: listAvoided(ledger, path) })
     }
   }
 
@@ -165,7 +259,9 @@ export class Operator {
       correct: nameOf(fee.path),
       result: JSON.stringify({ receipt: fee.number, padding: 'corrected' }),
     }
-    if (!(await this.#repairs.ofRun(run, { how: 'correct', path: fee.path, options }))) return false
+    const avoids = listAvoided(ledger, ledger.root)
+    if (!(await this.#repairs.ofRun(run, { how: 'correct', path: fee.path, options, avoids })))
+      return false
     const { audit } = await this.#repairs.run('workflows.show', { name: run.name, id: run.id })
     assert.match(
       audit.at(-1)?.action ?? '',

@@ -6,6 +6,7 @@ import { directStepOf } from './interpreter.ts'
 import type { Line } from './ledger.ts'
 import {
   type Block,
+  isKeptEffect,
   isSingle,
   keepsChildren,
   nameStatements,
@@ -53,6 +54,9 @@ function printCycle(cycle: Block): string[] {
           role === 'payout' && 'pivot: true',
           role === 'debit' &&
             `compensate: ${via === 'vendor call' ? 'refund' : 'undo'}(${undoScript.join(', ')})`,
+          isKeptEffect(each) && 'compensate: false',
+          each.isFinal === true && 'final: true',
+          each.failsOnError === true && 'catch: fail',
           isSingle(each) && 'retry: { maxAttempts: 1 }',
           via.endsWith(' job') && 'onFailed: refund',
         )
@@ -106,7 +110,7 @@ function printRun({ workflow, cycles }: Run): string {
 function printLine(line: Line): string {
   const text =
     line.kind === 'request'
-      ? `${line.action} ${line.path} ${line.outcome}${line.isAnswered ? '' : ', no response'} ` +
+      ? `${line.action} ${line.path} ${line.outcome}${line.hasResponse ? '' : ', no response'} ` +
         `(${line.key?.slice(-6) ?? 'transaction'})`
       : `${line.kind} ${line.path} ${line.value}`
   return `${line.number} at ${Math.round(line.atMs / 1_000)}s: ${text}`.trimEnd()

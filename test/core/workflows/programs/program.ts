@@ -8,7 +8,8 @@
 /**
  * What the bank does with one request. `error` has no effect, `lost` loses the response, and `hang` responds after the
  * timeout. `outage` and `blackout` repeat `error` and `lost` until the faults end. `abort` is a decline after which
- * the step calls `w.abort`, and `busy` makes it return `retryAfter`.
+ * the step calls `w.abort`. `busy` makes it return `retryAfter`, and `throttled` does so for longer than a key lasts.
+ * `unauthorized` and `forbidden` reject a request without a look at its key, and the step calls `fail` or `w.abort`.
  */
 export type Behavior =
   | 'slow'
@@ -18,6 +19,9 @@ export type Behavior =
   | 'outage'
   | 'blackout'
   | 'busy'
+  | 'throttled'
+  | 'unauthorized'
+  | 'forbidden'
   | 'decline'
   | 'abort'
 
@@ -38,6 +42,12 @@ export interface Effect {
   readonly undoScript: readonly Behavior[]
   /** A large result makes the engine archive the journal. */
   readonly isLarge: boolean
+  /** A fee says `compensate: false`. */
+  readonly isKept?: boolean | undefined
+  /** The code passes `{ final: true }` when the bank has declined its key. */
+  readonly isFinal?: boolean | undefined
+  /** The code catches an error, and returns `fail(error)`. */
+  readonly failsOnError?: boolean | undefined
 }
 
 /** The schema of `hold` changes between releases. */
@@ -129,13 +139,24 @@ export interface Program {
 }
 
 /** The timing that the workflows, the bank and the checks agree on. */
-export const SECONDS = { slow: 2, stepTimeout: 4, runTimeout: 8, keyRetention: 12, faults: 30 }
+export const SECONDS = {
+  slow: 2,
+  stepTimeout: 4,
+  runTimeout: 8,
+  keyRetention: 12,
+  throttled: 14,
+  faults: 30,
+}
 
 /** True for an effect that a job has. */
 export const isJobKind = (via: Effect['via']): via is JobKind => via.endsWith('job')
 
 /** True for an effect with `maxAttempts: 1`. */
 export const isSingle = ({ via }: Effect): boolean => via.startsWith('single')
+
+/** True for an effect with `compensate: false`. A call without a compensation always has it. */
+export const isKeptEffect = ({ role, via, isKept = false }: Effect): boolean =>
+  role === 'fee' && via !== 'transaction' && (isKept || via.endsWith('call'))
 
 /** Returns a word that only the errors of one program have, so that the console groups them. It masks digits. */
 export const wordOf = (path: string): string =>

@@ -27,9 +27,14 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       ...combine(['send'], ['sent', 'not-started', 'too-late']),
       ...combine(['event'], ['taken', 'left over']),
       ...combine(['preview:'], ['renewed', 'retried', 'kept', 'children']),
-      ...'again, grandchild, fee by job, fee by refunding job, fee by single job, onFailed, large result, onCompensated, effect caught'.split(
-        ', ',
+      ...combine(['fee by'], ['step', 'single attempt', 'job', 'refunding job', 'single job']),
+      ...combine(['shown'], ['none', 'stands', 'undone', 'unknown']),
+      ...combine(
+        ['unknown:'],
+        ['rejected', 'busy', 'fail(error)', 'final', 'onFailed', 'timer due'],
       ),
+      ...combine(['unknown: settled'], ['debit', 'fee']),
+      ...'again, grandchild, onFailed, large result, onCompensated, effect caught'.split(', '),
       'several payouts',
       'payout in a child',
     ],
@@ -40,7 +45,10 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       ...combine(['reason'], ['aborted', 'canceled', 'failed', 'refused', 'timeout']),
       ...combine(['cancel'], ['canceled', 'pending', 'too-late']),
       ...combine(['change false in', 'change true in'], ['release 3']),
-      ...combine(['run:'], ['assume failed', 'assume succeeded', 'repeat', 'revived']),
+      ...combine(
+        ['run:'],
+        ['assume failed', 'assume succeeded', 'assume undone', 'repeat', 'revived'],
+      ),
       ...combine(['run: allowing'], ['duplicate', 'compensated', 'handled', 'canceled']),
       ...combine(['job:'], ['allowing handled']),
       ...'crash, pause, deploy, run failed, run abandoned, key expired'.split(', '),
@@ -52,6 +60,7 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       'payout repeated',
       'child caught',
       'run: correct',
+      ...combine(['unknown:'], ['kept', 'canceled job', 'run failed', 'settled payout']),
       ...combine(
         ['job:'],
         ['assume failed', 'assume succeeded', 'allowing duplicate', 'allowing canceled'],

@@ -3,10 +3,11 @@
  */
 import type { Line, Rules } from './ledger.ts'
 import { isSingle, parentOf, runOf } from './program.ts'
+import { isInconclusive, listUnreported } from './unknown-outcomes.ts'
 
 /** The rules. */
 export const REPAIR_RULES: Rules = {
-  *'a repair asks for no more than it needs'(ledger) {
+  *'a repair asks for no more than it needs'(ledger, { isReliable }) {
     for (const { path, value: ending, number } of ledger.notes('ended')) {
       const [repair] = ledger.repairs(/revived/, number)
       if (path !== ledger.root) {
@@ -14,7 +15,11 @@ export const REPAIR_RULES: Rules = {
         continue
       }
       if (repair === undefined) {
-        if (ledger.repairs(/abandon/).length === 0) yield `the run was ${ending}, and stays so`
+        const wouldPayTwice =
+          listUnreported(ledger, path).length > 0 &&
+          ledger.notes('refused', path).some(({ value }) => value.endsWith('risk duplicate'))
+        if (ledger.repairs(/abandon/).length === 0 && !wouldPayTwice)
+          yield `the run was ${ending}, and stays so`
         continue
       }
       const isEarlier = (line: Line): boolean => line.number < number
@@ -22,9 +27,13 @@ export const REPAIR_RULES: Rules = {
       const causes = {
         canceled:
           ledger.notes('canceled').length > 0 || ledger.runs.size > 1 || ending.endsWith('aborted'),
-        compensated: ledger.requests('undo').some(isEarlier),
+        compensated: [...ledger.requests('undo'), ...ledger.repairs(/^assume undone/)].some(
+          isEarlier,
+        ),
         duplicate:
-          posts.some((each) => isSingle(ledger.effectAt(each.path))) ||
+          posts.some((each) => isSingle(ledger.effectAt(each.path)) || isInconclusive(each)) ||
+          // A crash can lose a response.
+          !isReliable ||
           ledger.notes('stuck').length > 0,
         handled:
           ledger.requests('notify').some(isEarlier) ||
@@ -59,6 +68,8 @@ export const REPAIR_RULES: Rules = {
     if (
       wasRestarted &&
       !isKept &&
+      // A worker parks the step if its key has expired by the workflow's `keyRetention`, which a repair does not know.
+      ledger.repairs(/^assume failed/, revivedAt).every(({ path }) => path !== step) &&
       ledger.statements.get(step)?.kind === 'effect' &&
       ledger.attempts('post', step).every(({ number }) => number < revivedAt)
     )

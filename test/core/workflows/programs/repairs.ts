@@ -30,7 +30,13 @@ export type ListedJob = OperationResults['jobs.list'][number] & { readonly path:
 
 /** What an operator wants. `path` is what the ledger says that it is about. */
 export interface RepairRequest {
-  readonly how: 'retry' | 'repeat' | 'assume succeeded' | 'assume failed' | 'correct'
+  readonly how:
+    | 'retry'
+    | 'repeat'
+    | 'assume succeeded'
+    | 'assume failed'
+    | 'assume undone'
+    | 'correct'
   readonly path: string
   readonly options?: object
   /** The risks that the operator would not accept. */

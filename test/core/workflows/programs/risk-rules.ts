@@ -88,8 +88,8 @@ export const RISK_RULES: Rules = {
   },
 
   *'an unknown outcome waits for an operator'(ledger, { isReliable }) {
-    for (const { path, number, atMs, outcome, isAnswered } of ledger.requests('post')) {
-      if (!isSingle(ledger.effectAt(path)) || (isAnswered && outcome !== 'error')) continue
+    for (const { path, number, atMs, outcome, hasResponse } of ledger.requests('post')) {
+      if (!isSingle(ledger.effectAt(path)) || (hasResponse && outcome !== 'error')) continue
       const settledAt = ledger.repairs(/./, number)[0]?.number ?? Infinity
       const isReaction = (line: Ledger['lines'][number]): boolean => {
         if (line.kind === 'request')

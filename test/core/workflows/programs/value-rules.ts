@@ -3,7 +3,8 @@
  */
 import { RETRY } from './application.ts'
 import type { Ledger, Rules } from './ledger.ts'
-import { flatten, parentOf, runOf } from './program.ts'
+import { flatten, isSingle, parentOf, runOf } from './program.ts'
+import { findUnknown } from './unknown-outcomes.ts'
 
 /** How late a reliable worker may notice a timer or an event. */
 const LATENESS_MS = 3_000
@@ -26,7 +27,8 @@ function listTakers(
   ]
 }
 
-function listTimers(ledger: Ledger) {
+/** Returns the sleeps and waits whose outcomes a function has received. */
+export function listTimers(ledger: Ledger) {
   return ledger.notes('received').flatMap((end) => {
     const timer = ledger.statements.get(end.path)
     const [begin] = ledger.notes('reached', end.path)
@@ -86,8 +88,9 @@ export const VALUE_RULES: Rules = {
         (line) => line.path,
       )) {
         const isKnown =
-          all.at(-1)?.outcome === 'declined' ||
-          ledger.repairs(/assume failed/).some((line) => line.path === each)
+          findUnknown(ledger, each, number) === undefined &&
+          (/declined|rejected/.test(all.at(-1)?.outcome ?? '') ||
+            ledger.repairs(/assume failed/).some((line) => line.path === each))
         if (ledger.effectAt(each).role === 'payout' && !isKnown)
           yield `${path} has thrown while ${each} was unknown`
       }
@@ -111,18 +114,20 @@ export const VALUE_RULES: Rules = {
       if (step?.kind === 'effect') {
         const attempts = ledger.attempts('post', path).filter((each) => each.number < number)
         const last = attempts.at(-1)
-        const isDeclined = last?.outcome === 'declined' && last.isAnswered
+        const isDeclined = last?.outcome === 'declined' && last.hasResponse
         const isThrown = last?.outcome === 'error' && last.context !== undefined
         if (code === 'declined' && !attempts.some((each) => each.outcome === 'declined'))
           yield `${path} was not declined`
-        if (!isReliable) continue
+        if (!isReliable || last?.outcome === 'rejected') continue
         if (
           isDeclined
             ? code !== 'declined' && code !== 'rejected'
-            : isThrown && code !== 'unavailable'
+            : isThrown && code !== (step.failsOnError ? 'Error:' : 'unavailable')
         )
           yield `${path} has the code ${code}`
-        if (!isDeclined && attempts.length < RETRY.maxAttempts) yield `${path} has given up early`
+        // A long `retryAfter` uses up `maxDuration`.
+        const mayEndEarly = isDeclined || step.failsOnError || step.script.includes('throttled')
+        if (!mayEndEarly && attempts.length < RETRY.maxAttempts) yield `${path} has given up early`
       } else if (step && 'runs' in step && ledger.repairs(/./, number).length === 0) {
         // A worker that has lost its lease finds the children's IDs in use, but cannot save that failure.
         if (
@@ -135,7 +140,7 @@ export const VALUE_RULES: Rules = {
         )
         if (failures.length <= step.maxFailures)
           yield `${path} has thrown after ${failures.length} failures`
-        if (!failures.some((each) => (each.code ?? code) === code))
+        if (!failures.some((each) => (each.code?.split(' ')[0] ?? code) === code))
           yield `${path} has the code ${code}`
       }
     }
@@ -210,10 +215,10 @@ export const VALUE_RULES: Rules = {
       const own = ledger
         .requests('post')
         .filter(({ path, number }) => parentOf(path) === parentOf(end.path) && number < end.number)
-      for (const { path, outcome, isAnswered } of new Map(
+      for (const { path, outcome, hasResponse } of new Map(
         own.map((each) => [each.path, each]),
       ).values())
-        if (ledger.effectAt(path).role === 'payout' && (outcome === 'error' || !isAnswered))
+        if (ledger.effectAt(path).role === 'payout' && (outcome === 'error' || !hasResponse))
           yield `line ${end.number} overtakes ${path}`
     }
   },
@@ -228,7 +233,7 @@ export const VALUE_RULES: Rules = {
       const mayBeHeld = ledger
         .attempts('post', parentOf(end.path))
         .map(({ path }) => ledger.effectAt(path))
-        .some((each) => each.role === 'payout' || each.via === 'single attempt')
+        .some((each) => each.role === 'payout' || isSingle(each))
       if (
         !isReliable ||
         mayBeHeld ||
