@@ -86,7 +86,9 @@ export async function runBatch(
     },
   }
   const { workflowOf } = declareRelease(0, bank, world)
-  const deployment = { ...declareRelease(LAST_RELEASE, bank, world), workflowOf, database, world }
+  // A repair replays the old journal to check the operator's result. What that replay receives has no effect.
+  const silent: BankClient = { ...bank, note() {} }
+  const deployment = { ...declareRelease(LAST_RELEASE, silent, world), workflowOf, database, world }
   const fleet = new Fleet(platform, bank, faults)
   const operator = new Operator(deployment, ledgerOf)
   const isReliable =
