@@ -34,6 +34,9 @@ function assumeUndone(ledger: Ledger, path: string, options: object): RepairRequ
   return { how: 'assume undone', path, options: { ...options, assume: 'succeeded' } }
 }
 
+const listReversible = (ledger: Ledger, within: string): RequestLine[] =>
+  listUnreported(ledger, within).filter(({ path }) => ledger.effectAt(path).role !== 'payout')
+
 /** Undoes postings at the bank, without Holdfast. */
 function reverse(ledger: Ledger, postings: readonly RequestLine[]): void {
   for (const { path, number } of postings)
@@ -192,6 +195,9 @@ export class Operator {
     if (listUnreported(ledger, cycle).some((each) => runOf(each.path) !== path))
       for (const each of await this.#listRuns())
         if (isWithin(each.id.slice(1), cycle)) await this.#show(each)
+    // If a repair has not helped, the operator removes whatever makes `--allow duplicate` unsafe.
+    if (ledger.notes('stuck', path).filter(({ value }) => value === run.error).length > 1)
+      reverse(ledger, listReversible(ledger, cycle))
     const retry: RepairRequest = { how: 'retry', path, avoids: listAvoided(ledger, cycle) }
     const failed: RepairRequest = {
       how: 'assume failed',
@@ -201,10 +207,7 @@ export class Operator {
     if (kind === undefined || (isUndoing && kind !== 'effect')) return repair(retry)
     if (kind !== 'effect') {
       if (await repair(retry)) return undefined
-      reverse(
-        ledger,
-        listUnreported(ledger, own).filter((each) => ledger.effectAt(each.path).role !== 'payout'),
-      )
+      reverse(ledger, listReversible(ledger, own))
       // Children that have paid cannot have failed. They are retried at the next visit.
       return ledger.payouts(own).length === 0 && repair(failed)
     }

@@ -4,7 +4,15 @@
  */
 import { KEY_LIFETIME_MS } from './bank.ts'
 import type { Ledger, RequestLine, Rules } from './ledger.ts'
-import { isKeptEffect, isSingle, isWithin, parentOf, runOf, SECONDS } from './program.ts'
+import {
+  isKeptEffect,
+  isSingle,
+  isWithin,
+  keepsChildren,
+  parentOf,
+  runOf,
+  SECONDS,
+} from './program.ts'
 import { isJobAt } from './risk-rules.ts'
 import {
   findUnknown,
@@ -51,12 +59,15 @@ export function listOpenSingles(ledger: Ledger, cycle: string, atMs: number): Re
   })
 }
 
-/** True if the function of a run, or of a descendant, has reached something that may have to be undone. */
-function hasSomethingToUndo(ledger: Ledger, run: string): boolean {
+/** True if the run of a step, or a descendant, has reached something that may have to be undone. */
+function hasSomethingToUndo(ledger: Ledger, step: string): boolean {
   return ledger.notes('reached').some(({ path }) => {
-    if (!isWithin(path, run)) return false
+    if (!isWithin(path, runOf(step))) return false
     const statement = ledger.statements.get(path)
     if (statement?.kind === 'effect') return statement.role === 'debit'
+    // A completed child workflow is compensated as a whole, even if none of its steps has a compensation.
+    if (statement !== undefined && 'runs' in statement)
+      return !keepsChildren(statement) && (path !== step || statement.runs.length > 1)
     return ledger.runs.get(parentOf(path))?.workflow === 'notifying'
   })
 }
@@ -157,10 +168,11 @@ export const OUTCOME_RULES: Rules = {
     if (effects.some((each) => each.role === 'payout')) return
     for (const { path, value, number } of ledger.notes('stuck')) {
       const name = /^Step '(\w+)' needs an operator/.exec(value)?.[1]
-      const step = ledger.statements.get(`${path}/${ledger.cycleOf(path, number)}/${name}`)
+      const own = `${path}/${ledger.cycleOf(path, number)}/${name}`
+      const step = ledger.statements.get(own)
       if (step === undefined || value.includes('no longer retain')) continue
       if (step.kind === 'effect' && isSingle(step)) continue
-      if (!hasSomethingToUndo(ledger, path) || (step.kind === 'effect' && isKeptEffect(step)))
+      if (!hasSomethingToUndo(ledger, own) || (step.kind === 'effect' && isKeptEffect(step)))
         yield `${path}: ${value}`
     }
   },
