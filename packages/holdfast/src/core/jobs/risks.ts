@@ -22,9 +22,10 @@ const JOB_RISKS = [
   {
     risk: 'duplicate',
     problem: 'may have taken effect, and no idempotency key prevents a repeat',
+    // With a `final_error`, only `onFailed` runs again, unless the repair of a parent brings a canceled job back.
     // Version 0.3 has stored a job that threw in its only attempt as failed.
     sql: `${IS_OUTCOME_UNKNOWN_SQL}
-      or ${HAS_KEY_EXPIRED_SQL} and final_error is null
+      or ${HAS_KEY_EXPIRED_SQL} and (final_error is null or is_canceled)
       or status = 'failed' and failures = 1 and error_code not in ${NOT_THROWN}`,
   },
   {
