@@ -60,7 +60,10 @@ export function listUnreported(ledger: Ledger, within: string): RequestLine[] {
   return ledger.standing(within).filter(({ path, number, key }) => {
     if (key === undefined) return false
     const shown = ledger.notes('shown', path).findLast((each) => each.number > number)
-    if (shown !== undefined) return shown.value === 'unknown'
-    return !ledger.notes('received', path).some(({ value }) => value === `ok ${number}`)
+    // A timeline no longer shows the steps of an earlier cycle, so its last word can be out of date.
+    const settledAt =
+      ledger.notes('received', path).findLast(({ value }) => value === `ok ${number}`)?.number ?? 0
+    if (shown !== undefined) return shown.value === 'unknown' && shown.number > settledAt
+    return settledAt < number
   })
 }
