@@ -142,7 +142,7 @@ const NOTE_CANCELLATION = changeSql('cancel_reason = $2', `= ${open}`)
 /**
  * Also stops them, unless they may take effect in their only attempt, which $3 says that they have. The step waits for
  * such a job, and an operator settles it if its outcome is unknown (unknown-outcome-holds-compensation in
- * `unknown-outcomes.ts`).
+ * `unsettled-steps.ts`).
  */
 const CANCEL_JOBS = changeSql(
   `${CANCEL_SQL}, cancel_reason = $2`,

@@ -38,7 +38,7 @@ export interface Header extends Payments {
   readonly timeoutMs?: number | undefined
   /** True if an earlier cycle has passed a pivot. */
   readonly hasEarlierPivot?: boolean | undefined
-  /** The unsettled steps because of which the run is parked (`unknown-outcomes.ts`). */
+  /** The unsettled steps because of which the run is parked (`unsettled-steps.ts`). */
   readonly heldBy?: readonly string[] | undefined
   /** True if an earlier cycle has ended with an unsettled step. */
   readonly hasEarlierUnsettled?: boolean | undefined

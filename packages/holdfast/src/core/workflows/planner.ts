@@ -26,7 +26,7 @@
  *   open-steps-are-finished: When the function has ended, the run finishes its open steps, except those that have lost
  *     (`losers.ts`).
  *
- * `unknown-outcomes.ts` says which steps hold a compensation back, and `payments.ts` which ones hold timers back.
+ * `unsettled-steps.ts` says which steps hold a compensation back, and `payments.ts` which ones hold timers back.
  */
 import { isSameData } from '../model/serialization/same-data.ts'
 import { assert } from '../base/errors/assert.ts'
@@ -60,14 +60,8 @@ import {
   taskOf,
 } from './states.ts'
 import { stepKeysOf } from './tree.ts'
-import {
-  asSettled,
-  describeHolding,
-  isOutcomeUnknown,
-  NOTHING_UNDONE,
-  unansweredSince,
-  UnsettledSteps,
-} from './unknown-outcomes.ts'
+import { asSettled, isOutcomeUnknown, unansweredSince } from './unknown-outcomes.ts'
+import { UnsettledSteps } from './unsettled-steps.ts'
 import { describeProblem, encodeInput, encodeResult, workflowValues } from './values.ts'
 import { summarizeFanOuts } from './fan-out-progress.ts'
 
@@ -125,7 +119,7 @@ function endOf({ step }: Entry): number {
 
 /**
  * Children that are still at work are stopped first, because one of them may have an unknown outcome
- * (unknown-outcome-holds-compensation in `unknown-outcomes.ts`).
+ * (unknown-outcome-holds-compensation in `unsettled-steps.ts`).
  */
 function rankForUndo({ children, step }: Entry): number {
   return Number(children !== undefined && step.state !== 'succeeded')
@@ -314,24 +308,8 @@ class Planner {
     })
   }
 
-  /** Parks a run that cannot go forward from these steps (unknown-outcome-holds-compensation). */
-  #parkForOutcomes(holding: readonly Entry[]): Next | undefined {
-    const [first] = holding
-    if (first === undefined) return undefined
-    this.#journal.setHeader({ heldBy: namesOf(holding) })
-    const reason = describeHolding(first)
-    return { kind: 'park', reason, code: 'HF_OUTCOME_UNKNOWN', needsOperator: true }
-  }
-
-  /** Halts an unsettled step, in place of a failure of the run (unknown-outcome-holds-compensation). */
   #haltUnsettled(entry: Entry, cause: string): void {
-    const error = toStoredText(`${NOTHING_UNDONE}. ${cause}`)
-    const { earliestMs } = this.#circumstances.now
-    const { failures = 1, sinceMs = earliestMs, retriedMs = 0, code } = entry.step.setback ?? {}
-    // Within the retention of its key, a retry is safe. Any other code would make a repair suspect a single attempt.
-    const keptCode = code === 'HF_FAIL_REQUESTED' ? code : undefined
-    const setback = { error, code: keptCode, failures, sinceMs, retriedMs }
-    this.#journal.move(entry, { state: 'halted', setback })
+    this.#unsettled.halt(entry, cause, this.#circumstances.now.earliestMs)
   }
 
   #parkForMistake(): Next {
@@ -400,7 +378,7 @@ class Planner {
     if (unwanted !== undefined && !journal.entries.some(isUnknownPivot)) {
       const holding = this.#findHoldingLoser(unwanted)
       if (holding.length > 0)
-        return holding.some(isInFlight) ? undefined : this.#parkForOutcomes(holding)
+        return holding.some(isInFlight) ? undefined : this.#unsettled.park(holding)
       await this.#attempts.undo(unwanted)
     } else if (!this.#hasStepsLeft)
       return journal.entries.some(isInFlight) ? undefined : this.#end()
@@ -931,7 +909,7 @@ class Planner {
     // Children are stopped in any case, because that undoes nothing but their own work.
     const isStopping =
       last !== undefined && (rankForUndo(last) > 0 || last.children?.mayUndo === false)
-    const held = isStopping ? undefined : this.#parkForOutcomes(unsettled.holding)
+    const held = isStopping ? undefined : unsettled.park()
     if (held !== undefined) return held
     const { hasEarlierUnsettled } = this.#journal.header
     const final = {

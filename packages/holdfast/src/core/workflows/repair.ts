@@ -231,7 +231,7 @@ class RepairPlanner {
     return this.#repair
   }
 
-  /** The steps because of which the run is parked, and from which it cannot go forward (`unknown-outcomes.ts`). */
+  /** The steps because of which the run is parked, and from which it cannot go forward (`unsettled-steps.ts`). */
   get #holding(): Entry[] {
     const { heldBy = [] } = this.#run.journal.header
     return hasRunEnded(this.#run) ? [] : this.#entries.filter(({ name }) => heldBy.includes(name))

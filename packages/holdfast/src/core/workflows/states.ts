@@ -188,7 +188,7 @@ export interface Children {
   readonly pivot?: PivotState | undefined
   /** True if a child has stopped with an unknown outcome. */
   readonly hasUnknown?: boolean | undefined
-  /** True if that child is a job, or a run with an unsettled step (`unknown-outcomes.ts`). */
+  /** True if that child is a job, or a run with an unsettled step (`unsettled-steps.ts`). */
   readonly hasUnsettled?: boolean | undefined
   /** When an operator has recorded the outcome of the step. That settles the children that had stopped by then. */
   readonly settledAtMs?: number | undefined
