@@ -56,6 +56,8 @@ export function assumeOutcome(
     ...ended,
     state: 'failed',
     failure,
+    // The steps that have handled the failure before must not look as if they had run beside the step.
+    endedAtMs: entry.step.setback?.failedAtMs ?? nowMs,
     ...(entry.isPivot && { effect: 'refused' }),
   })
 }

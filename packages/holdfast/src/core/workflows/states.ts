@@ -112,6 +112,8 @@ export interface Setback {
   readonly retriedMs: number
   /** When the next attempt is due. Missing if only an operator may start one. */
   readonly retryAtMs?: number | undefined
+  /** When the step has failed, if that failure was withdrawn because its outcome is unknown. */
+  readonly failedAtMs?: number | undefined
 }
 
 /** What the attempts of a task have left behind. It carries over from one state to the next. */

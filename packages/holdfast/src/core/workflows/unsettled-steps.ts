@@ -80,7 +80,8 @@ export class UnsettledSteps {
     // Within the retention of its key, a retry is safe. Any other code would make a repair suspect a single attempt.
     const keptCode = code === 'HF_FAIL_REQUESTED' ? code : undefined
     const error = toStoredText(`${NOTHING_UNDONE}. ${cause}`)
-    const setback = { error, code: keptCode, failures, sinceMs, retriedMs }
+    const failedAtMs = entry.step.state === 'failed' ? entry.step.endedAtMs : undefined
+    const setback = { error, code: keptCode, failures, sinceMs, retriedMs, failedAtMs }
     this.#journal.move(entry, { state: 'halted', setback })
   }
 
