@@ -6,7 +6,7 @@ import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { breakerThresholds } from '../queue/measure.ts'
 import { type Limits, limitsOf } from '../queue/limits.ts'
 import type { Job } from '../model/jobs/job.ts'
-import { toQueue } from './worker.ts'
+import { toQueue } from './queue-definition.ts'
 
 /** The limits of one name on one database. A missing one is unlimited. */
 export interface StoredLimits extends Partial<Omit<Limits, 'name'>> {

@@ -11,7 +11,7 @@ import { liveWorkersSql } from './overview/processes.ts'
 import { buildStatement } from './selection.ts'
 import { countStatuses } from './status-counts.ts'
 import { withJsonRows } from './store.ts'
-import { overrideTargetsOf } from './worker.ts'
+import { overrideTargetsOf } from './queue-definition.ts'
 
 /** `service` is the one that runs the job, if the client knows it. @throws HF_DB_* (effect none) */
 export async function readWorkOverview(

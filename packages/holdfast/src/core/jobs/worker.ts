@@ -9,9 +9,9 @@ import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { defaultSlots } from '../queue/limits.ts'
 import { describeExpiredLease } from '../queue/lease-duration.ts'
 import { PARKED_BY_CRASHES } from '../queue/crashes.ts'
-import type { QueueDefinition, Slot, WorkAttempt, WorkTable } from '../queue/kind.ts'
+import type { Slot, WorkAttempt, WorkTable } from '../queue/kind.ts'
 import { QueueWorker } from '../queue/worker.ts'
-import { type Job, jobOperation, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
+import { type Job, jobOperation } from '../model/jobs/job.ts'
 import type { Calls } from '../runtime/calls.ts'
 import { reportError } from '../telemetry/report-error.ts'
 import { Attempt, type AttemptOptions, type ClaimedJob, describeWork } from './attempt.ts'
@@ -21,6 +21,7 @@ import { KEEP_SQL } from './expiry.ts'
 import { IS_NEEDED_SQL } from './failures.ts'
 import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
 import type { StatisticsRecorder } from './overview/recorder.ts'
+import { toQueue } from './queue-definition.ts'
 import { markSupersededSql } from './superseded.ts'
 import { JOBS_CHANNEL, type JobEngine } from './engine.ts'
 import { describeLateRetries, UNANSWERED_SINCE_SQL } from './unknown-outcome.ts'
@@ -146,23 +147,4 @@ export function createJobWorker(
   })
   engine.wakeOnChanges(worker)
   return worker
-}
-
-/** Describes a job to the work queue. */
-export function toQueue({ work, settings }: Runtime, job: Job): QueueDefinition {
-  const perInstance = job.concurrency.perInstance ?? settings?.jobConcurrency
-  return {
-    ...job,
-    concurrency: { ...job.concurrency, perInstance },
-    overrideTargets: overrideTargetsOf(work.name, job),
-  }
-}
-
-/** A renamed workflow also obeys the overrides of its stored name, so that the rename does not end a pause. */
-export function overrideTargetsOf(service: string, job: Job): string[] {
-  const stored =
-    job.workflow === undefined
-      ? job
-      : { ...job, workflow: job.name.slice(WORKFLOW_JOB_PREFIX.length) }
-  return [...new Set([jobOperation(service, job), jobOperation(service, stored)])]
 }
