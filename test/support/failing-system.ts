@@ -54,7 +54,7 @@ const trip = workflow({
     await w.step('book', () => {}, {
       compensate: () => (compensations += 1) > 1 || fail('no refund'),
     })
-    await w.step('pay', () => fail('no card'))
+    await w.step('pay', () => fail('no card'), { compensate: false })
   },
 })
 const fetcher = workflow({

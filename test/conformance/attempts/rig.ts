@@ -102,7 +102,7 @@ function declare(kind: Kind, run: (context: Context) => unknown, { retry = {} }:
     onCompensated: ({ tx }) => log(tx, 'gave up'),
     async run(w) {
       await (kind === 'step'
-        ? w.step('main', outside, limit)
+        ? w.step('main', outside, { ...limit, compensate: false })
         : w.transaction('main', inside, limit))
     },
   })

@@ -85,7 +85,7 @@ test('erasing work and deciding on its events leaves no payload in any table', a
 
   const all = { createdAfter: new Date(0) }
   await worker.jobs.unschedule(letter, 'yearly')
-  await worker.jobs.cancel('*', all)
+  await worker.jobs.cancel('*', all, { force: true })
   await worker.workflows.erase('*', { id: 'unstarted' })
   assert.equal((await worker.workflows.erase('*', all)).skipped, 0)
   assert.equal((await worker.jobs.erase('*', all)).skipped, 0)

@@ -38,6 +38,8 @@ function declareJob(name: string, work: Work, onDuplicate: Mode) {
     name,
     input: Input,
     checkpoint: z.string(),
+    // The tests of the queue let days pass between attempts.
+    keyRetention: '365d',
     onDuplicate,
     ...(unreadable !== undefined && {
       version: 2,
@@ -82,7 +84,9 @@ export function jobDriver(mode: Mode = 'ignore'): Driver {
       return enqueued.map(({ id }) => id)
     },
     cancel: (tx, id, user) =>
-      holdfast.in(tx, { principal: user && { ...user } }).jobs.cancel(referTo(), id),
+      holdfast
+        .in(tx, { principal: user && { ...user } })
+        .jobs.cancel(referTo(), id, { force: true }),
     retry: (db, id) =>
       changeJobs(operatorStore(db), 'retry', {
         kind: JOBS,

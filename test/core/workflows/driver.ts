@@ -44,6 +44,8 @@ function declareWorkflow(
     ...common,
     ...options,
     name,
+    // The tests of the queue let days pass between attempts.
+    keyRetention: '365d',
     ...(unreadable !== undefined && {
       version: 2,
       upcast: { 1: (old: unknown) => (Input.parse(old).label === unreadable ? {} : old) },
@@ -67,7 +69,7 @@ function declareWorkflow(
             ? commits.push(ending.commit) - 1
             : undefined
         },
-        { ...(timeout && { timeout }), ...(shared && { rate: shared }) },
+        { compensate: false, ...(timeout && { timeout }), ...(shared && { rate: shared }) },
       )
       if (index !== undefined)
         await w.transaction('commit', async ({ tx }) => void (await commits[index]?.(tx)))

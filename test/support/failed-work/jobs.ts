@@ -26,7 +26,7 @@ export const payout = workflow({
   id: (id) => id,
   async run(w) {
     await w.step('reserve', () => {}, { compensate() {} })
-    await w.step('pay', () => explode('The bank is closed.'))
+    await w.step('pay', () => explode('The bank is closed.'), { compensate: false })
   },
 })
 

@@ -77,14 +77,10 @@ export interface JobPayloads {
 
 /**
  * When the job's function has last started, in milliseconds. A claim also sets `started_at` if it only parks the job,
- * but the history has each start that has not succeeded (every-failed-start-is-recorded in `history.ts`). If an
- * operator has recorded the success, the last claim is the one that has parked the job.
+ * but the history has each start that has not succeeded (every-failed-start-is-recorded in `history.ts`).
  */
 const LAST_START_SQL = `coalesce(
-  case when status not in ('running', 'completed')
-      or status = 'completed' and error_code = 'HF_OUTCOME_UNKNOWN' and setback_at >= started_at
-    then (attempt_history -> -1 ->> 'startedAtMs')::float8
-  end,
+  case when status not in ('running', 'completed') then (attempt_history -> -1 ->> 'startedAtMs')::float8 end,
   ${epochMs(STARTED_AT_SQL)}
 )`
 

@@ -7,7 +7,7 @@
  *     transaction commits before it or not at all.
  *   lost-transaction-aborts-the-attempt: It also aborts if a failover has lost an earlier transaction of the attempt.
  */
-import { epochMs, inMs } from '../db/sql-times.ts'
+import { atMs, epochMs, inMs } from '../db/sql-times.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 import type { Statement } from '../db/connection.ts'
@@ -119,6 +119,10 @@ const COUNT_FAILURE = `failures = $9,
   error_code = $10::text::jsonb ->> 'code',
   attempt_history = ${appendRecordSql('job.attempt_history', 'nullif($10::text::jsonb, job.attempt_history -> -1)')}`
 
+/** Restores the start of the last attempt, because the claim that checks a proposal does not call the function. */
+const RESTORE_START = `started_at = greatest(job.enqueued_at,
+  coalesce(${atMs(`(job.attempt_history -> -1 ->> 'startedAtMs')`)}, job.started_at))`
+
 const FENCES = {
   lock: fencedSql(RENEW),
   input: fencedSql('input = $8::text::json, version = $9'),
@@ -131,7 +135,7 @@ const FENCES = {
     retried_ms = case when ${IS_SAME} then job.retried_ms else 0 end,
     retrying_since = case when ${IS_SAME} then job.retrying_since end`),
   complete: fencedSql(completeSql('$8::text')),
-  assume: fencedSql(`${completeSql('$8::text')}, ${dropProposalSql('job.')}`),
+  assume: fencedSql(`${completeSql('$8::text')}, ${dropProposalSql('job.')}, ${RESTORE_START}`),
   giveUp: fencedSql(`${RENEW}, final_error = $8, ${COUNT_FAILURE}`),
   countFailure: fencedSql(`${RENEW}, ${setErrorSql('$8')}, ${COUNT_FAILURE},
     setback_at = now(),
