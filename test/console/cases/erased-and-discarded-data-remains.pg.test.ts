@@ -70,7 +70,7 @@ test('erasing work and deciding on its events leaves no payload in any table', a
     dryRun: true,
   })
   await callConsole(url, 'POST /api/workflow/retry', { ...repair, revision })
-  for (const id of ['retry', 'fail'])
+  for (const id of ['retry', 'fail', 'cancel'])
     await callConsole(url, 'POST /api/workflow/abandon', { service, name: 'order', id, reason })
   await callConsole(url, 'POST /api/dead-letters/skip', {
     service,

@@ -121,6 +121,20 @@ for (const [subject, payment] of Object.entries(PAYMENTS)) {
   })
 }
 
+for (const [subject, status, step] of [
+  ['nothing to undo lets the run fail', 'failed', (w: WorkflowSteps) => w.step('check', () => {})],
+  ['a compensation parks the run', 'parked', debit],
+] as const)
+  test(`an earlier child workflow with ${subject}`, async () => {
+    childBody = step
+    const read = await play(async (w) => {
+      await w.child('earlier', child, w.id)
+      await w.step('pay', pay)
+    })
+
+    assert.deepEqual([(await read()).status, count('refunded')], [status, 0])
+  })
+
 test('an abort in the catch block and `onCompensated` wait for the outcome too', async () => {
   const read = await play((w) => w.step('pay', pay).catch(() => w.abort('unpaid')), '3m', notifying)
 

@@ -18,7 +18,7 @@ test('a retry by filter continues failed runs, and leaves one that was compensat
     name: 'order',
     async run(w, id) {
       await w.step('reserve', vendor.apply(`reserve ${id}`), id === 'undone' ? vendor.undo : {})
-      await w.step('ship', vendor.apply(`ship ${id}`))
+      await w.step('ship', vendor.apply(`ship ${id}`), { compensate: false })
     },
   })
   await using app = await startRepairs([order])

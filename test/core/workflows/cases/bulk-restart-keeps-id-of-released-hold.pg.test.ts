@@ -20,7 +20,7 @@ test('a run that has used the result of an undone step needs that step to be rep
         vendor.undo,
       )
       await w.transaction('save', () => void (saved = hold))
-      await w.step('reserve', vendor.apply('reserve'))
+      await w.step('reserve', vendor.apply('reserve'), { compensate: false })
     },
   })
   await using app = await startRepairs([booking])

@@ -182,6 +182,13 @@ const FIND_UNDONE = `
     and checkpoint->>'hasUndone' is distinct from 'false'
   limit 1`
 
+/** Selects a row if a completed child workflow may have something to undo. */
+const FIND_UNDOABLE = `
+  select
+  from (${childrenSql('checkpoint', `= ${completed}`, 'all')}) as child
+  where checkpoint->>'hasNothingToUndo' is distinct from 'true'
+  limit 1`
+
 /**
  * Selects those of the step keys in $1 that have no failed child, and whose marked child has not ended
  * (no-child-end-is-missed).
@@ -265,6 +272,7 @@ async function advance(look: ChildLook): Promise<StepOutcome> {
   if (look.isCompensation) return undo(look, access, children)
   // A new generation means that an operator has repaired the step.
   if (entry.children !== undefined && children.generation !== entry.children.generation) {
+    children.hasNothingToUndo = undefined
     const hasMore = await reviveChildren(
       queryIn(tx),
       children.key,
@@ -356,7 +364,8 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
       ? ((await query<{ result: string | null }>(look, READ_RESULT)).rows[0]?.result ?? '')
       : encodeResult({ completed: started + invalid - count, failed: count }, 'the counts')
   look.journalSize.add(output)
-  return { kind: 'ok', output, children }
+  const hasNothingToUndo = children.mayUndo && (await query(look, FIND_UNDOABLE)).rowCount === 0
+  return { kind: 'ok', output, children: { ...children, hasNothingToUndo } }
 }
 
 function describeFailure(

@@ -44,6 +44,8 @@ export interface Header extends Payments {
   readonly hasEarlierUnsettled?: boolean | undefined
   /** True if the run has ended without completing and with an unsettled step, which then holds its parent. */
   readonly hasUnsettled?: boolean | undefined
+  /** True if a child has completed with nothing that its parent could undo. */
+  readonly hasNothingToUndo?: boolean | undefined
   /** The types of the events that earlier cycles have taken (`repeated-waits.ts`). */
   readonly takenTypes?: readonly string[] | undefined
   /** What the function has received as its input. */

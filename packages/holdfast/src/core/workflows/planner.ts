@@ -746,8 +746,12 @@ class Planner {
   async #end(): Promise<Next> {
     const { ending } = this.replay
     await this.#losers.assertAwaited()
-    if (ending?.kind === 'returned')
-      return { kind: 'finish', result: encodeResult(ending.value, "The function's result") }
+    if (ending?.kind === 'returned') {
+      const result = encodeResult(ending.value, "The function's result")
+      if (this.#circumstances.mayBeUndone)
+        this.#journal.setHeader({ hasNothingToUndo: !this.#unsettled.hasSomethingToUndo })
+      return { kind: 'finish', result }
+    }
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
     this.#assertMayRepeat()
     if (this.#unsettled.all.length > 0) this.#journal.setHeader({ hasEarlierUnsettled: true })
@@ -916,7 +920,7 @@ class Planner {
       ...failure,
       isOutcomeUnknown: entries.some(isOutcomeUnknown) || hasEarlierUnsettled,
     }
-    if (last !== undefined) await this.#attempts.undo(last)
+    if (last !== undefined) await this.#attempts.undo(unsettled.spareChildren(last))
     else if (!this.#attempts.startOnCompensated(final)) {
       this.#journal.setHeader({ hasUnsettled: unsettled.all.length > 0 || hasEarlierUnsettled })
       this.#journal.end(final)

@@ -46,6 +46,11 @@ export class UnsettledSteps {
     })
   }
 
+  /** False if a compensation of the run would run none of the application's code. */
+  get hasSomethingToUndo(): boolean {
+    return this.#compensations.hasHook || this.#listUndoable().length > 0
+  }
+
   /** Those that keep the run from being compensated. */
   get holding(): readonly Entry[] {
     return this.all.filter(
@@ -97,10 +102,23 @@ export class UnsettledSteps {
     return { kind: 'park', reason, code: 'HF_OUTCOME_UNKNOWN', needsOperator: true }
   }
 
+  /**
+   * Returns the entry of a step that is about to be compensated. Children that had nothing to undo have not held the run,
+   * so they are left alone, in case a later release has given them a compensation.
+   */
+  spareChildren(entry: Entry): Entry {
+    const { children } = entry
+    if (this.all.length === 0 || children?.hasNothingToUndo !== true) return entry
+    return this.#journal.set(entry, { children: { ...children, mayUndo: false } })
+  }
+
   /** The compensation of a step with child jobs only stops them. */
   #listUndoable(): Entry[] {
     return this.#journal.entries.filter(
-      (each) => each.children?.mayUndo !== false && this.#compensations.needsUndo(each),
+      (each) =>
+        each.children?.mayUndo !== false &&
+        each.children?.hasNothingToUndo !== true &&
+        this.#compensations.needsUndo(each),
     )
   }
 }
