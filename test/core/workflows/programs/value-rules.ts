@@ -27,6 +27,17 @@ function listTakers(
   ]
 }
 
+/** True if the operator has found a cycle parked for a step whose last request precedes a time. */
+function wasParkedAt(ledger: Ledger, cycle: string, atMs: number): boolean {
+  return ledger.notes('stuck').some(({ value, number }) => {
+    const name = /^Step '(\w+)' needs an operator/.exec(value)?.[1]
+    const last = ledger
+      .requests('post', `${cycle}/${name}`)
+      .findLast((each) => each.number < number)
+    return last !== undefined && last.atMs <= atMs
+  })
+}
+
 /** Returns the sleeps and waits whose outcomes a function has received. */
 export function listTimers(ledger: Ledger) {
   return ledger.notes('received').flatMap((end) => {
@@ -237,6 +248,7 @@ export const VALUE_RULES: Rules = {
       if (
         !isReliable ||
         mayBeHeld ||
+        wasParkedAt(ledger, parentOf(end.path), dueMs) ||
         end.value.endsWith('(lost)') ||
         ledger.repairs(/./, 0, end.number).length > 0
       )

@@ -32,18 +32,19 @@ export function findPayments(journal: Journal, requests: ReadonlyMap<string, Req
     const { step, undo, children, compensation } = entry
     if (step.state === 'succeeded' && (compensation === undefined || children !== undefined))
       paidAtMs = Math.max(paidAtMs ?? 0, step.endedAtMs)
-    if (hasEnded(step) || undo !== undefined) continue
+    // A run that stops a child job still waits for its only attempt.
+    if (hasEnded(step) || (children === undefined ? undo !== undefined : hasEnded(undo))) continue
     if (children !== undefined || isUnknownPivot(entry) || isOutcomeUnknown(entry)) isPaying = true
   }
   return { isPaying, paidAtMs }
 }
 
-/** Returns the keys of the open steps whose child workflows may be paying. */
-export function listPayingKeys(journal: Journal, open: readonly Request[]): string[] {
-  return open.flatMap((request) => {
+/** Returns the keys of the steps whose child workflows may be paying. Those of a failed step may not have stopped. */
+export function listPayingKeys(journal: Journal, requests: ReadonlyMap<string, Request>): string[] {
+  return [...requests.values()].flatMap((request) => {
     if (!('job' in request) || request.workflow === undefined || request.mayStand) return []
     const entry = journal.get(request.name)
-    const isOpen = entry !== undefined && !hasEnded(entry.step) && entry.undo === undefined
+    const isOpen = entry !== undefined && entry.step.state !== 'succeeded' && !hasEnded(entry.undo)
     return (isOpen && entry.children?.key) || []
   })
 }

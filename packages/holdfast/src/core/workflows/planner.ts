@@ -284,7 +284,7 @@ class Planner {
   /** True if a timer that is due has to wait (timers-wait-for-payments). The end of a step wakes the run anyway. */
   #isHeldByPayment(dueAtMs: number): boolean {
     if (this.#payments.isPaying === true) return true
-    const keys = listPayingKeys(this.#journal, this.#open)
+    const keys = listPayingKeys(this.#journal, this.replay.requests)
     const { descendants, now } = this.#circumstances
     if (keys.length === 0) return false
     if (descendants === undefined) {
@@ -418,13 +418,16 @@ class Planner {
     return this.#unsettled.all.filter((each) => each.position > position)
   }
 
-  /** Leaves out the single attempts that have lost before they began (timers-wait-for-payments). */
+  /**
+   * Leaves out the single attempts that have lost before they began (timers-wait-for-payments). One that an operator
+   * repeats has begun, and timers wait for it.
+   */
   async #withoutLostPayments(steps: readonly Request[]): Promise<readonly Request[]> {
     const unsent = steps.filter((each) => {
       const entry = isSingleAttempt(each) && this.#journal.get(each.name)
       return (
         entry === undefined ||
-        (entry !== false && entry.children === undefined && entry.step.state !== 'running')
+        (entry !== false && entry.children === undefined && !isOutcomeUnknown(entry))
       )
     })
     if (unsent.length === 0) return steps

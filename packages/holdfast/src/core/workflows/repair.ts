@@ -154,6 +154,12 @@ function hasThrownOnce({ kind, step }: Entry): boolean {
   return kind === 'step' && failures === 1 && retryAtMs === undefined && hasThrown
 }
 
+function hasFailedWithoutEffect(entry: Entry): boolean {
+  const { step, children } = entry
+  if (step.state !== 'failed' || children !== undefined) return false
+  return savedOutputOf(entry) === undefined && !isOutcomeUnknown(entry)
+}
+
 function wasInterrupted(entry: Entry): boolean {
   const code = taskOf(entry).history?.at(-1)?.code
   return code !== undefined && isInterruption(code)
@@ -215,8 +221,10 @@ class RepairPlanner {
     if (reopened.some(wasInterrupted))
       journal.setHeader({ retriedAtMs: Math.floor(this.#request.nowMs) })
     // The deadline may have passed while the step waited for the operator, and would then undo the steps before it.
+    // A payment needs no new one (late-payment-voids-the-deadline in `payments.ts`).
     if (
       journal.failure === undefined &&
+      journal.header.isPaying !== true &&
       reopened.some((each) => each.step.state === 'halted' && isOutcomeUnknown(each))
     )
       journal.setHeader({ startedAtMs: Math.floor(this.#request.nowMs) })
@@ -469,7 +477,7 @@ class RepairPlanner {
     const failed = reopened.filter(({ step }) => step.state === 'failed')
     for (const each of this.#standing) {
       const current = this.#current(each)
-      if (current.delivery.state !== 'detached') continue
+      if (current.delivery.state !== 'detached' || hasFailedWithoutEffect(each)) continue
       const isOnWay =
         each.delivery.state === 'detached'
           ? each.delivery.isExpected

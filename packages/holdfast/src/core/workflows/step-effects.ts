@@ -3,6 +3,7 @@
  */
 import type { Effect } from '../jobs/effects.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
+import { isInterruption } from '../queue/classify-error.ts'
 import { type Entry, hasEnded, savedOutputOf, type Task } from './states.ts'
 import { isOutcomeUnknown } from './unknown-outcomes.ts'
 
@@ -34,7 +35,9 @@ export function wasUnknown(entry: Entry): boolean {
 
 /** The same rule tells whether a compensation that has not ended may have undone its step. */
 function mayHaveUndone(entry: Entry, undo: Task): boolean {
-  return undo.state === 'running' || wasUnknown({ ...entry, step: undo })
+  if (undo.state === 'running' || wasUnknown({ ...entry, step: undo })) return true
+  // Only its history shows that a compensation which the callee declares was sent.
+  return entry.kind === 'call' && undo.history?.some(({ code }) => isInterruption(code)) === true
 }
 
 function ownEffectOf(entry: Entry): Effect {
