@@ -3,6 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { effectsOf } from '../../../packages/holdfast/src/core/workflows/step-effects.ts'
 import { begin, declare, HOUR_MS, type Outcome, PlannedRun, type Run } from './planner-rig.ts'
 import { rooms, type Steps, undoable } from './rig.ts'
 
@@ -311,6 +312,15 @@ test('no call is repeated once the callee may have forgotten its key', async () 
     assert.deepEqual(await run.claim(367 * 24 * HOUR_MS), [])
     assert.match(run.parkedReason, /may no longer retain the idempotency key/)
   }
+})
+
+test('a call is not shown as standing once its compensation was interrupted', async () => {
+  const run = await begin((w) => reserve(w, 'a').then(() => w.abort('unwanted')))
+  assert.deepEqual(await run.completeWith('ok'), ['undo a'])
+
+  assert.deepEqual(await run.claim(367 * 24 * HOUR_MS), [])
+
+  assert.deepEqual(effectsOf(run.journal.get('a') ?? assert.fail()), ['unknown'])
 })
 
 test('the retention of a key counts from an interrupted attempt, and not from a later claim', async () => {

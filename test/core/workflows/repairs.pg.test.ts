@@ -42,6 +42,7 @@ const [main, item] = [declare('main', 'main'), declare('item', 'item')]
 const hooked = declare('hooked', 'main', {
   onCompensated: ({ id }: { id: string }) => void scriptOf(id).vendor.effects.push('rejected'),
 })
+const timed = declare('timed', 'main', { deadline: '5s' })
 const wire = job(media, database, {
   name: 'wire',
   input: z.string(),
@@ -69,7 +70,7 @@ let rig: JobRig
 before(
   async () =>
     void (rig = await JobRig.open(postgres, {
-      workflows: [main, item, hooked],
+      workflows: [main, item, hooked, timed],
       jobs: [wire, mail],
     })),
 )
@@ -648,6 +649,53 @@ suite('a repair', () => {
     await rig.time.advanceUntil(async () =>
       (await run.until('parked')).error?.includes('--correct pay'),
     )
+  })
+
+  test('voids the deadline if it records the late success of a single attempt', async () => {
+    const vendor = new Vendor(/wire/)
+    const body: Body = async (w) => {
+      await w.step('debit', vendor.apply('debit'), vendor.undo)
+      await w.step('wire', vendor.apply('wire'), { retry: { maxAttempts: 1 } })
+      await w.sleep('settlement', '10s')
+    }
+    const run = await afterOutage('parked', vendor, { main: body }, timed)
+    await rig.time.advance(6_000)
+
+    await run.retry({ assumption: { outcome: 'succeeded', step: undefined, result: '"paid"' } })
+
+    await run.until('completed')
+  })
+
+  test('repeats a single attempt that has lost, so that the timers go on', async () => {
+    const vendor = new Vendor(/wire/)
+    const run = await afterOutage('parked', vendor, {
+      async main(w) {
+        await Promise.any([
+          w.step('wire', vendor.apply('wire'), { retry: { maxAttempts: 1 } }),
+          w.step('mail', () => {}),
+        ])
+        await w.sleep('settlement', '1s')
+      },
+    })
+
+    await run.retry({ allow: ['duplicate'] })
+
+    await run.until('completed')
+  })
+
+  test('does not insist on a step that has failed without an effect', async () => {
+    const vendor = new Vendor(/pay/)
+    const run = await afterOutage('compensated', vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        await w.step(vendor.down ? 'pay' : 'pay-elsewhere', vendor.pay('pay'))
+      },
+    })
+
+    await run.retry({ allow: ['compensated'] })
+
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['debit', 'pay'])
   })
 
   test('lets a helper that has lost a race return to its step whose effect stands', async () => {

@@ -60,7 +60,7 @@ const app = await startTestSystem(
 after(() => app.stop())
 
 /** Starts a run, and lets time pass. Returns a function that reads the run. */
-async function play(given: Body, duration: '30s' | '3m' = '3m', flow = payout) {
+async function play(given: Body, duration: '2s' | '30s' | '3m' = '3m', flow = payout) {
   await app.reset()
   ledger.length = 0
   isDown = true
@@ -301,6 +301,34 @@ test('a fan-out that fails while another child is at work has an unknown outcome
   )
 
   assert.equal(count('true'), 1)
+})
+
+test('a sleep waits for the only attempt of a child whose fan-out has failed', async () => {
+  childBody = (own) =>
+    own.id === 'slow' ? own.step('pay', pay, { retry: once }) : own.abort('declined')
+
+  await play(async (w) => {
+    const payments = w.fanOut('pay', child, { items: ['slow', 'declined'] }).catch(() => {})
+    await w.sleep('limit', '5s')
+    note('overtaken')
+    await payments
+  }, '30s')
+
+  assert.deepEqual(ledger, ['sent'])
+})
+
+test('a sleep waits for the only attempt of a job that a canceled child is stopping', async () => {
+  childBody = (own) => own.child('wire', wireJob, undefined)
+  await play(
+    (w) =>
+      Promise.race([w.child('pay', child, 'c'), w.sleep('limit', '5s').then(() => note('late'))]),
+    '2s',
+  )
+
+  await app.workflows.cancel(child, 'c')
+  await app.advance('3m')
+
+  assert.equal(ledger[0], 'paid')
 })
 
 test('a single attempt that has lost a race before it began does not begin', async () => {
