@@ -117,7 +117,9 @@ export const child = flow('child', async (w, order, request) => {
 })
 
 /** Fails with nothing to undo. */
-export const declined = flow('declined', (w) => w.step('ask', reject, { retry: ['1ms'] }))
+export const declined = flow('declined', (w) =>
+  w.step('ask', ({ fail }) => fail('The vendor is down.')),
+)
 
 export const parent = flow('parent', async (w, order) => {
   try {
