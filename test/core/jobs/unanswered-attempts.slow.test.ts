@@ -50,6 +50,11 @@ for (const [subject, given, expected] of [
   ['`fail`', [({ fail }) => fail('declined')], false],
   ['`fail` with a caught error', [({ fail }) => fail(new Error('reset'))], true],
   ['`fail` after an error', [lose, ({ fail }) => fail('401')], true],
+  [
+    '`fail` after an error and a new checkpoint',
+    [lose, ({ fail, saveCheckpoint }) => saveCheckpoint(1).then(() => fail('401'))],
+    true,
+  ],
   ['a final `fail` after an error', [lose, ({ fail }) => fail('declined', { final: true })], false],
 ] satisfies [string, Step[], boolean][])
   test(`\`onFailed\` and the snapshot show whether the outcome is unknown after ${subject}`, async () => {
@@ -78,11 +83,6 @@ test('a retry of a failed job has the risk `duplicate` once its key may have exp
 const wait: Step = ({ retryAfter }) => retryAfter('25h')
 const poll: Step = ({ retryAfter }) => retryAfter('1s')
 
-async function saveAndWait(context: Context): Promise<AttemptEnding> {
-  await context.saveCheckpoint(1)
-  return wait(context)
-}
-
 for (const [subject, given, declared, expected] of [
   ['an error', [lose, wait], charge, 'parked'],
   [
@@ -92,7 +92,6 @@ for (const [subject, given, declared, expected] of [
     'parked',
   ],
   ['no error', [wait], charge, 'completed'],
-  ['an error and a new checkpoint', [lose, saveAndWait], charge, 'completed'],
   ['an error, with a longer `keyRetention`', [lose, wait], patient, 'completed'],
 ] satisfies [string, Step[], typeof charge, string][])
   test(`a job that waits for a day after ${subject} is ${expected}`, async () => {
@@ -103,6 +102,16 @@ for (const [subject, given, declared, expected] of [
     assert.equal(await statusOf(id, declared), expected)
     assert.equal(starts, given.length + Number(expected === 'completed'))
   })
+
+test('a job that saves new checkpoints goes on for more than a day after an error', async () => {
+  const saveAndWait: Step = ({ saveCheckpoint, retryAfter }) =>
+    saveCheckpoint(starts).then(() => retryAfter('13h'))
+  const id = await start([lose, saveAndWait, saveAndWait])
+
+  await app.advance('27h')
+
+  assert.equal(await statusOf(id), 'completed')
+})
 
 test('a cancellation parks a job that may have taken effect, unless it is forced', async () => {
   const id = await start([lose])

@@ -514,7 +514,7 @@ suite('a repair', () => {
     const run = await afterOutage('parked', vendor, {
       async main(w) {
         await w.step('debit', vendor.apply('debit'), vendor.undo)
-        await w.step('wire', vendor.apply('wire'), { retry: { maxAttempts: 1 } })
+        await w.step('wire', vendor.apply('wire'), { ...vendor.undo, retry: { maxAttempts: 1 } })
       },
     })
     await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)

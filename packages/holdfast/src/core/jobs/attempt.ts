@@ -729,11 +729,11 @@ export class Attempt implements WorkAttempt {
     }
   }
 
-  /** See checkpoints-settle-earlier-attempts in `unknown-outcome.ts`. */
+  /** See checkpoints-restart-key-retention in `unknown-outcome.ts`. */
   #noteProgress(checkpoint: string | null): void {
     this.#checkpoint = checkpoint
     this.#advancedMs = this.#elapsedMs()
-    this.#unansweredSinceMs = null
+    this.#unansweredSinceMs &&= Math.round(this.options.claimed.nowMs + this.#advancedMs)
   }
 
   /** Commits the transaction that ends the job. A repetition first stores its cause, which also checks the lease. */

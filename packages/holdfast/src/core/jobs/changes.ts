@@ -61,7 +61,7 @@ import {
   HAS_UNKNOWN_OUTCOME_SQL,
   PARK_UNWANTED_SQL,
   restartRetentionSql,
-  settleSql,
+  SETTLE_SQL,
 } from './unknown-outcome.ts'
 
 /** Why a job is left as it is. */
@@ -265,7 +265,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     refusalSql: () =>
       `case when ${HAS_FAILED_IN_DOUBT_SQL} then 'failed' else ${assumptionRefusalSql()} end`,
     assignmentsSql: () => `${setStatusSql(`'ready'`)}, context = ${RETRIED_CONTEXT_SQL},
-      ${settleSql()}, version = abs(version),
+      ${SETTLE_SQL}, version = abs(version),
       final_error = 'An operator recorded that it failed', error_code = 'HF_FAIL_REQUESTED'`,
     tells: 'enqueued',
   },

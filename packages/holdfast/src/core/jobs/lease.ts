@@ -16,7 +16,6 @@ import type { Lease } from '../queue/kind.ts'
 import { renewSql } from '../queue/transitions.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 import { dropProposalSql } from './proposals.ts'
-import { settleSql } from './unknown-outcome.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
 export interface JobLease extends Lease {
@@ -100,7 +99,7 @@ const IS_SAME = 'job.checkpoint::text is not distinct from $8::text'
 
 /**
  * Says that this attempt has made progress (progress-forgives-interruptions in `queue/interruptions.ts`,
- * checkpoints-settle-earlier-attempts in `unknown-outcome.ts`).
+ * checkpoints-restart-key-retention in `unknown-outcome.ts`).
  */
 const PROGRESS_CONTEXT = `jsonb_build_object(
   'checkpointAtMs', ${epochMs('now()')},
@@ -131,7 +130,6 @@ const FENCES = {
   checkpoint: fencedSql(`${RENEW}, commits = job.commits + 1, checkpoint = $8::text::json,
     crashes = case when ${IS_SAME} then job.crashes else 0 end,
     context = case when ${IS_SAME} then job.context else job.context || ${PROGRESS_CONTEXT} end,
-    ${settleSql(`not (${IS_SAME})`, 'job.')},
     retried_ms = case when ${IS_SAME} then job.retried_ms else 0 end,
     retrying_since = case when ${IS_SAME} then job.retrying_since end`),
   complete: fencedSql(completeSql('$8::text')),

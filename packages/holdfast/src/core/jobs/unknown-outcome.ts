@@ -2,8 +2,8 @@
  * The rule of `queue/unanswered.ts` for a row of `hf.job` that is not a run.
  *
  * Invariants:
- *   checkpoints-settle-earlier-attempts: A new checkpoint settles all that came before it, because no attempt repeats
- *     that work.
+ *   checkpoints-restart-key-retention: A new checkpoint restarts the retention of the key, because no attempt repeats
+ *     the work before it. It settles nothing, because an earlier attempt may have got further.
  *   unknown-jobs-are-parked-not-canceled: If the application or a run cancels a job that waits to repeat an unanswered
  *     attempt, the job is parked. Its caller would take a cancellation for proof that nothing has happened.
  */
@@ -16,19 +16,20 @@ import { CONCLUSIVE_CODES, KEY_RETENTION_MS, KEY_RETENTION_RATIO } from '../queu
 import { HAS_PROPOSAL_SQL } from './proposals.ts'
 import { RELEASE_KEY_SQL } from './unique-keys.ts'
 
-/** The SQL for `unansweredSinceOf`. An attempt that has crashed counts from its last checkpoint. */
+/** The SQL for `unansweredSinceOf`, but no earlier than the last new checkpoint. */
 export const UNANSWERED_SINCE_SQL: string = `(case when attempt_history is not null and run_id is null then (
-  select min(since_ms)
+  select min(greatest(since_ms, (context->>'checkpointAtMs')::float8))
   from (
     select place >= coalesce(max(place) filter (where record->'unansweredSinceMs' is not null) over (), 0) as is_current,
       case
         when record->'unansweredSinceMs' is not null then (record->>'unansweredSinceMs')::float8
         when record->>'code' not in ('${CONCLUSIVE_CODES.join("', '")}')
-          then greatest((record->>'startedAtMs')::float8, (context->>'checkpointAtMs')::float8)
+          then (record->>'startedAtMs')::float8
       end as since_ms
     from jsonb_array_elements(attempt_history) with ordinality as history(record, place)
   ) as attempts
   where is_current
+    and since_ms is not null
 ) end)`
 
 /** True for a job that has not completed, and of which an attempt that has ended may have taken effect. */
@@ -40,13 +41,8 @@ export const HAS_KEY_EXPIRED_SQL: string = `(${UNANSWERED_SINCE_SQL}
   + coalesce((attempt_history -> -1 ->> 'keyRetentionMs')::float8, ${KEY_RETENTION_MS}) * ${KEY_RETENTION_RATIO}
   <= ${epochMs('now()')}) is true`
 
-/** Returns the assignment that settles all attempts so far if `condition` holds. `row` precedes each column. */
-export function settleSql(condition = 'true', row = ''): string {
-  return `attempt_history = case
-    when ${condition} then jsonb_set(${row}attempt_history, '{-1,unansweredSinceMs}', 'null')
-    else ${row}attempt_history
-  end`
-}
+/** The assignment that settles all attempts so far. */
+export const SETTLE_SQL = `attempt_history = jsonb_set(attempt_history, '{-1,unansweredSinceMs}', 'null')`
 
 /** Returns the assignment for `restartRetention`, which applies if the operator has allowed a duplicate. */
 export function restartRetentionSql(isAllowed: boolean): string {
