@@ -37,7 +37,7 @@ async function startRun(
     rig,
     worker,
     show,
-    async change(action: 'cancel' | 'abandon') {
+    change: async (action: 'cancel' | 'abandon') => {
       const request = { ...run, reason: 'a test' }
       const { message } = await callConsole(rig.url, `POST /api/workflow/${action}`, request)
       await worker.settle()
@@ -45,7 +45,7 @@ async function startRun(
     },
     listSteps: async () =>
       (await show()).timeline.map(({ name, status, effect }) => `${name} ${status} ${effect}`),
-    async print() {
+    print: async () => {
       const args = ['workflows', 'show', declared.name, 'a']
       return stripVTControlCharacters((await runCli(args, { DATABASE_URL: rig.url }, 'docs')).out)
     },

@@ -103,9 +103,10 @@ for (const [subject, given, declared, expected] of [
     assert.equal(starts, given.length + Number(expected === 'completed'))
   })
 
+const saveAndWait: Step = ({ saveCheckpoint, retryAfter }) =>
+  saveCheckpoint(starts).then(() => retryAfter('13h'))
+
 test('a job that saves new checkpoints goes on for more than a day after an error', async () => {
-  const saveAndWait: Step = ({ saveCheckpoint, retryAfter }) =>
-    saveCheckpoint(starts).then(() => retryAfter('13h'))
   const id = await start([lose, saveAndWait, saveAndWait])
 
   await app.advance('27h')

@@ -20,7 +20,8 @@ import { RELEASE_KEY_SQL } from './unique-keys.ts'
 export const UNANSWERED_SINCE_SQL: string = `(case when attempt_history is not null and run_id is null then (
   select min(greatest(since_ms, (context->>'checkpointAtMs')::float8))
   from (
-    select place >= coalesce(max(place) filter (where record->'unansweredSinceMs' is not null) over (), 0) as is_current,
+    select
+      place >= coalesce(max(place) filter (where record->'unansweredSinceMs' is not null) over (), 0) as is_current,
       case
         when record->'unansweredSinceMs' is not null then (record->>'unansweredSinceMs')::float8
         when record->>'code' not in ('${CONCLUSIVE_CODES.join("', '")}')

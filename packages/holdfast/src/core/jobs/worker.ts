@@ -9,7 +9,7 @@ import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { defaultSlots } from '../queue/limits.ts'
 import { describeExpiredLease } from '../queue/lease-duration.ts'
 import { PARKED_BY_CRASHES } from '../queue/crashes.ts'
-import type { Slot, WorkAttempt, WorkTable } from '../queue/kind.ts'
+import type { ExpiredItem, Slot, WorkAttempt, WorkTable } from '../queue/kind.ts'
 import { QueueWorker } from '../queue/worker.ts'
 import { type Job, jobOperation } from '../model/jobs/job.ts'
 import type { Calls } from '../runtime/calls.ts'
@@ -80,7 +80,6 @@ export function createJobWorker(
   statistics: StatisticsRecorder | undefined,
   createRunAttempt: CreateRunAttempt,
 ): QueueWorker<ClaimedJob> {
-  const service = context.work.name
   const jobs = new Map(declared.map((job) => [job.name, implementSchedule(job)]))
   // A job that is declared without a database gets a plain SQL executor, whichever client its service uses.
   const db = { ...context.work.db, wrapExecutor: (executor: unknown) => executor }
@@ -121,30 +120,40 @@ export function createJobWorker(
       if (status === 'ready') engine.announce(name)
       else if (status !== 'scheduled' && parent !== null) engine.announce(parent.name)
     },
-    onLeaseExpired({ name: job, id, status }, facts) {
-      statistics?.count(job, 'errors')
-      if (status === 'parked') statistics?.count(job, 'failed')
-      const change = status === 'ready' ? 'crashed' : status
-      const detail = status === 'parked' ? PARKED_BY_CRASHES : describeExpiredLease(facts)
-      const parked = status === 'parked' ? jobs.get(job) : undefined
-      if (parked !== undefined) {
-        const error = new HoldfastError('HF_LEASE_EXPIRED', { detail })
-        // The queue knows the ID of a run's row, but not that of the run.
-        const work = parked.workflow === undefined ? { ...describeWork(parked), id } : undefined
-        reportError(context, jobOperation(service, parked), error, { work, hasOwnEvent: true })
-      }
-      context.onTelemetry({
-        type: 'job',
-        service,
-        job,
-        id,
-        change,
-        detail,
-        code: 'HF_LEASE_EXPIRED',
-        traceId: undefined,
-      })
+    onLeaseExpired(item, facts) {
+      statistics?.count(item.name, 'errors')
+      if (item.status === 'parked') statistics?.count(item.name, 'failed')
+      reportExpiredLease(context, jobs, item, facts)
     },
   })
   engine.wakeOnChanges(worker)
   return worker
+}
+
+function reportExpiredLease(
+  context: Runtime,
+  jobs: ReadonlyMap<string, Job>,
+  { name: job, id, status }: ExpiredItem,
+  facts: { readonly isAfterOutage: boolean },
+): void {
+  const service = context.work.name
+  const change = status === 'ready' ? 'crashed' : status
+  const detail = status === 'parked' ? PARKED_BY_CRASHES : describeExpiredLease(facts)
+  const parked = status === 'parked' ? jobs.get(job) : undefined
+  if (parked !== undefined) {
+    const error = new HoldfastError('HF_LEASE_EXPIRED', { detail })
+    // The queue knows the ID of a run's row, but not that of the run.
+    const work = parked.workflow === undefined ? { ...describeWork(parked), id } : undefined
+    reportError(context, jobOperation(service, parked), error, { work, hasOwnEvent: true })
+  }
+  context.onTelemetry({
+    type: 'job',
+    service,
+    job,
+    id,
+    change,
+    detail,
+    code: 'HF_LEASE_EXPIRED',
+    traceId: undefined,
+  })
 }

@@ -6,8 +6,8 @@
  * that of a crash, is judged by its code.
  *
  * Invariants:
- *   endings-speak-for-one-attempt: `retryAfter` and `fail` leave earlier attempts as unknown as they were, unless `fail`
- *     is `final`.
+ *   endings-speak-for-one-attempt: `retryAfter` and `fail` leave earlier attempts as unknown as they were, unless
+ *     `fail` is `final`.
  *   no-resend-after-key-expiry: Work with an unknown outcome does not start again once its receiver may have forgotten
  *     the idempotency key.
  */

@@ -111,7 +111,7 @@ const PARK_JOBS = changeSql(
   `= ${open} and ${AWAITS_REPETITION_SQL}`,
 )
 
-/** Selects a row if an operator has recorded the success of a job that the step has tried to stop, after the time $2. */
+/** Selects a row if, after the time $2, an operator has recorded the success of a job that the step is stopping. */
 const FIND_ASSUMED = childrenSql(
   '1 as found',
   `= ${completed}

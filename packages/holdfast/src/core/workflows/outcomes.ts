@@ -8,8 +8,8 @@
  *   step-mistakes-await-an-operator: A mistake in a step waits for an operator, because a retry could repeat its
  *     effect.
  *   single-attempt-steps-never-restart: With `maxAttempts: 1`, only `retryAfter` or an operator starts a step's
- *     function or its compensation again. Only a conclusive attempt fails such a step (`queue/unanswered.ts`). After any other
- *     end, it waits for an operator.
+ *     function or its compensation again. Only a conclusive attempt fails such a step (`queue/unanswered.ts`). After
+ *     any other end, it waits for an operator.
  */
 import { assert } from '../base/errors/assert.ts'
 import type { Code } from '../base/errors/code.ts'

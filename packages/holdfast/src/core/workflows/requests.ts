@@ -44,7 +44,7 @@ export interface FunctionRequest extends Common {
   readonly compensate?: StepFunction | undefined
   readonly timeoutMs: number
   readonly result?: Schema | undefined
-  /** Set for a pivot and for a `step` with its own option. It then counts from the first start, however that has ended. */
+  /** Set for a pivot and a `step` with its own option. It then counts from the first start, however that has ended. */
   readonly keyRetentionMs?: number | undefined
   readonly quota?: Quota | undefined
 }

@@ -103,8 +103,8 @@ export class UnsettledSteps {
   }
 
   /**
-   * Returns the entry of a step that is about to be compensated. Children that had nothing to undo have not held the run,
-   * so they are left alone, in case a later release has given them a compensation.
+   * Returns the entry of a step that is about to be compensated. Children that had nothing to undo have not held the
+   * run, so they are left alone, in case a later release has given them a compensation.
    */
   spareChildren(entry: Entry): Entry {
     const { children } = entry
