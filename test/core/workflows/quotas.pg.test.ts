@@ -334,12 +334,14 @@ test('busy-items-take-turns: a run with a step in flight shares a quota with the
     },
   })
   await rig.addWorker({ workflows: [ask] })
-  await startAll(rig, ask, 'line1 line2 line3 line4 line5')
+  for (const n of range(12)) await startAll(rig, ask, `line${n}`)
   await rig.workflows.start(ask, 'wide', { tenant: 'other' })
 
-  await rig.time.advanceUntil(() => rig.calls.length === 7)
+  await rig.time.advanceUntil(() => rig.calls.length === 12)
 
-  assert.equal(rig.labels().join(' '), 'line wide line wide line wide line')
+  // The exact order depends on the jitter.
+  const { length } = rig.labels().filter((label) => label === 'wide')
+  assert.ok(length >= 3 && length <= 6, rig.labels().join(' '))
 })
 
 test('unused-permits-are-returned: a job that moves to another key uses none of its rate', async () => {
