@@ -103,9 +103,13 @@ const payout = workflow(wallets, database, {
   },
   async run(w, amount) {
     const { id, cents } = amount
-    await w.step('review', async ({ read }) => {
-      if (await read(isFrozen)) await sleep(300)
-    })
+    await w.step(
+      'review',
+      async ({ read }) => {
+        if (await read(isFrozen)) await sleep(300)
+      },
+      { compensate: false },
+    )
     await w.call('hold', toLedger.hold, amount, { compensate: toLedger.release })
     const approval = await w.wait('approval', 'approved', { timeout: approvalTimeout })
     if (approval === undefined) w.abort('not-approved')
