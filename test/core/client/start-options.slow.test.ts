@@ -1,7 +1,7 @@
 /** Jobs and runs take the same `delay`, `priority` and `tenant`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, workflow } from 'holdfast'
+import { connect, job, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { forTenant } from '../../../packages/holdfast/src/core/jobs/actor.ts'
@@ -31,6 +31,21 @@ test('the options of a start', async (t) => {
   await using app = await startTestSystem({ jobs: [note], workflows: [trial] })
   const { jobs, workflows } = app
   t.beforeEach(() => void seen.splice(0))
+
+  await t.test('an argument that would be ignored is refused', async () => {
+    const surplus = { tenant: 'acme' }
+    const calls = [
+      () => Reflect.apply(jobs.enqueue, jobs, [note, undefined, {}, surplus]),
+      () => Reflect.apply(jobs.overview, jobs, [note, {}, surplus]),
+      () => Reflect.apply(workflows.start, workflows, [trial, 'a', {}, surplus]),
+      () => Reflect.apply(workflows.send, workflows, [trial, 'a', 'paid', 1, {}, surplus]),
+      () => Reflect.apply(job, undefined, [{ name: 'a', run() {} }, surplus]),
+      () => Reflect.apply(connect, undefined, [{}, surplus]),
+    ]
+    for (const call of calls) assert.throws(call, /arguments, but takes at most/)
+    await app.settle()
+    assert.deepEqual(seen, [])
+  })
 
   await t.test('an event does not start a delayed run, whose time limit begins later', async () => {
     const tenant = 'acme'

@@ -121,6 +121,12 @@ const MISTAKES: readonly (readonly [string, RegExp, readonly string[], Body])[] 
     },
   ],
   [
+    'an argument that would be ignored',
+    /`w.sleep`: it got 3 arguments, but takes at most 2/,
+    [],
+    async (w) => Reflect.apply(w.sleep, w, ['coolOff', '1s', { compensate: false }]),
+  ],
+  [
     'a missing await',
     /Step 'coolOff' is not awaited, so the function has not slept/,
     ['too early'],

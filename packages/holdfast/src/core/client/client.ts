@@ -58,6 +58,7 @@ import { createRespondOnce, type RespondOnce } from '../routes/respond-once.ts'
 import { applicationTracer, findCallerTrace } from '../telemetry/process/joining-tracer.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
 import { createWatchVerbs } from './watches.ts'
+import { assertNoSurplus, refusingSurplus } from '../model/surplus-arguments.ts'
 
 /** Emits events, for the subscriptions of workers or those of the client's `system`. */
 export interface EventWriter {
@@ -171,7 +172,7 @@ export function createHoldfast(backend: Backend): Holdfast {
   const workflows = workflowsWith(application, committing(transact), awaitOwn)
   const watch = createWatchVerbs(backend, { jobs, workflows })
   return {
-    jobs: {
+    jobs: refusingSurplus<JobClient>('jobs', {
       ...jobs,
       ...own.jobs,
       watch: watch.jobs,
@@ -184,8 +185,12 @@ export function createHoldfast(backend: Backend): Holdfast {
           throw error
         })
       },
-    },
-    workflows: { ...workflows, ...own.workflows, watch: watch.workflows },
+    }),
+    workflows: refusingSurplus('workflows', {
+      ...workflows,
+      ...own.workflows,
+      watch: watch.workflows,
+    }),
     emit: outboxes.emitWith(committing(transact)),
     respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined))),
     in(transaction, options = {}) {
@@ -387,7 +392,9 @@ class Outboxes {
       write.afterCommit()
       return { dropped: write.dropped }
     }
-    return async (event, payload, options) => {
+    return async (...args) => {
+      assertNoSurplus('emit', args.length, 3)
+      const [event, payload, options] = args
       const owner = this.#works.find(
         ({ name, events }) =>
           name === event?.contract && event.name in events['~contract'].operations,

@@ -31,6 +31,7 @@ import type { CredentialsProvider } from '../db/postgres/credentials.ts'
 import { awaitCommitsOf, ProducerTables } from './producer-tables.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
 import { loadDriver, openApplicationDatabase } from './open-database.ts'
+import { assertNoSurplus } from '../model/surplus-arguments.ts'
 
 /** Options for `connect`. */
 export interface ConnectOptions {
@@ -94,6 +95,7 @@ export function interceptConnect(find: typeof findTestDatabase): void {
  * await holdfast.jobs.enqueue(welcome, 'ada@example.com')
  */
 export function connect(options: ConnectOptions = {}): ConnectedHoldfast {
+  assertNoSurplus('connect', arguments.length, 1)
   assertKnownOptions('connect', options, CONNECT_OPTIONS)
   return connectApplication(undefined, options)
 }

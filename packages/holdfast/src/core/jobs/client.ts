@@ -42,6 +42,7 @@ import { JOBS, SNAPSHOT_COLUMNS, type SnapshotRow, toSnapshot } from './snapshot
 import type { WithStore } from './store.ts'
 import { jobValues } from './values.ts'
 import { type WaitContext, waitFor } from './waits.ts'
+import { refusingSurplus } from '../model/surplus-arguments.ts'
 
 /** Checks that the caller may use a job, and runs one operation on it. */
 export type WithJob = <T>(job: JobReference, work: (access: JobAccess) => Promise<T>) => Promise<T>
@@ -113,7 +114,7 @@ export function createJobWriter(
       })
       return typeof target === 'string' ? describeCancellation(report) : report
     })
-  return {
+  const writer: JobWriter = {
     ...createJobReader(toRead),
     // The type of `target` decides that of the result, as the overloads say.
     cancel: cancel as JobWriter['cancel'],
@@ -137,6 +138,7 @@ export function createJobWriter(
         return enqueued
       }),
   }
+  return refusingSurplus('jobs', writer)
 }
 
 async function getJob<Result, Input>(

@@ -19,6 +19,7 @@ import {
   type SubscriptionShardKey,
   type WithShardKey,
 } from './subscription.ts'
+import { assertNoSurplus } from './surplus-arguments.ts'
 
 /** The context of a batch subscription's handler. The whole batch shares `tx`. */
 export interface BatchContext<C extends EventGroup, E, Tx>
@@ -76,6 +77,7 @@ export function subscribeBatch(
   handler: (context: never) => Promise<void | AttemptEnding> | void | AttemptEnding,
   options: BatchSubscriptionOptions & ClientOption<unknown> & Pick<Subscription, 'shardBy'> = {},
 ): Subscription {
+  assertNoSurplus('subscribeBatch', arguments.length, 3)
   const where = `batch subscription to '${event.contract}.${event.name}'`
   assertKnownOptions(
     where,

@@ -9,6 +9,7 @@ import { assertKnownOptions, assertOneOf, invalidDeclaration } from './options.t
 import { HoldfastError } from '../base/errors/error.ts'
 import type { Sendable } from './sendable.ts'
 import { deepFreeze } from './freeze.ts'
+import { assertNoSurplus } from './surplus-arguments.ts'
 
 /** A record of something that happened, which is delivered to every subscriber. */
 export interface Event<P extends Schema = Schema> {
@@ -111,6 +112,7 @@ export function event<P extends Schema>(options: {
    */
   readonly publishTo?: string
 }): Event<P> {
+  assertNoSurplus('event', arguments.length, 1)
   assertKnownOptions('event', options, [
     'payload',
     'orderingKey',
@@ -205,6 +207,7 @@ export function events<Declared extends Readonly<Record<string, Event>>>(
   name: string,
   declared: Declared,
 ): EventsOf<Declared> {
+  assertNoSurplus('events', arguments.length, 2)
   const where = `events '${name}'`
   for (const each of [name, ...Object.keys(declared)])
     if (typeof each !== 'string' || !NAME_PATTERN.test(each))

@@ -35,6 +35,7 @@ import type {
   SubscriptionNeedsShardBy,
 } from './shard-key.ts'
 import { type QueueOptions, resolveQueueRetry } from './work-queue.ts'
+import { assertNoSurplus } from './surplus-arguments.ts'
 
 /** An event as its subscriber receives it. */
 export interface ReceivedEvent<E> {
@@ -212,6 +213,7 @@ export function subscribe(
     ClientOption<unknown> &
     Pick<Subscription, 'shardBy' | 'principal'> = {},
 ): Subscription {
+  assertNoSurplus('subscribe', arguments.length, 3)
   const where = `subscription to '${event.contract}.${event.name}'`
   assertKnownOptions(
     where,

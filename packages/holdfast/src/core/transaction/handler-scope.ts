@@ -22,6 +22,7 @@ import { createSavepointListener, followSavepoints } from './savepoints.ts'
 import { ApplicationOutbox, type CapturedEvent, captureEvent } from './outbox/application-outbox.ts'
 import { EventList } from './outbox/event-list.ts'
 import { createEmitter, type Emitter } from './outbox/emit-buffer.ts'
+import { assertNoSurplus } from '../model/surplus-arguments.ts'
 
 type EmitAny = (event: NamedOperation<Event>, payload: unknown, options?: EventOptions) => void
 
@@ -68,7 +69,9 @@ export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScop
   )
   // The events of other contracts, until the scope is closed.
   let shared: EventList<CapturedEvent> | undefined = new EventList()
-  const emitAny: EmitAny = (event, payload, options) => {
+  const emitAny: EmitAny = (...args) => {
+    assertNoSurplus('emit', args.length, 3)
+    const [event, payload, options] = args
     assert(shared !== undefined, 'an event must be emitted before its handler returns')
     const own = event?.contract === work.name ? emitter.emit[event.name] : undefined
     // The emitter checks the options.

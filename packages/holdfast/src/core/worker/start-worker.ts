@@ -27,6 +27,7 @@ import type { LaunchedWorker, LaunchPlatform } from './launch-worker.ts'
 import { loadDriver, openApplicationDatabase } from '../client/open-database.ts'
 import { createNodeTimerWheel, nodeClock, nodeRandom } from '../base/world/node.ts'
 import { createHostedClient } from '../client/hosted-client.ts'
+import { assertNoSurplus } from '../model/surplus-arguments.ts'
 
 /** Options for `startWorker`. */
 export interface WorkerOptions extends WorkerDeclarations, InstrumentListeners {
@@ -130,6 +131,7 @@ export const WORKER_OPTIONS: readonly string[] = [
  * await worker.jobs.enqueue(welcome, 'ada@example.com')
  */
 export async function startWorker(options: WorkerOptions): Promise<RunningWorker> {
+  assertNoSurplus('startWorker', arguments.length, 1)
   assertKnownOptions('startWorker', options, WORKER_OPTIONS)
   return withoutActiveSpan(() => intercept(options, start))
 }

@@ -52,6 +52,7 @@ import {
   type StoredEvent,
 } from './value-schemas.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
+import { refusingSurplus } from '../model/surplus-arguments.ts'
 
 /** What a function runs with, besides its journal. */
 export interface ReplaySource {
@@ -76,6 +77,18 @@ export type FunctionOutcome =
   | { readonly kind: 'again'; readonly input: unknown }
   | { readonly kind: 'aborted'; readonly code: string }
   | { readonly kind: 'failed'; readonly step: string }
+
+/** The most arguments that each member of `w` takes. */
+const STEP_ARGUMENTS = {
+  again: 1,
+  sleep: 2,
+  step: 3,
+  transaction: 3,
+  wait: 3,
+  fanOut: 3,
+  call: 4,
+  child: 4,
+}
 
 /** The empty trace in which the function runs. It needs no real one, because it logs nothing outside its steps. */
 const NO_TRACE = { traceId: '', spanId: '', flags: '00', traceBaggage: undefined }
@@ -529,7 +542,7 @@ export class Replay {
       (kind: FunctionRequest['kind']) =>
       (name: string, body: FunctionRequest['work'], options: Options = {}) =>
         this.#request(name, (stored) => build.function(kind, stored, body, options))
-    return {
+    const steps = {
       id: unqualifyId(runId),
       scheduledAt: typeof slotMs === 'number' ? toDate(slotMs) : undefined,
       tenant: tenant || undefined,
@@ -551,6 +564,9 @@ export class Replay {
       abort: (code: string, options?: FailOptions) => this.#abort(code, options),
       since: (change: string) => this.#since(change),
     }
+    return refusingSurplus('w', steps, STEP_ARGUMENTS, (where, problem) =>
+      this.#reject(`\`${where}\`: ${problem}. Remove the surplus`),
+    )
   }
 
   #reportProgress(given: JobProgress): void {

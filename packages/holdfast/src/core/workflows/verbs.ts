@@ -66,6 +66,7 @@ import {
 } from './snapshots.ts'
 import { workflowValues } from './values.ts'
 import { toDeclaredName } from '../model/worker-name.ts'
+import { refusingSurplus } from '../model/surplus-arguments.ts'
 
 /** Checks that the caller may use a workflow, and runs one operation on it. */
 export type WithWorkflow = <T>(
@@ -152,7 +153,7 @@ export function createWorkflowWriter(
     typeof target === 'string'
       ? withCall(withStore, workflows, (call) => cancelById(call, target, options))
       : change(CANCEL)(workflows, target, options)
-  return {
+  const writer: WorkflowWriter = {
     ...createWorkflowReader(toRead),
     start: (workflow, input, options = {}) =>
       withWorkflow(workflow, (access) =>
@@ -180,6 +181,7 @@ export function createWorkflowWriter(
     dismiss: change(DISMISS),
     erase: change(ERASE),
   }
+  return refusingSurplus('workflows', writer)
 }
 
 /** Returns the primary key of a run's row. `name` is the stored one. */

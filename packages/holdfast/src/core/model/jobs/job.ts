@@ -31,6 +31,7 @@ import type { InferredFrom, StoredOutput } from '../stored.ts'
 import { type Unchecked, unchecked } from '../unchecked.ts'
 import type { JobReference } from './job-client.ts'
 import type { JobContext, JobReturn } from './job-context.ts'
+import { assertNoSurplus } from '../surplus-arguments.ts'
 
 /** The schemas, the function and the limits of a job. */
 export interface JobOptions<
@@ -177,8 +178,11 @@ type AnyOptions = JobOptions<never, never, Schema, Schema, Schema> &
 
 /** Returns what a job or a workflow takes from its contract, if it has one, and its options. */
 export function splitArguments<Options>(
+  where: 'job' | 'workflow',
   given: readonly unknown[],
 ): [Pick<Job, 'service' | 'principal'>, Options] {
+  const hasContract = '~contract' in Object(given[0])
+  assertNoSurplus(where, given.length, hasContract ? 3 : 1)
   // These are the two overloads of `job` and `workflow`.
   const args = given as [Options] | [EventGroup, unknown, Options]
   if (args.length === 1) return [{ service: undefined, principal: undefined }, args[0]]
@@ -266,7 +270,7 @@ export function job<
     JobShardKey<NoInfer<C>, StoredOutput<NoInfer<I>>, NoInfer<IsSharded>>,
 ): Job<InputOf<I>, StoredOutput<R>>
 export function job(...args: unknown[]): Job {
-  const [owner, options] = splitArguments<AnyOptions>(args)
+  const [owner, options] = splitArguments<AnyOptions>('job', args)
   const { name, input = unchecked(), result, checkpoint, run, key, onFailed } = options
   const { onDuplicate = 'ignore', version = 1, upcast = {} } = options
   const where = `job '${name}'`

@@ -25,6 +25,7 @@ import { findNameProblem, type QueueOptions, resolveQueueOptions } from '../work
 import type { WorkflowReference } from '../workflows/workflow-client.ts'
 import type { Workflow } from '../workflows/workflow.ts'
 import { resolveTiming, TIMING_OPTIONS, type TimingOptions } from './timing.ts'
+import { assertNoSurplus } from '../surplus-arguments.ts'
 
 /** The options of a schedule with a handler, apart from `run`. */
 export interface ScheduleOptions extends TimingOptions, Pick<QueueOptions, 'retry'> {
@@ -111,6 +112,7 @@ export function schedule<
 ): Schedule<C, Tx> {
   if (typeof options !== 'object' || options === null)
     throw invalidDeclaration('schedule', 'pass one object, as in schedule({ name, cron, run })')
+  assertNoSurplus('schedule', arguments.length, 1)
   const { name } = options
   const where = `schedule '${name}'`
   const problem = findNameProblem(name)

@@ -28,6 +28,7 @@ import { type Unchecked, unchecked } from '../unchecked.ts'
 import { type QueueOptions, resolveQueueOptions } from '../work-queue.ts'
 import type { WorkflowFailure, WorkflowReference } from './workflow-client.ts'
 import type { WorkflowSteps } from './workflow-steps.ts'
+import { assertNoSurplus } from '../surplus-arguments.ts'
 
 /** Connects a declared event to runs. `on` creates it. */
 export interface EventSource<E = NamedOperation<Event>> {
@@ -70,6 +71,7 @@ export function on<E extends NamedOperation<Event>, C extends EventGroup = Event
     readonly shardBy?: EventShardKey<C, E>
   } = {},
 ): EventSource<E> {
+  assertNoSurplus('on', arguments.length, 3)
   assertKnownOptions(`on(${event.contract}.${event.name})`, options, ['tenant'], ['shardBy'])
   // The service checks that `shardBy` is a function.
   return { event, id, ...(options as Pick<EventSource, 'tenant' | 'shardBy'>) }
@@ -258,7 +260,7 @@ export function workflow<
     JobShardKey<NoInfer<C>, StoredOutput<NoInfer<I>>, NoInfer<IsSharded>>,
 ): Workflow<InputOf<I>, Stored<R>, SentPayloads<Events>, StoredOutput<O>>
 export function workflow(...args: unknown[]): Workflow {
-  const [owner, options] = splitArguments<AnyOptions>(args)
+  const [owner, options] = splitArguments<AnyOptions>('workflow', args)
   const {
     name,
     input = unchecked(),
