@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { mkdtempDisposable } from 'node:fs/promises'
+import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -35,6 +36,22 @@ test('the Stripe SDK reaches the stub, whose state and keys survive a restart', 
 
   const ids = [await startAndPay('o1'), await startAndPay('o1'), await startAndPay('o2')]
   assert.deepEqual(ids, ['pi_1', 'pi_1', 'pi_2'])
+})
+
+test('while a stub runs, nothing connects to the domain of its provider', async () => {
+  await using folder = await createFolder()
+  const config = readConfig({ PORT: '0', HOLDFAST_DIR: folder.path }, shop)
+  // A lookup that never answers keeps the traffic on this machine.
+  const open = (host: string) => connect({ host, port: 443, lookup() {} }).destroy()
+
+  const stubs = await startStubs(shop, config, () => {})
+  try {
+    assert.throws(() => open('api.stripe.invalid'), /stub of 'stripe' is running/)
+    open('stripe.example.invalid')
+  } finally {
+    await stubs.stop()
+  }
+  open('api.stripe.invalid')
 })
 
 test('a configured URL takes precedence, and a module without a stub is rejected', async () => {

@@ -2,7 +2,11 @@
  * Tests that the databases of the test kit and the simulator do not hide the bugs that one in production would show.
  */
 import assert from 'node:assert/strict'
+import { copyFileSync, globSync, mkdtempDisposableSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { after, beforeEach, suite, test } from 'node:test'
+import { job } from 'holdfast'
 import { command, contract, query, service, sql, system } from 'holdfast/services'
 import { sharded } from 'holdfast/sharding'
 import { simulate } from 'holdfast-dev/sim'
@@ -93,4 +97,23 @@ suite("a test's database", async () => {
     const [row] = await app.sql(NAME)`select cents from wallet where tenant = 'acme'`
     assert.ok(Number(row?.['cents']) < 10)
   })
+})
+
+// An addon cannot be unloaded, so this test comes last.
+test('the kit refuses a native driver, whether that is loaded before or after it starts', async () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'holdfast-driver-'))
+  const file = join(folder.path, 'libquery_engine-test.so.node')
+  const addons = join(import.meta.dirname, '../../../node_modules/@oxc-resolver/binding-*/*.node')
+  copyFileSync(globSync(addons).find((each) => !each.includes('musl')) ?? addons, file)
+  const load = () => process.dlopen({ exports: {} }, file)
+  const start = () => startTestSystem({ jobs: [job({ name: 'idle', run() {} })] })
+
+  const app = await start()
+  try {
+    assert.throws(load, /cannot redirect Prisma's Rust engine/)
+  } finally {
+    await app.stop()
+  }
+  load()
+  await assert.rejects(start(), /cannot redirect Prisma's Rust engine/)
 })

@@ -34,6 +34,7 @@ import {
   warn,
 } from '../sim/index.ts'
 import { createTestIssuer } from '../tokens/index.ts'
+import { refuseNativeDrivers } from './native-drivers.ts'
 import { deliverEvent, toIncomingRequest } from './requests.ts'
 import type { TestSystem, TestSystemOptions } from './test-system.ts'
 
@@ -126,7 +127,10 @@ function toAdvanceMs(by: Duration | PointInTime, wallMs: number): number {
 }
 
 async function startRuns(system: System, options: TestSystemOptions): Promise<Runs> {
-  const runs = new Runs(await InteractiveSystem.open(system, options, openPgliteMemory))
+  using guards = new DisposableStack()
+  guards.defer(refuseNativeDrivers())
+  const opened = await InteractiveSystem.open(system, options, openPgliteMemory)
+  const runs = new Runs(opened, guards.move())
   await runs.reset().catch(async (error: unknown) => {
     await runs.stop()
     throw error
@@ -165,9 +169,11 @@ class Runs {
   /** Set before `#run`, because a service's dependencies can connect while it starts. */
   #sessions: InteractiveRun['sessions'] | undefined
   readonly #stopServing = serveApplication(() => this.#sessions)
+  readonly #guards: DisposableStack
   #lastChange: Promise<unknown> = Promise.resolve()
 
-  constructor(system: InteractiveSystem) {
+  constructor(system: InteractiveSystem, guards: DisposableStack) {
+    this.#guards = guards
     this.#system = system
     this.services = system.services
   }
@@ -187,6 +193,7 @@ class Runs {
   async stop(): Promise<void> {
     await this.#endRun(async () => {
       this.#stopServing()
+      this.#guards.dispose()
       this.#system?.close()
       this.#system = undefined
     })

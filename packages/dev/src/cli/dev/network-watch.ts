@@ -104,12 +104,12 @@ function callerFrames(): readonly string[] {
 }
 
 /** Runs `before` ahead of each call of a method. Returns a function that restores the method. */
-function intercept(
+export function intercept(
   target: object,
   key: string,
   before: (self: unknown, args: readonly unknown[]) => void,
 ): () => void {
-  // The cast is safe, because both callers pass the name of a method of `target`.
+  // The cast is safe, because each caller passes the name of a method of `target`.
   const original = Reflect.get(target, key) as (...args: readonly unknown[]) => unknown
   const wrapped = new Proxy(original, {
     apply: (method, self, args): unknown => {

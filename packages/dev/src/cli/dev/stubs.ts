@@ -19,6 +19,7 @@ import {
 } from 'holdfast/internal'
 import { loadStub, serveStub, serviceOf, type Stub } from '../../stubs/index.ts'
 import { openStubFile } from './stub-file.ts'
+import { refuseStubbedHosts } from './stubbed-hosts.ts'
 
 /** The running stubs. */
 export interface RunningStubs {
@@ -40,6 +41,7 @@ export async function startStubs(
 ): Promise<RunningStubs> {
   const variables: Record<string, string> = {}
   const listeners: Listener[] = []
+  const stubbed: string[] = []
   const networks = new AsyncDisposableStack()
   const stop = async (): Promise<void> => {
     await Promise.allSettled(listeners.map(async (each) => each.close()))
@@ -59,12 +61,14 @@ export async function startStubs(
       const network = secured.get(external.name) ?? plain
       const listener = await listen(stub, { network, port, isExternal }, config, onTelemetry)
       listeners.push(listener)
+      if (isExternal) stubbed.push(external.name)
       variables[`HOLDFAST_URL_${toEnvName(external.name)}`] = listener.origin
     }
   } catch (error) {
     await stop()
     throw error
   }
+  networks.defer(refuseStubbedHosts(stubbed))
   return { variables, stop }
 }
 
