@@ -213,6 +213,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the process is shutting down',
     fix: 'Retry on another instance, or after the restart.',
   },
+  HF_AROUND_FAILED: {
+    effect: 'none',
+    status: 503,
+    title: 'the hook `around` has not started the attempt',
+    fix: 'Call `run` in `around`, and return its promise. The work waits until then, and has used no attempt.',
+  },
   HF_OVERLOADED: {
     effect: 'none',
     status: 503,
