@@ -93,6 +93,7 @@ export type { StepContext, WorkflowSteps } from './core/model/workflows/workflow
 export { on, workflow, type Workflow } from './core/model/workflows/workflow.ts'
 export type { RespondOnceOptions } from './core/routes/respond-once.ts'
 export type { RouteResponse } from './core/routes/route-response.ts'
+export type { AroundHook, AttemptContext } from './core/telemetry/around.ts'
 export type { FailedWork, TelemetryEvent, TelemetryListener } from './core/telemetry/events.ts'
 export type { LogLevel, LogListener, LogRecord } from './core/telemetry/log.ts'
 export type { ApplicationLogger } from './core/telemetry/process/application-log.ts'

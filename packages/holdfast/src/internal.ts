@@ -159,6 +159,7 @@ export {
 export { currentContext, runInContext } from './core/telemetry/context.ts'
 export type { FinishedSpan, SpanListener } from './core/telemetry/span.ts'
 export { LocalTracer } from './core/telemetry/local-tracer.ts'
+export type { AroundHook } from './core/telemetry/around.ts'
 export type { LogListener, LogRecord } from './core/telemetry/log.ts'
 export { redactText, SECRET_NAME } from './core/telemetry/redact.ts'
 export type { TelemetryEvent, TelemetryListener } from './core/telemetry/events.ts'

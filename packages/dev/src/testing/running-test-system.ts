@@ -45,6 +45,7 @@ const OPTIONS = [
   'replacements',
   'environment',
   'allow',
+  'around',
   'onLog',
   'onTelemetry',
 ]

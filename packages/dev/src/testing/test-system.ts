@@ -4,6 +4,7 @@
 import type { NamedOperation } from 'holdfast'
 import type {
   AnyPrincipal,
+  AroundHook,
   Contract,
   Duration,
   PointInTime,
@@ -55,6 +56,8 @@ export interface TestSystemOptions {
   readonly environment?: Environment
   /** Handler failures that take their production course instead of failing the test. @defaultValue none */
   readonly allow?: Pick<Allow, 'errors'>
+  /** The `around` of `startWorker`, for work that depends on what it sets. @defaultValue none */
+  readonly around?: AroundHook | undefined
   /** Receives every log line of the services. @defaultValue none */
   readonly onLog?: LogListener
   /** Receives every telemetry event of the services. @defaultValue none */

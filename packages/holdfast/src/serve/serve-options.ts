@@ -100,6 +100,7 @@ export const SERVE_OPTIONS: readonly (keyof ServeOptions)[] = [
   'environment',
   'replacements',
   'onTelemetry',
+  'around',
   'onError',
   'logger',
   'onLog',

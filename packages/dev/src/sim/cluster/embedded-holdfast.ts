@@ -112,7 +112,7 @@ export class EmbeddedHoldfast implements SimulatedProcess, WorkerSimulator {
   }
 
   async #launch({ driver, options: given, ...settings }: SimulatedWorker): Promise<LaunchedWorker> {
-    const [incarnation, options, { onError, onTelemetry }] = [
+    const [incarnation, options, { around, onError, onTelemetry }] = [
       this.#incarnation,
       this.#options,
       given,
@@ -140,6 +140,7 @@ export class EmbeddedHoldfast implements SimulatedProcess, WorkerSimulator {
       connections: parts.connections,
       database: openDatabase(parts.connections, parts.world),
       errorHook,
+      attemptScope: { around },
       onTelemetry(event) {
         instruments.onTelemetry(event)
         if (event.type === 'error') errorHook?.(event)

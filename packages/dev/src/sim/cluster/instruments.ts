@@ -3,6 +3,7 @@
  * to the trace, and span IDs come from a random stream of their own.
  */
 import {
+  type AroundHook,
   LocalTracer,
   type LogListener,
   type LogRecord,
@@ -21,6 +22,7 @@ export interface InstrumentOptions {
   readonly seed: number
   readonly onSpan?: SpanListener
   readonly onLog?: LogListener
+  readonly around?: AroundHook | undefined
 }
 
 /** The host options that observe a service. */
@@ -28,11 +30,12 @@ export interface Instruments {
   readonly onTelemetry: TelemetryListener
   readonly logs: { readonly level: 'debug'; readonly write: LogListener }
   readonly tracer: LocalTracer | undefined
+  readonly attemptScope: { readonly around: AroundHook | undefined }
 }
 
 /** Creates the instruments of one incarnation of a service's process. */
 export function createInstruments(
-  { seed, onSpan, onLog }: InstrumentOptions,
+  { seed, onSpan, onLog, around }: InstrumentOptions,
   incarnation: Incarnation,
   service: string,
   onTelemetry: TelemetryListener,
@@ -48,6 +51,7 @@ export function createInstruments(
     onTelemetry: onLog === undefined ? onTelemetry : withEventLog(onTelemetry, logs, clock),
     logs,
     tracer: onSpan && new LocalTracer({ service, clock, random, onSpan }),
+    attemptScope: { around },
   }
 }
 

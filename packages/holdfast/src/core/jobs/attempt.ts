@@ -24,6 +24,7 @@ import {
   startBackgroundOperation,
 } from '../runtime/background/background-operation.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
+import { runAround } from '../runtime/attempt-scope.ts'
 import { lazyFunction } from '../runtime/lazy.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { awaitQueries } from '../transaction/own-client.ts'
@@ -181,6 +182,7 @@ export class Attempt implements WorkAttempt {
   readonly options: AttemptOptions
   hasNewProgress = false
   readonly #slot: Slot
+  readonly #work: FailedWork
   readonly #operation: BackgroundOperation
   readonly #runner: FunctionRunner
   readonly #endings = new Endings()
@@ -217,18 +219,19 @@ export class Attempt implements WorkAttempt {
       onOverdue: (error) => this.#onOverdue(error),
     })
     this.#retrier = new WriteRetrier(runtime, claimed.id)
+    this.#work = {
+      ...describeWork(job),
+      id: claimed.id,
+      tenant: claimed.tenant || undefined,
+      attempt: claimed.attempt,
+    }
     this.#operation = startBackgroundOperation(runtime, {
       kind: 'jobs',
       operation: jobOperation(runtime.work.name, job),
       spanName: `job ${job.name}`,
       attributes: { 'holdfast.job.id': claimed.id, 'holdfast.attempt': claimed.attempt },
       link: parseTraceparent(claimed.context.traceparent),
-      work: {
-        ...describeWork(job),
-        id: claimed.id,
-        tenant: claimed.tenant || undefined,
-        attempt: claimed.attempt,
-      },
+      work: this.#work,
       principal: claimed.context.principal,
       tenant: claimed.tenant || undefined,
       deadline: undefined,
@@ -263,9 +266,11 @@ export class Attempt implements WorkAttempt {
     this.#isUnconfirmed ||= reason === 'unconfirmed'
     this.#operation.run(() => {
       if (reason === 'handover' && state === 'running' && !interruptions.has(reason))
-        createLogger(runtime).warn(
-          `job ${claimed.id} is being handed over to another worker before it has finished, ` +
-            `and may ${this.#startsOnlyOnce ? 'be parked' : 'run again'}`,
+        this.#runner.inScope(() =>
+          createLogger(runtime).warn(
+            `job ${claimed.id} is being handed over to another worker before it has finished, ` +
+              `and may ${this.#startsOnlyOnce ? 'be parked' : 'run again'}`,
+          ),
         )
       // A run cancels its child job in order to compensate, and does so as soon as that job has ended.
       this.#runner.interrupt(
@@ -276,7 +281,9 @@ export class Attempt implements WorkAttempt {
 
   async run(): Promise<Outcome> {
     try {
-      return await this.#operation.run(() => this.#run())
+      return await this.#operation.run(() =>
+        runAround(this.options.runtime, this.#work, (refusal) => this.#run(refusal)),
+      )
     } finally {
       this.#retrier.close()
       this.#markStarted()
@@ -309,7 +316,7 @@ export class Attempt implements WorkAttempt {
     )
   }
 
-  async #run(): Promise<Outcome> {
+  async #run(refusal: HoldfastError | undefined): Promise<Outcome> {
     const { runtime, job, claimed } = this.options
     const { proposal } = claimed.context
     if (claimed.version < 0 && proposal !== undefined) return this.#settle(proposal)
@@ -327,6 +334,8 @@ export class Attempt implements WorkAttempt {
         new HoldfastError('HF_OUTCOME_UNKNOWN', { detail }),
       )
     }
+    // This comes after the check above, because parking replaces the code that it reads.
+    if (refusal !== undefined) return this.#park(park(this.#retryState(), refusal), refusal)
     let input: unknown
     let checkpoint: unknown
     let keyChange: KeyChange | undefined

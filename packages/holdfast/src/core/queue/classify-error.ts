@@ -49,6 +49,7 @@ const CLASSES: Readonly<Partial<Record<Code, ErrorClass>>> = {
 
 /** The codes with which Holdfast, here or in a callee, turns away work that it may accept later. */
 const TURNED_AWAY: ReadonlySet<Code> = new Set([
+  'HF_AROUND_FAILED',
   'HF_BULKHEAD_FULL',
   // A denial ends when the callee is deployed with the edge.
   'HF_CALLER_DENIED',

@@ -13,10 +13,12 @@
  *     early. Its result is therefore discarded. A function that never looks at its signal has finished its work when it
  *     returns.
  */
+import { AsyncResource } from 'node:async_hooks'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { TimedSignal } from '../base/world/wait.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { currentContext, type OperationContext, runInContext } from '../telemetry/context.ts'
+import { inRootContext } from '../runtime/attempt-scope.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 
 /** The time that an attempt has to save its work once it is being handed over to another worker. */
@@ -149,6 +151,9 @@ export class FunctionRunner {
   #stopWaiting: ((error: Error) => void) | undefined
   #state: RunnerState = 'new'
   #returned: Promise<unknown> | undefined
+  #operation: OperationContext | undefined
+  /** The async context in which `around` has put the function. Without that hook, it is not worth its allocation. */
+  #scope: AsyncResource | undefined
 
   /** `subject` names the work in errors, as in `job 'welcome'`. `id` identifies the job or the run in the log. */
   constructor(context: Runtime, subject: string, id: string, listener: RunnerListener) {
@@ -186,7 +191,15 @@ export class FunctionRunner {
     const { graceMs, abandons = false } = RULES[reason]
     if (graceMs !== undefined && this.#state !== 'new')
       this.#after(graceMs, () => (abandons ? this.#abandon() : this.#becomeOverdue()))
-    if (!this.#abort.isTimedOut) this.#abort.onTime()
+    if (!this.#abort.isTimedOut) this.inScope(() => this.#abort.onTime())
+  }
+
+  /** Calls `work` in the async context of the attempt, as for its `abort` listeners and the reports about it. */
+  inScope(work: () => void): void {
+    const operation = this.#operation
+    if (this.#scope !== undefined) this.#scope.runInAsyncScope(work)
+    else if (operation === undefined) work()
+    else inRootContext(this.#context, () => runInContext(operation, work))
   }
 
   /**
@@ -197,9 +210,11 @@ export class FunctionRunner {
   async run<T>(work: () => T | PromiseLike<T>, timeoutMs: number): Promise<T> {
     if (this.#interruptions.size > 0) throw this.createError()
     this.#state = 'running'
-    const operation = currentContext()
+    this.#operation = currentContext()
+    if (this.#context.attemptScope?.around !== undefined)
+      this.#scope = new AsyncResource('holdfast.function')
     this.#after(timeoutMs, () => {
-      this.#after(LATE_MS, () => this.#logLate(operation, timeoutMs))
+      this.#after(LATE_MS, () => this.inScope(() => this.#logLate(timeoutMs)))
       this.interrupt('timeout')
     })
     let cause: unknown
@@ -254,15 +269,12 @@ export class FunctionRunner {
     return result === 'kept' || (result === 'kept-unless-observed' && !this.#abort.isObserved)
   }
 
-  #logLate(operation: OperationContext | undefined, timeoutMs: number): void {
-    const log = (): void =>
-      createLogger(this.#context).warn(
-        `${this.#subject} is still running after its \`timeout\` of ${timeoutMs} ms. ` +
-          'Pass `signal` to what it awaits, or raise the `timeout`',
-        { id: this.#id, code: 'HF_ATTEMPT_TIMEOUT' },
-      )
-    if (operation === undefined) log()
-    else runInContext(operation, log)
+  #logLate(timeoutMs: number): void {
+    createLogger(this.#context).warn(
+      `${this.#subject} is still running after its \`timeout\` of ${timeoutMs} ms. ` +
+        'Pass `signal` to what it awaits, or raise the `timeout`',
+      { id: this.#id, code: 'HF_ATTEMPT_TIMEOUT' },
+    )
   }
 
   #becomeOverdue(): void {
@@ -273,7 +285,7 @@ export class FunctionRunner {
 
   #reportOverdue(): void {
     this.#after(REPORT_MS, () => this.#reportOverdue())
-    this.#listener.onOverdue(this.createError())
+    this.inScope(() => this.#listener.onOverdue(this.createError()))
   }
 
   #abandon(): void {

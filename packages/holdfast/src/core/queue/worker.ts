@@ -12,6 +12,7 @@
  * commits may have sent none. The worker then looks at all queues, at doubling intervals.
  */
 import { uuid } from '../base/world/random.ts'
+import { inRootContext } from '../runtime/attempt-scope.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -123,7 +124,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       polled: () => (this.isAwaitingTakeover || this.#isDraining ? undefined : this.#polled),
       lostClaims: this.#lostClaims,
       spawn: (task) => this.#loop.spawn(task),
-      run: (claimed) => this.#runAll(claimed),
+      run: (claimed) => inRootContext(context, () => this.#runAll(claimed)),
     })
     this.#loop.signal.addEventListener('abort', () => {
       for (const attempt of this.#leases.attempts) attempt.interrupt('handover')

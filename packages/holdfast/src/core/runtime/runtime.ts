@@ -7,6 +7,7 @@ import type { Database } from '../db/database.ts'
 import type { Use } from '../model/dependency.ts'
 import { Deadline } from '../base/time/deadline.ts'
 import type { ErrorEvent, TelemetryListener } from '../telemetry/events.ts'
+import type { AttemptScope } from '../telemetry/around.ts'
 import type { Tracer } from '../telemetry/tracer.ts'
 import type { LogSink } from '../telemetry/logger.ts'
 import type { Work } from './work.ts'
@@ -39,6 +40,8 @@ export interface Platform {
   readonly logs?: LogSink | undefined
   /** Calls the application's `onError`. Use it through `reportError`. */
   readonly errorHook?: ((event: ErrorEvent) => void) | undefined
+  /** Use it through `attempt-scope.ts`. @defaultValue attempts run in the async context of the worker */
+  readonly attemptScope?: AttemptScope | undefined
 }
 
 /** One running worker, as its engines see it. An attempt can have a copy with its own `sqlClient` or `database`. */

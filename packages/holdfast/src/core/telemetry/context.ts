@@ -101,6 +101,9 @@ export interface OperationContext {
 
 const storage = new AsyncLocalStorage<OperationContext>()
 
+/** The async context in which Holdfast was loaded. Unlike that of `startWorker`, it precedes the first request. */
+export const ROOT_CONTEXT: AsyncResource = new AsyncResource('holdfast.root')
+
 /** Returns the current context, or `undefined` outside of any operation. */
 export function currentContext(): OperationContext | undefined {
   return storage.getStore()

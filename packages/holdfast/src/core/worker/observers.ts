@@ -15,7 +15,10 @@ import type { AdminConfig } from './admin/admin-config.ts'
 
 /** The observers of one worker. */
 export interface Observers {
-  readonly telemetry: Pick<Platform, 'onTelemetry' | 'tracer' | 'logs' | 'errorHook'>
+  readonly telemetry: Pick<
+    Platform,
+    'onTelemetry' | 'tracer' | 'logs' | 'errorHook' | 'attemptScope'
+  >
   readonly adminOrigin: string | undefined
   /** Lets the metrics and the admin port reach the worker, after it has started. */
   observe(launched: LaunchedWorker): void
@@ -59,6 +62,7 @@ export async function openObservers(
       tracer: instruments.tracerFor(name),
       logs: instruments.logs,
       errorHook: instruments.errorHook,
+      attemptScope: instruments.attemptScope,
     },
     adminOrigin: await admin?.openPort(resources),
     observe(launched) {

@@ -10,7 +10,8 @@ export interface SimulatedWorker extends Pick<
   LaunchPlatform,
   'environment' | 'replacements' | 'settings' | 'shutdownGraceMs'
 > {
-  readonly options: WorkerDeclarations & Pick<InstrumentOptions, 'onError' | 'onTelemetry'>
+  readonly options: WorkerDeclarations &
+    Pick<InstrumentOptions, 'around' | 'onError' | 'onTelemetry'>
   /** The settings of the application's pool. */
   readonly driver: object | undefined
 }

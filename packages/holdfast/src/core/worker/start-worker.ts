@@ -113,6 +113,7 @@ export const WORKER_OPTIONS: readonly string[] = [
   'replacements',
   'databaseCredentials',
   'onTelemetry',
+  'around',
   'onError',
   'logger',
   'onLog',

@@ -8,6 +8,7 @@
 import { catalog } from '../base/errors/catalog.ts'
 import type { Code } from '../base/errors/code.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { runAround } from '../runtime/attempt-scope.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 import { jobOperation } from '../model/jobs/job.ts'
 import { stepGroupOf, type Workflow } from '../model/workflows/workflow.ts'
@@ -20,6 +21,7 @@ import {
   type Trace,
 } from '../telemetry/trace-context.ts'
 import { type ErrorDetails, reportError } from '../telemetry/report-error.ts'
+import type { FailedWork } from '../telemetry/events.ts'
 import { errorTypeOf } from '../telemetry/tracer.ts'
 import { type OperationContext, runInContext, type WorkflowScope } from '../telemetry/context.ts'
 import type { AttemptOptions } from '../jobs/attempt.ts'
@@ -28,7 +30,9 @@ import type { Header, Journal, Notice } from './journal.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import { isRecentMisfit } from './parking.ts'
 import type { Plan } from './plan.ts'
+import { runAsCaller } from './requests.ts'
 import { attemptOf } from './states.ts'
+import { toErrorOutcome } from './steps.ts'
 import { workflowValues } from './values.ts'
 
 const { invalidValue } = workflowValues
@@ -88,8 +92,11 @@ export class RunReporter {
     return (span && parseTraceparent(formatTraceparent(span))) ?? ids
   }
 
-  inRun<T>(work: () => T): T {
-    return runInContext(this.#context, work)
+  /** Runs the attempt of the run. `work` receives an error if it must not call the workflow's function. */
+  inRun<T>(work: (refusal?: HoldfastError) => Promise<T>): Promise<T> {
+    return runInContext(this.#context, () =>
+      runAround(this.#options.runtime, this.#describe(undefined, undefined), work),
+    )
   }
 
   /**
@@ -97,10 +104,11 @@ export class RunReporter {
    * committed or was not attempted.
    */
   async inStep<T extends StepOutcome | undefined>(
-    { entry, isCompensation }: Action,
+    { entry, request, isCompensation }: Action,
     work: (scope: WorkflowScope) => Promise<T>,
-  ): Promise<{ readonly outcome: T; readonly traceId: string }> {
-    const { world, tracer } = this.#options.runtime
+  ): Promise<{ readonly outcome: T | StepOutcome; readonly traceId: string }> {
+    const { runtime } = this.#options
+    const { world, tracer } = runtime
     const { name: step, kind, children } = entry
     if (children === undefined || isCompensation)
       this.report({ change: isCompensation ? 'compensation-started' : 'step-started', entry })
@@ -136,28 +144,36 @@ export class RunReporter {
       workflowScope,
       workflowAttempt,
     }
-    const outcome = await runInContext(context, () => work(workflowScope))
-    const attempt = attemptOf(entry)
-    if (outcome?.kind === 'error' && ['failed', 'permanent'].includes(outcome.errorClass)) {
-      const { error, thrown = error, errorClass } = outcome
-      const hasOwnEvent = kind === 'call' || errorClass === 'permanent'
-      runInContext(context, () =>
-        this.reportError(step, thrown, { code: codeOf(error), attempt, hasOwnEvent }),
-      )
+    const attempt = async (refusal?: HoldfastError): Promise<T | StepOutcome> => {
+      const outcome =
+        refusal === undefined
+          ? await work(workflowScope)
+          : toErrorOutcome(refusal, { mayHaveEffect: false, hasStarted: false })
+      this.#reportOutcome(entry, outcome)
+      return outcome
     }
-    if (outcome?.kind === 'mistake')
-      this.reportError(
-        step,
-        invalidValue(`Step '${step}': ${outcome.message}`, { fix: MISTAKE_FIX }),
-        {
-          attempt,
-          isFinal: true,
-        },
-      )
+    const outcome = await runAsCaller(request, context, () =>
+      runAround(runtime, this.#describe(step, attemptOf(entry)), attempt),
+    )
     const attributes =
       outcome && kind === 'call' ? { 'holdfast.outcome': describeCall(outcome) } : undefined
     span?.end(outcome?.kind === 'error' ? errorTypeOf(outcome.error) : undefined, attributes)
     return { outcome, traceId: context.trace.traceId }
+  }
+
+  #reportOutcome(entry: Action['entry'], outcome: StepOutcome | undefined): void {
+    const { name: step, kind } = entry
+    const attempt = attemptOf(entry)
+    if (outcome?.kind === 'mistake') {
+      const error = invalidValue(`Step '${step}': ${outcome.message}`, { fix: MISTAKE_FIX })
+      this.reportError(step, error, { attempt, isFinal: true })
+    }
+    if (outcome?.kind !== 'error') return
+    const { error, thrown = error, errorClass } = outcome
+    const isFailure = errorClass === 'failed' || errorClass === 'permanent'
+    if (!isFailure && !isHoldfastError(error, 'HF_AROUND_FAILED')) return
+    const hasOwnEvent = kind === 'call' || errorClass === 'permanent'
+    this.reportError(step, thrown, { code: codeOf(error), attempt, hasOwnEvent })
   }
 
   /** Reports what a save has changed. */
@@ -222,17 +238,16 @@ export class RunReporter {
     error: unknown,
     { attempt, ...given }: ErrorDetails & { readonly attempt?: number } = {},
   ): void {
-    const { trace, tenant } = this.#context
-    const work = {
-      kind: 'workflow',
-      name: this.#workflow,
-      id: unqualifyId(this.#id),
-      tenant,
-      step,
-      attempt,
-    } as const
+    const { trace } = this.#context
+    const work = this.#describe(step, attempt)
     const details = { code: codeOf(error), traceId: trace.traceId, work, ...given }
     reportError(this.#options.runtime, this.#operationOf(step), error, details)
+  }
+
+  #describe(step: string | undefined, attempt: number | undefined): FailedWork {
+    const { tenant } = this.#context
+    const id = unqualifyId(this.#id)
+    return { kind: 'workflow', name: this.#workflow, id, tenant, step, attempt }
   }
 
   /** Reports why a run fails, unless the last attempt of a step has already reported that. */

@@ -5,7 +5,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { isDeepStrictEqual } from 'node:util'
 import type { Delay } from '../base/time/delay.ts'
 import type { Duration } from '../base/time/duration.ts'
-import { captureTransaction } from '../db/transaction-context.ts'
+import { outsideTransaction } from '../db/transaction-context.ts'
 import { copyForAttempt } from '../transaction/copy-for-attempt.ts'
 import { assertKnownOptions, optionMs } from '../model/options.ts'
 import { canStart, type Work } from '../runtime/work.ts'
@@ -15,7 +15,7 @@ import { isQuota, type QueueOptions, type Quota, resolveQueueRetry } from '../mo
 import type { RetryPolicy } from '../model/retry-policy.ts'
 import type { Schema } from '../model/schema.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
-import { currentContext, runInContext } from '../telemetry/context.ts'
+import { type OperationContext, runInContext } from '../telemetry/context.ts'
 import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
 import { KEY_RETENTION_MS } from '../queue/unanswered.ts'
 import { workflowValues } from './values.ts'
@@ -109,14 +109,12 @@ const { invalidValue } = workflowValues
 const usedQuotas = new WeakMap<Workflow, Map<string, Quota>>()
 
 /**
- * Calls the application's code for a step with the stores of every `AsyncLocalStorage` as they were when the function
- * asked for the step. Holdfast's own stores remain those of the current attempt.
+ * Runs an attempt of a step with the stores of every `AsyncLocalStorage` as they were when the function asked for the
+ * step. Holdfast's own stores are replaced.
  */
-export function runAsCaller<T>({ caller }: Request, work: () => T): T {
-  const context = currentContext()
-  if (caller === undefined || context === undefined) return work()
-  const inTransaction = captureTransaction()
-  return caller.runInAsyncScope(() => runInContext(context, () => inTransaction(work)))
+export function runAsCaller<T>({ caller }: Request, context: OperationContext, work: () => T): T {
+  if (caller === undefined) return runInContext(context, work)
+  return caller.runInAsyncScope(() => runInContext(context, () => outsideTransaction(work)))
 }
 
 /** Builds the requests of one workflow. Each method throws an error whose `detail` says how to fix the arguments. */

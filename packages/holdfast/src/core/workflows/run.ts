@@ -62,7 +62,6 @@ import { RunProgress } from './progress.ts'
 import { isSingleAttempt } from './payments.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import { RunReporter } from './reporter.ts'
-import { runAsCaller } from './requests.ts'
 import type { WorkflowEngine } from './engine.ts'
 import type { StoredFailure } from './states.ts'
 import { outcomeOfScope, StepAttempt, type StepEnvironment, toErrorOutcome } from './steps.ts'
@@ -79,6 +78,13 @@ interface Prepared extends Plan {
   readonly save: Save
   /** The number of ended actions that the journal has recorded. */
   readonly recorded: number
+}
+
+/** One attempt of a step that is a transaction. */
+interface TransactionAttempt {
+  hasStarted: boolean
+  /** The async context of the run. The workflow's function must not continue in that of the step. */
+  readonly outside: AsyncResource
 }
 
 /** After this time, a run that should yield gives up its slot when no step is in flight. */
@@ -228,8 +234,9 @@ export class WorkflowAttempt implements WorkAttempt {
   }
 
   run(): Promise<Outcome> {
-    return this.#reporter.inRun(async () => {
+    return this.#reporter.inRun(async (refusal) => {
       try {
+        if (refusal !== undefined) return await this.#giveUp(refusal)
         return await this.#run()
       } catch (error) {
         this.#stop ??= 'lost'
@@ -642,7 +649,7 @@ export class WorkflowAttempt implements WorkAttempt {
 
   #onOverdue(action: Action, error: HoldfastError, startedMs: number): void {
     const outcome = { kind: 'overdue', message: describeError(error), code: error.code } as const
-    this.#reporter.inRun(() => this.#reporter.reportError(action.entry.name, error))
+    this.#reporter.reportError(action.entry.name, error)
     this.#environment.functions.onOverdue()
     this.#ended.push(this.#toEnded(action, outcome, startedMs))
     this.#wakeup.signal()
@@ -662,13 +669,13 @@ export class WorkflowAttempt implements WorkAttempt {
   async #transact(action: Action): Promise<Prepared | undefined> {
     const startedMs = this.#nowMs
     let prepared: Prepared | undefined
+    const attempt = { hasStarted: false, outside: new AsyncResource('holdfast.run') }
     const { outcome, traceId } = await this.#reporter.inStep(action, async (scope) => {
-      const attempt = { hasStarted: false }
       try {
         prepared = await this.#commit(action, scope, attempt)
         return undefined
       } catch (error) {
-        return this.#afterRollback(action, error, scope, attempt.hasStarted)
+        return this.#afterRollback(action, error, scope, attempt)
       }
     })
     if (prepared !== undefined) return this.#accept(prepared, 1)
@@ -679,20 +686,19 @@ export class WorkflowAttempt implements WorkAttempt {
   async #commit(
     action: Action,
     scope: WorkflowScope,
-    attempt: { hasStarted: boolean },
+    attempt: TransactionAttempt,
   ): Promise<Prepared> {
-    // The workflow's function must not continue in the async context of this step's transaction.
-    const outside = new AsyncResource('holdfast.run')
+    const { outside } = attempt
     const work = async (tx: Transaction, context: { readonly tx: unknown }): Promise<Prepared> => {
       attempt.hasStarted = true
       delete scope.abortCode
       // After a conflict at the commit, this runs again. The workflow's function has then already continued past the
       // step, and may have changed the variables that the step reads, so it is replayed.
-      this.#replay ??= await outside.runInAsyncScope(() => Replay.of(this.#source, this.#journal))
+      this.#replay ??= await this.#replayIn(outside)
       const current = this.#replay.requests.get(action.request.name) ?? action.request
       let outcome: StepOutcome
       try {
-        outcome = await this.#execute({ ...action, request: current }, tx, context)
+        outcome = await this.#execute({ ...action, request: current }, tx, context, outside)
       } finally {
         // The step may abort the run only if none of its statements fails.
         if (scope.abortCode !== undefined) await tx.sendDeferred()
@@ -720,16 +726,18 @@ export class WorkflowAttempt implements WorkAttempt {
       work,
       save: ({ save }, form) => this.#statementsOf(save, form),
     }
-    // `db` opens the transaction in the caller's context, to which it may add its own.
-    return runAsCaller(request, () =>
-      commitFenced(runsApplication ? runtime : withoutClient(runtime), transaction),
-    )
+    return commitFenced(runsApplication ? runtime : withoutClient(runtime), transaction)
+  }
+
+  #replayIn(outside: AsyncResource): Promise<Replay> {
+    return outside.runInAsyncScope(() => Replay.of(this.#source, this.#journal))
   }
 
   async #execute(
     action: Action,
     tx: Transaction,
     context: { readonly tx: unknown },
+    outside: AsyncResource,
   ): Promise<StepOutcome> {
     const { request, isCompensation, output } = action
     const { runtime, claimed } = this.#options
@@ -777,14 +785,14 @@ export class WorkflowAttempt implements WorkAttempt {
     try {
       return { kind: 'ok', output: encodeResult(value, 'its result') }
     } catch (error) {
-      await this.#parkFor(action, error)
+      await this.#parkFor(action, error, outside)
       throw new Rollback()
     }
   }
 
   /** Nothing has happened, so a corrected release can simply run the step. */
-  async #parkFor({ request }: Action, error: unknown): Promise<undefined> {
-    this.#replay ??= await Replay.of(this.#source, this.#journal)
+  async #parkFor({ request }: Action, error: unknown, outside: AsyncResource): Promise<undefined> {
+    this.#replay ??= await this.#replayIn(outside)
     this.#replay.reportMistake(`Step '${request.name}': ${describeProblem(error)}`)
     return undefined
   }
@@ -793,7 +801,7 @@ export class WorkflowAttempt implements WorkAttempt {
     action: Action,
     thrown: unknown,
     scope: WorkflowScope,
-    hasStarted: boolean,
+    { hasStarted, outside }: TransactionAttempt,
   ): Promise<StepOutcome | undefined> {
     const cause = findDatabaseError(thrown)
     if (isFenced(thrown)) {
@@ -805,7 +813,8 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     const own = cause === undefined ? outcomeOfScope(scope) : undefined
     if (own !== undefined || thrown instanceof Rollback) return own
-    if ('items' in action.request && isChildMistake(thrown)) return this.#parkFor(action, thrown)
+    if ('items' in action.request && isChildMistake(thrown))
+      return this.#parkFor(action, thrown, outside)
     return toErrorOutcome(thrown, { mayHaveEffect: false, hasStarted })
   }
 }

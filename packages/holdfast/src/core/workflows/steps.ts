@@ -24,7 +24,7 @@ import type { JournalSize } from './journal-size.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { OutputWriter } from './output-writer.ts'
 import type { RunProgress } from './progress.ts'
-import { type CallRequest, type FunctionRequest, runAsCaller } from './requests.ts'
+import type { CallRequest, FunctionRequest } from './requests.ts'
 import { attemptOf } from './states.ts'
 import { decodeResult, describeProblem, encodeResult } from './values.ts'
 
@@ -148,7 +148,7 @@ export class StepAttempt {
       // The function was declared for this workflow's contract and database.
       const run = (): unknown => {
         this.#launch.onCalled()
-        return runAsCaller(request, () => work(context as never))
+        return work(context as never)
       }
       const admitted = this.#environment.functions.admit()
       if (admitted !== undefined) await admitted

@@ -67,6 +67,7 @@ export interface HostOptions extends DependencySources {
   /** Receives the log lines of handlers. @defaultValue they are discarded */
   readonly logs?: ServiceContext['logs']
   readonly errorHook?: ServiceContext['errorHook']
+  readonly attemptScope?: ServiceContext['attemptScope']
   /** Creates the broker that carries the service's events. @defaultValue `httpPush` */
   readonly broker?: BrokerFactory | undefined
 }

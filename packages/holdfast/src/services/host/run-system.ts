@@ -71,6 +71,7 @@ export interface SystemOptions extends DependencySources {
   readonly instruments?: {
     readonly logs: LogSink
     readonly errorHook?: HostOptions['errorHook']
+    readonly attemptScope?: HostOptions['attemptScope']
     tracerFor(service: string): Tracer
   }
   readonly onUnknownRoute?: UnknownRouteListener | undefined
@@ -271,6 +272,7 @@ async function startAll(
       tracer: instruments?.tracerFor(service.name),
       logs: instruments?.logs,
       errorHook: instruments?.errorHook,
+      attemptScope: instruments?.attemptScope,
       broker,
       environment,
       nodeEnv,

@@ -111,7 +111,7 @@ export function createServiceWorkers(
 function copyOptions(options: HostOptions) {
   const { service, system, world, migrations, resolve, onUnreachable, credentials, environment } =
     options
-  const { access, role, onTelemetry, onEmitted, tracer, logs, errorHook } = options
+  const { access, role, onTelemetry, onEmitted, tracer, logs, errorHook, attemptScope } = options
   return {
     service,
     system,
@@ -130,5 +130,6 @@ function copyOptions(options: HostOptions) {
     tracer,
     logs,
     errorHook,
+    attemptScope,
   }
 }

@@ -7,6 +7,7 @@
  *     failure is thrown once.
  */
 import {
+  type AroundHook,
   createGateway,
   type Environment,
   isError,
@@ -53,6 +54,7 @@ export interface InteractiveOptions extends Pick<
   'stubs' | 'hosts' | 'replacements' | 'allow' | 'onLog' | 'onTelemetry'
 > {
   readonly environment?: Environment
+  readonly around?: AroundHook | undefined
   /** The services of the system that a stub replaces. */
   readonly replaced: readonly string[]
 }

@@ -4,6 +4,7 @@
  * Globals are looked up on each call, so that tests can replace them with fakes. `afterIo` and
  * `afterMicrotasks` avoid globals, because fake timers would otherwise stop all I/O.
  */
+import { AsyncResource } from 'node:async_hooks'
 import { getRandomValues } from 'node:crypto'
 import * as perfHooks from 'node:perf_hooks'
 import * as timers from 'node:timers'
@@ -75,12 +76,14 @@ export function createNodeTimerWheel(): Timers {
   if (simulated !== undefined) return simulated
   let timer: NodeJS.Timeout | undefined
   let immediate: NodeJS.Immediate | undefined
+  // Otherwise all timers would run in the async context of the job or the request that has set the earliest one.
+  const owner = new AsyncResource('holdfast.timers')
   const wheel = new TimerWheel(nodeClock, {
     set(delayMs, fire) {
       clearTimeout(timer)
       clearImmediate(immediate)
       const fireAfterIo = (): void => {
-        immediate = setImmediate(fire)
+        immediate = owner.runInAsyncScope(() => setImmediate(fire))
       }
       timer = setTimeout(fireAfterIo, Math.min(delayMs, DELAY_MS_MAX))
     },

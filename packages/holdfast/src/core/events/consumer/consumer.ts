@@ -55,6 +55,7 @@ import { devHooks } from '../../base/world/dev-hooks.ts'
 import type { IncomingRequest, WireResponse } from '../../base/world/network.ts'
 import { uuid } from '../../base/world/random.ts'
 import { withDeadline } from '../../base/world/wait.ts'
+import { inRootContext, runAround } from '../../runtime/attempt-scope.ts'
 import type { Calls } from '../../runtime/calls.ts'
 import { createPrepareContext } from '../../transaction/prepare-context.ts'
 import { EVENTS_PATH, header, readDeadlineMs } from '../../http/headers.ts'
@@ -276,29 +277,56 @@ async function invoke(delivery: DeliveryContext, planned: readonly ReceivedEvent
   const group = planned.filter(({ sent }) => results.mayStart(sent))
   const [first] = group
   if (first === undefined) return
+  const outcome = await inRootContext(delivery.runtime, () =>
+    attemptGroup(delivery, first, group, async (onSpan) => {
+      if (first.subscription.principal === undefined)
+        return consumeAndReport(delivery, group, onSpan)
+      // `around` is called again, now that the tenant is known.
+      const derived = await withDerivedPrincipal(delivery, first)
+      await attemptGroup(delivery, derived, [derived], (onOwnSpan) =>
+        consumeAndReport(delivery, [derived], onOwnSpan),
+      )
+    }),
+  )
+  if (outcome === 'ended') return
+  for (const { sent } of group) results.record(sent, undefined)
+  for (const each of group) await invoke(delivery, [each])
+}
+
+/** Runs `work` inside `around`, and records its error. Returns `'split'` if the events have to run again one by one. */
+function attemptGroup(
+  { runtime, results }: DeliveryContext,
+  first: ReceivedEvent,
+  group: readonly ReceivedEvent[],
+  work: (onSpan: (context: ErrorContext) => void) => Promise<void>,
+): Promise<'ended' | 'split'> {
   let { context } = first
-  try {
-    const derived = first.subscription.principal && (await withDerivedPrincipal(delivery, first))
-    context = derived?.context ?? context
-    await consumeAndReport(delivery, derived ? [derived] : group, (own) => (context = own))
-  } catch (error) {
-    // An override for one account must not turn away the events of the others.
-    const accounts = new Set(group.map((each) => each.context.background?.account))
-    const mayConcernOne =
-      toResultKind(toFailure(error)) === 'failed' || (accounts.size > 1 && isOverridden(error))
-    if (group.length > 1 && mayConcernOne) {
-      for (const { sent } of group) results.record(sent, undefined)
-      for (const each of group) await invoke(delivery, [each])
-      return
+  const attempt = async (refusal?: HoldfastError): Promise<'ended' | 'split'> => {
+    try {
+      if (refusal !== undefined) throw refusal
+      await work((own) => (context = own))
+    } catch (error) {
+      // An override for one account must not turn away the events of the others.
+      const accounts = new Set(group.map((each) => each.context.background?.account))
+      const mayConcernOne =
+        toResultKind(toFailure(error)) === 'failed' || (accounts.size > 1 && isOverridden(error))
+      if (group.length > 1 && mayConcernOne) return 'split'
+      for (const { sent, context: own } of group) {
+        const tenant = own.principal?.tenant ?? own.tenant
+        if (results.mayStart(sent) || sent === first.sent)
+          results.fail(sent, error, { ...context, principal: undefined, tenant })
+        else results.record(sent, undefined)
+        results.stopKey(sent)
+      }
     }
-    for (const { sent, context: own } of group) {
-      const tenant = own.principal?.tenant ?? own.tenant
-      if (results.mayStart(sent) || sent === first.sent)
-        results.fail(sent, error, { ...context, principal: undefined, tenant })
-      else results.record(sent, undefined)
-      results.stopKey(sent)
-    }
+    return 'ended'
   }
+  if (runtime.attemptScope?.around === undefined) return attempt()
+  const actor = actorOf(first)
+  const tenant = actor.principal?.tenant ?? actor.tenant
+  return runInContext({ ...context, principal: undefined, tenant }, () =>
+    runAround(runtime, results.describeAttempt(first.sent, tenant), attempt),
+  )
 }
 
 async function parseReceivedEvent(

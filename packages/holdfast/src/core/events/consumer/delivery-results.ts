@@ -88,15 +88,14 @@ export class DeliveryResults {
     if (key !== '') this.#stoppedKeys.add(key)
   }
 
+  /** Names an event for `around` and `onError`. */
+  describeAttempt({ event, id }: Envelope, tenant: string | undefined): FailedWork {
+    return { kind: 'event', name: event, id, tenant, attempt: this.#attempt }
+  }
+
   /** Records and reports an error. It does not stop the key. */
   fail(sent: Envelope, thrown: unknown, context: ErrorContext): void {
-    const work = {
-      kind: 'event',
-      name: sent.event,
-      id: sent.id,
-      tenant: context.tenant,
-      attempt: this.#attempt,
-    } as const
+    const work = this.describeAttempt(sent, context.tenant)
     const failure = report(this.#runtime, thrown, context, work)
     const hasStarted = this.#states.get(sent) === 'running'
     this.#states.set(sent, { ...failure, origin: hasStarted ? this.#originOf(failure) : undefined })

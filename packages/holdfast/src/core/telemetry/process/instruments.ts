@@ -2,6 +2,8 @@
  * Sets up the traces and logs of a process from its environment.
  */
 import { readRelease, readTelemetrySettings, type TelemetrySettings } from './settings.ts'
+import type { AroundHook, AttemptScope } from '../around.ts'
+import { ROOT_CONTEXT } from '../context.ts'
 import type { Environment } from '../../model/dependency.ts'
 import type { ErrorEvent, TelemetryListener } from '../events.ts'
 import { LocalTracer } from '../local-tracer.ts'
@@ -10,6 +12,7 @@ import { type LogSink, writeRecord } from '../logger.ts'
 import type { SpanListener } from '../span.ts'
 import type { Tracer } from '../tracer.ts'
 import { withEventLog } from '../event-log.ts'
+import { devHooks } from '../../base/world/dev-hooks.ts'
 import { nodeClock, nodeRandom } from '../../base/world/node.ts'
 import { type ApplicationLogger, createApplicationLog } from './application-log.ts'
 import { findRegistrations } from './application-sdk.ts'
@@ -19,6 +22,16 @@ import { StdoutLog } from './stdout-log.ts'
 
 /** Where the errors, log lines and spans of a process go. */
 export interface InstrumentListeners {
+  /**
+   * Encloses each attempt of a job, schedule, step, compensation or subscription, with its callbacks, its log lines and
+   * its calls of `onError`. It also encloses a workflow's function, with no `step`, and the steps are then nested in it.
+   * If it throws, returns or takes 5 seconds before it calls `run`, the work waits with HF_AROUND_FAILED.
+   *
+   * @defaultValue none
+   * @example
+   * await startWorker({ jobs, around: (_context, run) => Sentry.withIsolationScope(run) })
+   */
+  readonly around?: AroundHook | undefined
   /**
    * Receives the error of each failed attempt of a job, schedule, step or subscription, and the reason why a job or a
    * run is parked. It also receives the errors of handlers, leaders, projections and Holdfast's own loops, of which one
@@ -69,6 +82,7 @@ export class Instruments {
   readonly onTelemetry: TelemetryListener
   /** Calls the application's `onError`. */
   readonly errorHook: ((event: ErrorEvent) => void) | undefined
+  readonly attemptScope: AttemptScope
   readonly #options: InstrumentOptions
   readonly #settings: TelemetrySettings
   readonly #stdout: StdoutLog
@@ -83,6 +97,9 @@ export class Instruments {
     const hasListener = own.onLog !== undefined || own.onTelemetry !== undefined
     const defaultOutput = isProduction || logger ? 'all' : hasListener ? 'handlers' : 'errors'
     this.#options = options
+    // The async context of a simulated program is what keeps it inside the simulation.
+    const isSimulated = devHooks.simulatedTimers?.() !== undefined
+    this.attemptScope = { root: isSimulated ? undefined : ROOT_CONTEXT, around: options.around }
     this.#stdout = new StdoutLog(readRelease(environment))
     this.#settings = readTelemetrySettings(environment, { defaultOutput, hasSdk })
     const { logLevel: level, logOutput } = this.#settings
