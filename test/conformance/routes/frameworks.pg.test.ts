@@ -1,15 +1,15 @@
 /** `respondOnce` reads the requests and sends the responses of each web framework. */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import type { Server } from 'node:http'
 import { after, before, describe, test } from 'node:test'
 import { serve } from '@hono/node-server'
 import { All, Controller, Res } from '@nestjs/common'
 import { NestFactory } from '@nestjs/core'
 import type { Response as ExpressResponse } from 'express'
-import Fastify, { type FastifyInstance } from 'fastify'
+import Fastify, { type FastifyInstance, type FastifyReply } from 'fastify'
 import { connect } from 'holdfast'
-import { Hono } from 'hono'
+import { type Context, Hono } from 'hono'
 import { Pool } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import {
@@ -24,6 +24,7 @@ import {
 const db = new Pool({ connectionString: await freshPostgresUrl() }).on('error', () => {})
 const holdfast = connect({ pool: db })
 await db.query('create table orders (id text)')
+await db.query('create table users (name text unique deferrable initially deferred)')
 after(() => Promise.all([holdfast.close(), db.end()]))
 
 const FRAMEWORKS: Record<string, (route: Route) => Promise<App>> = {
@@ -70,6 +71,35 @@ const order: Route = (target, caller) =>
     const headers = { Location: `/orders/${id}`, link: ['<a>', '<b>'] }
     return { status: 201, headers, body: { id } }
   })
+
+/** Sets a cookie, a header and a status in the way of the framework. */
+function setOn(target: object, value: string): void {
+  const cookie = `${value}=1`
+  // The members identify the framework.
+  if ('newResponse' in target) {
+    const context = target as Context
+    context.header('set-cookie', cookie, { append: true })
+    context.header('x-user', value)
+    context.status(202)
+  } else if ('raw' in target) {
+    const reply = target as FastifyReply
+    reply.header('set-cookie', cookie).code(202).raw.setHeader('x-user', value)
+  } else (target as ExpressResponse).cookie(value, '1').set('x-user', value).status(202)
+}
+
+/** The caller's name says how the transaction ends. */
+const signUp: Route = (target, caller) => {
+  let calls = 0
+  setOn(target, 'middleware')
+  return holdfast.respondOnce(target, { db, caller }, async ({ tx }) => {
+    setOn(target, `call${(calls += 1)}`)
+    if (caller === 'throws') throw new Error('failed')
+    if (caller === 'fails-to-commit') await tx.query(`insert into users values ('a'), ('a')`)
+    if (caller === 'conflicts' && calls === 1)
+      await tx.query(`do $$ begin raise serialization_failure; end $$`)
+    return { status: Number(caller) || 201 }
+  })
+}
 
 const countOrders = async (): Promise<number> => (await db.query('select from orders')).rows.length
 
@@ -130,6 +160,20 @@ for (const [name, start] of Object.entries(FRAMEWORKS))
       assert.equal(await countOrders(), orders)
     })
 
+    test('only the call of the handler that commits sets cookies and headers', async () => {
+      await using own = await start(signUp)
+      const request = async (user: string): Promise<unknown> => {
+        const { status, headers } = await send(own, { key: randomUUID(), user })
+        const cookies = headers.getSetCookie().map((each) => each.split('=')[0])
+        return [status, headers.get('x-user'), ...cookies].join(' ')
+      }
+
+      assert.equal(await request('commits'), '201 call1 middleware call1')
+      assert.equal(await request('conflicts'), '201 call2 middleware call2')
+      for (const user of ['throws', 'fails-to-commit', '409', '503'])
+        assert.equal(await request(user), `${Number(user) || 500} middleware middleware`)
+    })
+
     test('a response can be empty', async () => {
       const { status, text } = await send(app, { key: randomUUID(), user: 'quiet' })
       assert.deepEqual([status, text], [204, ''])
@@ -170,6 +214,46 @@ test("Fastify's preSerialization hooks run once, before the response is stored",
   assert.equal((await post({ fail: 'yes' })).statusCode, 500)
   for (let count = 0; count < 2; count += 1) assert.equal((await post()).body, '{"data":{"id":1}}')
   assert.deepEqual(statuses, [201, 201])
+})
+
+test('a rollback restores a session, and the cookies that a plugin sends later', async () => {
+  const session = Object.assign(Object.create({ save() {}, regenerate() {} }), { cart: ['a'] })
+  const cookies = new Map([['locale', 'de']])
+  const app = Fastify().post('/sign-up', (request, reply) => {
+    // This is where `@fastify/session` and `@fastify/cookie` keep them.
+    Object.assign(request, { session })
+    Object.assign(reply, { [Symbol('fastify.reply.setCookies')]: cookies })
+    return holdfast.respondOnce(reply, { db, caller: 1 }, () => {
+      session.user = 'ada'
+      session.cart.push('b')
+      cookies.set('sid', 'ada')
+      return { status: 409 }
+    })
+  })
+
+  await app.inject({ method: 'POST', url: '/sign-up' })
+
+  assert.deepEqual([{ ...session }, [...cookies]], [{ cart: ['a'] }, [['locale', 'de']]])
+})
+
+test('a text body gets the slow hash, and still matches the fast one of version 0.4', async () => {
+  const app = new Hono().post('/text', (c) =>
+    holdfast.respondOnce(c, { db, caller: 1 }, () => ({ status: 201, body: 'of a text' })),
+  )
+  const post = async (body: string): Promise<number> =>
+    (await app.request('/text', { method: 'POST', body, headers: { 'idempotency-key': 'k' } }))
+      .status
+  const input = JSON.stringify(['POST', '/text', '', hash('sha256', 'tulip77')])
+  const fast = hash('sha256', `once:["route","/text","1"]\0k${input}`, 'buffer').subarray(0, 16)
+
+  assert.deepEqual([await post('tulip77'), await post('tulip77')], [201, 201])
+  const { rowCount } = await db.query(
+    `update hf.inbox set fingerprint = $1 where response ~ 'of a text' and fingerprint <> $1`,
+    [fast],
+  )
+
+  assert.equal(rowCount, 1)
+  assert.deepEqual([await post('tulip77'), await post('tulip78')], [201, 422])
 })
 
 test('Hono compares the files of a form, and the handler can still read it', async () => {

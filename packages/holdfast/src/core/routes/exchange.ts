@@ -12,6 +12,13 @@ import { hasMethods, invoke, member } from '../db/sql-clients/members.ts'
 import { isRepresentableAsJson } from '../model/serialization/json.ts'
 import { stringifyBounded } from '../model/serialization/size.ts'
 import { isJson } from '../http/headers.ts'
+import {
+  type Restore,
+  saveFastifyReply,
+  saveHonoContext,
+  saveNodeResponse,
+  saveSession,
+} from './saved-response.ts'
 
 /** A response as it is stored and sent. Header names are in lowercase. */
 export interface SerializedResponse {
@@ -42,6 +49,8 @@ export interface Exchange {
    */
   serialize(body: unknown, status: number, contentType: string): string | Promise<string>
   isSent(): boolean
+  /** Saves the status, the headers, the cookies and the session. Restore them in the order of the list. */
+  save(): readonly Restore[]
   /** Resolves to what the framework expects its handler to return. */
   send(response: SerializedResponse): Promise<unknown>
 }
@@ -72,6 +81,7 @@ function fromExpress(response: unknown): Exchange {
       return stringifyBounded(body, BODY_BYTES_MAX, replacer as () => unknown)
     },
     isSent: () => member(response, 'headersSent') === true,
+    save: () => [saveNodeResponse(response), saveSession(request)],
     async send({ status, headers, body }) {
       invoke(response, 'status', status)
       for (const [name, value] of Object.entries(headers))
@@ -100,6 +110,11 @@ function fromFastify(reply: unknown): Exchange {
       }
     },
     isSent: () => member(reply, 'sent') === true,
+    save: () => [
+      saveNodeResponse(raw),
+      saveFastifyReply(reply, () => readSymbol(reply, 'fastify.reply.setCookies')),
+      saveSession(request),
+    ],
     async send({ status, headers, body }) {
       invoke(reply, 'code', status)
       invoke(reply, 'headers', headers)
@@ -200,6 +215,7 @@ function fromHono(context: unknown): Exchange {
     serialize: (body) => stringifyBounded(body, BODY_BYTES_MAX),
     // Hono sends only what the route returns.
     isSent: () => false,
+    save: () => [saveHonoContext(context), saveNodeResponse(member(context, 'env', 'outgoing'))],
     send: async ({ status, headers, body }) =>
       invoke(context, 'newResponse', body === '' ? null : body, status, headers),
   }
@@ -236,7 +252,8 @@ async function readHonoBody(request: unknown, contentType: string): Promise<unkn
   }
 }
 
-function digestOf(bytes: Uint8Array): string {
+/** Returns what is compared in place of bytes. */
+export function digestOf(bytes: Uint8Array): string {
   return hash('sha256', bytes)
 }
 

@@ -5,6 +5,8 @@
  *   response-follows-its-commit: A successful response is sent only after it has committed with the handler's writes.
  *   failed-routes-roll-back: The writes of a handler that throws, or that returns a status of 400 or more, are rolled
  *     back.
+ *   rollbacks-restore-the-response: The status, headers, cookies and session that a handler sets on the framework's
+ *     objects are sent only if that call of the handler has committed.
  *   final-4xx-is-stored-separately: A final 4xx is stored in a second transaction. If a duplicate has stored its
  *     response in between, both requests get that one.
  *   other-errors-reach-the-framework: Only the errors of the protocol are answered here. All others reach the
@@ -27,8 +29,6 @@ import { fingerprint, slowFingerprint } from '../transaction/fingerprint.ts'
 import { whenKeyIsFree } from '../transaction/key-wait.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import type { TransactionOf } from '../model/own-client.ts'
-import { unchecked } from '../model/unchecked.ts'
-import { holdsSecret } from '../model/serialization/secrets.ts'
 import { isRepresentableAsJson } from '../model/serialization/json.ts'
 import { header } from '../http/headers.ts'
 import { problemReply } from '../http/problem-details.ts'
@@ -36,6 +36,8 @@ import { readEventId, readKey } from '../http/idempotency-key.ts'
 import { SlowHashQueue } from './slow-hash-queue.ts'
 import { type Exchange, type SerializedResponse, toExchange } from './exchange.ts'
 import { KeyCleanup } from './key-cleanup.ts'
+import { mayHoldSecret } from './request-secrets.ts'
+import type { Restore } from './saved-response.ts'
 import { type RouteResponse, serializeResponse } from './route-response.ts'
 
 /** Options for `respondOnce`. */
@@ -77,7 +79,7 @@ type Produce = (tx: unknown) => Promise<SerializedResponse>
 
 /** A request's key. */
 interface RouteClaim extends Claim {
-  /** What to compare with the stored fingerprint, if that can be one which version 0.3 has computed. */
+  /** What to compare with the stored fingerprint, if that can be one which an earlier version has computed with the fast hash. */
   readonly comparedWith?: Uint8Array
 }
 
@@ -85,8 +87,6 @@ const OPTIONS = ['db', 'caller', 'requireKey', 'key', 'body']
 
 /** With this timeout, a duplicate waits 5 seconds for its key. */
 const LIMITS = { connectTimeoutMs: 5_000, timeoutMs: 30_000 }
-
-const ANY_JSON = unchecked()
 
 /** All clients share Node's thread pool. */
 const slowHashes = new SlowHashQueue()
@@ -118,9 +118,15 @@ export function createRespondOnce(withDatabase: WithDatabase): RespondOnce {
     assertKnownOptions('respondOnce', options, OPTIONS)
     const exchange = toExchange(target)
     let thrown: Rollback | undefined
+    let saved: readonly Restore[] | undefined
+    const restore = (): void => {
+      if (!exchange.isSent()) for (const each of saved ?? []) each()
+    }
     const produce: Produce = async (tx) => {
       let response: SerializedResponse
       thrown = undefined
+      restore()
+      saved ??= exchange.save()
       try {
         response = await serializeResponse(exchange, await handler({ tx }))
       } catch (error) {
@@ -131,8 +137,12 @@ export function createRespondOnce(withDatabase: WithDatabase): RespondOnce {
       return response
     }
     try {
-      return await exchange.send(await routes.respond(exchange, options, produce))
+      const response = await routes.respond(exchange, options, produce)
+      // A stored refusal, or the response of a duplicate, can follow a rollback.
+      if (response.status >= 400 || header.replayed in response.headers) restore()
+      return await exchange.send(response)
     } catch (error) {
+      restore()
       // The handler may have turned the error of `for update nowait` into its own.
       if (thrown !== undefined && isHoldfastError(error, 'HF_DB_LOCK_TIMEOUT')) throw thrown.cause
       if (!(error instanceof Rollback)) return exchange.send(toProblem(error))
@@ -252,19 +262,11 @@ async function readClaim(
   const body = options.body ?? (await exchange.readBody())
   const input = [method, pathname, searchParams.toString(), body]
   const fast = fingerprint(input, input, salt)
-  if (!hasSecretField(searchParams, body)) return { scope, id, fingerprint: fast }
+  if (!mayHoldSecret(searchParams, body)) return { scope, id, fingerprint: fast }
   const deadline = Deadline.in(nodeClock, LIMITS.connectTimeoutMs)
   const slow = await slowHashes.run(deadline, () => slowFingerprint(input, input, salt))
   // `isSameInput` accepts either half.
   return { scope, id, fingerprint: slow, comparedWith: Buffer.concat([slow, fast]) }
-}
-
-/** Looks at the names of the fields, as for a command without a schema. Hono has a form as a list of pairs. */
-function hasSecretField(query: URLSearchParams, body: unknown): boolean {
-  const form = Array.isArray(body) && body.every(Array.isArray) ? body : []
-  const fields = [query, form].map((pairs) => Object.fromEntries(Object(pairs)))
-  // A DTO becomes a plain object.
-  return holdsSecret(ANY_JSON, JSON.parse(JSON.stringify([body, fields])))
 }
 
 /** False if different values could have the same JSON. A DTO is compared by its public fields. */

@@ -40,7 +40,7 @@ export async function serializeResponse(
     if (name.toLowerCase() === 'set-cookie')
       throw invalidResponse(
         'has a cookie, which would be stored and replayed',
-        "Set it on the framework's own object, as with `res.cookie`. Only the first response then has it.",
+        "Set it on the framework's own object, as with `res.cookie`. Only the first response then has it, and only after a commit.",
       )
     for (const each of [value].flat()) validateHeaderValue(name, each)
     headers[name.toLowerCase()] = value
