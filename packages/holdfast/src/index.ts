@@ -107,5 +107,8 @@ export type {
   SpanListener,
 } from './core/telemetry/span.ts'
 export type { Emitted, OnceResult } from './core/transaction/external-transaction.ts'
-export { toServerSentEvents } from './core/watch/server-sent-events.ts'
+export {
+  type ServerSentEventsOptions,
+  toServerSentEvents,
+} from './core/watch/server-sent-events.ts'
 export { type RunningWorker, startWorker, type WorkerOptions } from './core/worker/start-worker.ts'

@@ -30,6 +30,16 @@ test('each event has its type as the name, and its position as the ID', async ()
   )
 })
 
+test('the browser receives only the part of a result that the route chooses', async () => {
+  const end = { type: 'end', position: 'end', result: { url: '/a.pdf', cost: 5 } }
+
+  const byDefault = await toServerSentEvents(generate(end))
+  const chosen = await toServerSentEvents(generate(end), { result: ({ url }) => url })
+
+  assert.match(await byDefault.text(), /^data: {}$/m)
+  assert.match(await chosen.text(), /^data: {"result":"\/a.pdf"}$/m)
+})
+
 test('a watch without events stops the browser from reconnecting', async () => {
   assert.equal((await toServerSentEvents(generate<never>())).status, 204)
 })

@@ -8,6 +8,7 @@ import { Wakeup } from '../base/async/wakeup.ts'
 import { nodeRandom, nodeTimers } from '../base/world/node.ts'
 import { randomInteger } from '../base/world/random.ts'
 import type { Random, Timers } from '../base/world/world.ts'
+import { assertKnownOptions } from '../model/options.ts'
 import { classifyError } from '../queue/classify-error.ts'
 
 /** A comment, which keeps proxies from closing an idle connection, and reveals a client that has vanished. */
@@ -20,6 +21,17 @@ const OUTAGE_RETRY_MS = 3_000
 interface SentEvent {
   readonly type: string
   readonly position: string
+  readonly result?: unknown
+}
+
+type ResultOf<Event> = Event extends { readonly result: infer Result }
+  ? Exclude<Result, undefined>
+  : never
+
+/** Options for `toServerSentEvents`. */
+export interface ServerSentEventsOptions<Result> {
+  /** Returns what the browser receives of the work's result, such as `({ url }) => url`. @defaultValue nothing */
+  readonly result?: ((result: Result) => unknown) | undefined
 }
 
 /** The headers of every response with server-sent events. */
@@ -32,9 +44,9 @@ export const EVENT_STREAM_HEADERS: Readonly<Record<string, string>> = {
 
 /**
  * Turns a watch into a response with server-sent events, which `EventSource` reads in a browser. The name of each event
- * is its `type`, its ID is its `position`, and its data is the JSON of its other fields, including the `result` of `end`.
- * A bigint is sent as a string. To send less, pass a generator that leaves it out. Then give the watch the request's
- * `signal`, because a generator does not notice that the client has disconnected.
+ * is its `type`, its ID is its `position`, and its data is the JSON of its other fields. A bigint is sent as a string.
+ * The event `end` has a `result` only if the option `result` returns one. If you pass your own generator, give the watch
+ * the request's `signal`, because a generator does not notice that the client has disconnected.
  *
  * The watch is read only as fast as the client receives, and ends when the client disconnects. Pass the request's header
  * `Last-Event-ID` as its `after`, so that a browser that reconnects continues where it was. After `end`, such a request
@@ -49,7 +61,11 @@ export const EVENT_STREAM_HEADERS: Readonly<Record<string, string>> = {
  *   return toServerSentEvents(workflows.watch(chat, c.req.param('id'), { after }))
  * })
  */
-export async function toServerSentEvents(events: AsyncIterable<SentEvent>): Promise<Response> {
+export async function toServerSentEvents<Event extends SentEvent>(
+  events: AsyncIterable<Event>,
+  options: ServerSentEventsOptions<ResultOf<Event>> = {},
+): Promise<Response> {
+  assertKnownOptions('toServerSentEvents', options, ['result'])
   const iterator = events[Symbol.asyncIterator]()
   let first: IteratorResult<SentEvent>
   try {
@@ -65,12 +81,12 @@ export async function toServerSentEvents(events: AsyncIterable<SentEvent>): Prom
   async function* format(): AsyncGenerator<string> {
     try {
       for (let next = await iterator.next(); next.done !== true; next = await iterator.next())
-        yield formatEvent(next.value)
+        yield formatEvent(withChosenResult(next.value, options))
     } catch (error) {
       if (!isTemporary(error)) throw error
     }
   }
-  const opening = formatRetry(nodeRandom) + formatEvent(first.value)
+  const opening = formatRetry(nodeRandom) + formatEvent(withChosenResult(first.value, options))
   const texts = withHeartbeats(format(), nodeTimers)
   const encoder = new TextEncoder()
   let isCanceled = false
@@ -115,6 +131,12 @@ export async function* withHeartbeats(
 
 function isTemporary(error: unknown): boolean {
   return classifyError(error, 'write') === 'waiting'
+}
+
+function withChosenResult(event: SentEvent, options: ServerSentEventsOptions<never>): SentEvent {
+  if (event.type !== 'end' || event.result === undefined) return event
+  // The function was declared for the result of these events.
+  return { ...event, result: options.result?.(event.result as never) }
 }
 
 function formatEvent({ type, position, ...fields }: SentEvent): string {
