@@ -17,6 +17,8 @@ import {
   TIMING_OPTIONS,
   type TimingOptions,
 } from '../model/schedules/timing.ts'
+import { describeIssues } from '../model/schema.ts'
+import { rejectIfHiding } from '../model/serialization/serialize.ts'
 import type { Principal } from '../model/principal.ts'
 import { forTenant, storedPrincipalOf } from './actor.ts'
 import type { JobAccess } from './enqueue.ts'
@@ -136,7 +138,11 @@ export async function toTemplate(
   const name = job.workflow ?? job.name
   const what = `the input of a schedule of '${name}'`
   // The input is stored without its defaults, because each slot gets its own (`fillInput`).
-  const { passedText: input = null, parsed } = await values.serializeBounded(job.input, given, what)
+  const { passedText, parsed } = await values.serializeBounded(job.input, given, what)
+  const { issues } = rejectIfHiding(job.input, { text: passedText, parsed })
+  if (issues !== undefined)
+    throw values.invalidValue(`${what} is invalid: ${describeIssues(issues)}`)
+  const input = passedText ?? null
   if (Buffer.byteLength(input ?? '') > INPUT_BYTES_MAX)
     throw values.invalidValue(`${what} exceeds ${INPUT_BYTES_MAX} bytes`)
   // The function was declared for this job's input.

@@ -44,6 +44,7 @@ import { deriveKey } from '../jobs/idempotency-key.ts'
 import { withShortLockWaits } from '../jobs/lock-waits.ts'
 import { WriteRetrier } from '../jobs/write-retrier.ts'
 import { findQuietSteps, isChildMistake, lookAtChildren, stopDescendants } from './children.ts'
+import { encodeDeclaredResult } from './declared-result.ts'
 import { type Journal, type Notice, ON_COMPENSATED } from './journal.ts'
 import { JournalSize } from './journal-size.ts'
 import {
@@ -783,7 +784,9 @@ export class WorkflowAttempt implements WorkAttempt {
     const value = isCompensation ? undefined : returned
     await devHooks.afterStep?.()
     try {
-      return { kind: 'ok', output: encodeResult(value, 'its result') }
+      if (isCompensation || request.result === undefined)
+        return { kind: 'ok', output: encodeResult(value, 'its result') }
+      return { kind: 'ok', output: await encodeDeclaredResult(value, request.result) }
     } catch (error) {
       await this.#parkFor(action, error, outside)
       throw new Rollback()

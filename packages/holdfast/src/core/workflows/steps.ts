@@ -20,6 +20,7 @@ import type { Calls, SaveReceipts } from '../runtime/calls.ts'
 import { createPrepareContext } from '../transaction/prepare-context.ts'
 import type { WorkflowScope } from '../telemetry/context.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
+import { encodeDeclaredResult } from './declared-result.ts'
 import type { JournalSize } from './journal-size.ts'
 import type { Action, StepOutcome } from './outcomes.ts'
 import type { OutputWriter } from './output-writer.ts'
@@ -161,8 +162,12 @@ export class StepAttempt {
     } finally {
       await stream.close(hasReturned)
     }
+    const schema = isCompensation ? undefined : request.result
     const outcome =
-      outcomeOfScope(scope) ?? toSuccess(isCompensation ? undefined : value, journalSize)
+      outcomeOfScope(scope) ??
+      (schema === undefined
+        ? toSuccess(isCompensation ? undefined : value, journalSize)
+        : await toDeclaredSuccess(value, schema, journalSize))
     return outcome.kind === 'ok' ? { ...outcome, chunks: stream.count() } : outcome
   }
 }
@@ -201,11 +206,30 @@ function toSuccess(value: unknown, journalSize: JournalSize): StepOutcome {
     journalSize.add(output)
     return { kind: 'ok', output }
   } catch (error) {
-    const message =
-      `${describeProblem(error)}. The step has run, ` +
-      `so record that with \`holdfast workflows retry --assume succeeded --result JSON\``
-    return { kind: 'mistake', message }
+    return toUnstorable(error)
   }
+}
+
+/** Like `toSuccess`, for a step with a `result` schema. */
+async function toDeclaredSuccess(
+  value: unknown,
+  schema: Schema,
+  journalSize: JournalSize,
+): Promise<StepOutcome> {
+  try {
+    const output = await encodeDeclaredResult(value, schema)
+    journalSize.add(output)
+    return { kind: 'ok', output }
+  } catch (error) {
+    return toUnstorable(error)
+  }
+}
+
+function toUnstorable(error: unknown): StepOutcome {
+  const message =
+    `${describeProblem(error)}. The step has run, ` +
+    `so record that with \`holdfast workflows retry --assume succeeded --result JSON\``
+  return { kind: 'mistake', message }
 }
 
 /** The output has been parsed, so a replay can parse it again only if that changes nothing. */

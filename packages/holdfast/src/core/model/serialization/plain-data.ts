@@ -25,6 +25,12 @@ const VALUES_MAX = 1_000_000
 /** The fields of an `Error` that are not enumerable. */
 const ERROR_FIELDS = ['name', 'message', 'stack', 'cause', 'errors']
 
+/** Matches the use of a private field, but not of a private method. TypeScript, Babel, esbuild and SWC can rewrite it. */
+const PRIVATE_FIELD = /this\.#[\w$]+(?![\w$(])|private_?(?:field_?)?[gs]et\d?\)?\(this\b/i
+
+/** The results of `hasPrivateFields`. */
+const withPrivateFields = new WeakMap<object, boolean>()
+
 /**
  * Copies a value as plain data. An instance becomes its `toJSON` result or its enumerable fields.
  * Functions and symbols are left out.
@@ -122,24 +128,34 @@ function unwrap(value: unknown, key: string): unknown {
   return typeof toJSON === 'function' && !isTemporal(value) ? toJSON.call(value, key) : value
 }
 
-/** True for a container, a stream or a promise, and for an instance that has only private state. */
+/** True for a container, a stream or a promise, and for an instance that has private fields or only getters. */
 function hasHiddenContent(value: object, keys: readonly string[]): boolean {
   if (isThenable(value)) return true
   if (isPlainObject(value)) return false
   if (types.isMap(value) || types.isSet(value) || ArrayBuffer.isView(value)) return true
   if (Symbol.asyncIterator in value) return true
+  if (!isError(value) && hasPrivateFields(Object.getPrototypeOf(value))) return true
   if (keys.length > 0) return false
-  return Symbol.toStringTag in value || Symbol.iterator in value || hasPrivateState(value)
+  return Symbol.toStringTag in value || Symbol.iterator in value || hasGetters(value)
 }
 
 function isThenable(value: object): boolean {
   return typeof Reflect.get(value, 'then') === 'function'
 }
 
-/** True if a class of the value has a getter, or a method that reads a private field. */
-function hasPrivateState(value: object): boolean {
+/** Nothing lists the private fields of an object, so this reads the source of its classes. */
+function hasPrivateFields(prototype: object | null): boolean {
+  if (prototype === null) return false
+  return withPrivateFields.getOrInsertComputed(
+    prototype,
+    () =>
+      PRIVATE_FIELD.test(String(prototype.constructor)) ||
+      hasPrivateFields(Object.getPrototypeOf(prototype)),
+  )
+}
+
+function hasGetters(value: object): boolean {
   for (let each = Object.getPrototypeOf(value); each !== null; each = Object.getPrototypeOf(each)) {
-    if (String(each.constructor).includes('this.#')) return true
     const properties = Object.entries(Object.getOwnPropertyDescriptors(each))
     if (properties.some(([name, property]) => 'get' in property && name !== '__proto__'))
       return true
@@ -151,5 +167,7 @@ function fixFor(value: object): string {
   if (isThenable(value)) return 'Await it first'
   if (ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value))
     return "Pass Buffer.from(value).toString('base64')"
-  return Symbol.iterator in value ? 'Pass [...value]' : 'Pass the fields that you need'
+  return Symbol.iterator in value
+    ? 'Pass [...value]'
+    : 'Pass the fields that you need, or give its class a `toJSON`'
 }

@@ -63,7 +63,8 @@ function hasSecret(value: unknown, isSecret: (name: string) => boolean): boolean
   )
 }
 
-function isSecretValue(name: string, value: unknown): boolean {
+/** Returns true if the value of a field with a secret's name is a secret. */
+export function isSecretValue(name: string, value: unknown): boolean {
   if (!CARD_NAME.test(toSnakeCase(name)))
     return value !== undefined && value !== null && typeof value !== 'boolean'
   const number = isPlainObject(value) ? value['number'] : value

@@ -23,6 +23,7 @@ import type { Issue, Schema } from '../schema.ts'
 import { fillDefaults } from './defaults.ts'
 import { andThen, toSchemaInput, type ValidationResult, validate } from './validate.ts'
 import { encode, type EncoderOptions, Unserializable } from './encoder.ts'
+import { findHiddenValue } from './hidden-values.ts'
 import { shapeOf } from './shape-of-schema.ts'
 import { TooComplexError } from './shape-cache.ts'
 import { ANY, isPlainObject } from './shape.ts'
@@ -117,10 +118,7 @@ export function serializeWork(
   return andThen(serialize(schema, value, destination), (passed) => {
     if (passed.issues !== undefined) return passed
     const result = andThen(withDefaults(schema, passed, destination), (filled) =>
-      // Subscribers can have other schemas, so an event is never replaced by the producer's parsed result.
-      filled.issues !== undefined || destination === 'event'
-        ? filled
-        : preferParsed(schema, filled),
+      filled.issues === undefined ? chooseStored(schema, filled, destination) : filled,
     )
     return andThen(result, (last): SerializedWork | Rejection =>
       last.issues === undefined ? { ...last, passedText: passed.text } : last,
@@ -146,15 +144,31 @@ function withDefaults(
 
 /**
  * Stores the parsed result instead, if the schema accepts it unchanged. That keeps the values that no definition
- * shows, such as a fallback, a field that a transform adds, or a default of an unknown library.
+ * shows, such as a fallback, a field that a transform adds, or a default of an unknown library. It also stores nothing
+ * that a transform masks, and where it is not possible, such a value is rejected.
  */
-function preferParsed(schema: Schema, given: Serialized): Serialization | Promise<Serialization> {
+function chooseStored(
+  schema: Schema,
+  given: Serialized,
+  destination: 'stored' | 'event',
+): Serialization | Promise<Serialization> {
   // This runs for every job. A text without marks has no `Temporal` value to search for.
   const isEqual = mayHaveMarks(given.text ?? '') ? isSameData : isDeepStrictEqual
   if (isEqual(dataOf(schema, given), given.parsed)) return given
+  // Subscribers can have other schemas, so an event is never replaced by the producer's parsed result.
+  if (destination === 'event') return rejectIfHiding(schema, given)
   return andThen(serialize(schema, given.parsed, 'stored'), (again) =>
-    again.issues === undefined && isSameData(again.parsed, given.parsed) ? again : given,
+    again.issues === undefined && isSameData(again.parsed, given.parsed)
+      ? again
+      : rejectIfHiding(schema, given),
   )
+}
+
+/** Rejects a text that has a value which the schema masks or drops (`hidden-values.ts`). */
+export function rejectIfHiding(schema: Schema, given: Serialized): Serialization {
+  const data = toSchemaInput(schema, dataOf(schema, given))
+  const hidden = findHiddenValue(shapeOf(schema) ?? ANY, data, given.parsed)
+  return hidden === undefined ? given : { issues: [hidden] }
 }
 
 function dataOf(schema: Schema, { text }: Serialized): unknown {
@@ -322,7 +336,8 @@ function isSame(verdict: ValidationResult<unknown>, expected: unknown, absentAs?
   return isSameData(verdict.value === undefined ? absentAs : verdict.value, expected)
 }
 
-function restrict(json: unknown, parsed: unknown): unknown {
+/** Returns the parts of `json` whose keys `parsed` has too. */
+export function restrict(json: unknown, parsed: unknown): unknown {
   if (Array.isArray(json)) {
     const items: readonly unknown[] = Array.isArray(parsed) ? parsed : []
     return json.map((item: unknown, index) => restrict(item, items[index]))

@@ -46,6 +46,10 @@ class Money {
   }
 }
 
+class Invoice extends Money {
+  readonly currency = 'EUR'
+}
+
 class Secret {
   readonly #value = 1
   get value(): number {
@@ -100,6 +104,19 @@ test('a value whose content would be lost is rejected with its path', async () =
   const containers = [new Set([1]), runInNewContext('new Map()'), new Uint8Array(1), new Headers()]
   for (const item of [...containers, /a/, Promise.resolve(), new Secret(), new Money(), cycle])
     await assert.rejects(store({ list: [item] }), /list\.0.*(would lose its content|circular)/)
+})
+
+test('an instance with public and private fields is rejected, unless the private members are methods', async () => {
+  class Counter {
+    count = 1
+    next = (): number => this.#add(1)
+    #add(step: number): number {
+      return this.count + step
+    }
+  }
+
+  await assert.rejects(store(new Invoice()), /Invoice would lose its content.*toJSON/)
+  assert.deepEqual(await store(new Counter()), { count: 1 })
 })
 
 test('the depth and the expansion of shared references are bounded', async () => {

@@ -76,8 +76,9 @@ export interface PivotOption {
 /** The option of every step that saves a result. */
 export interface ResultOption<Result> {
   /**
-   * Parses the saved result, so that new defaults apply, and a deploy that it does not fit is refused.
-   * `unchecked()` states that the code handles every saved result as it is.
+   * Parses the saved result, so that new defaults apply, and a deploy that it does not fit is refused. A step
+   * or a transaction saves only the fields that it declares. `unchecked()` states that the code handles every saved result
+   * as it is.
    *
    * @defaultValue a deploy is refused if its code visibly expects another shape
    */
