@@ -53,7 +53,7 @@ test('the options of a start', async (t) => {
     for (const id of ['early', 'late', 'canceled'])
       await workflows.start(trial, id, { delay: '1d', tenant })
     assert.equal(await workflows.send(trial, 'late', 'paid', 2, { tenant }), 'sent')
-    assert.equal(await workflows.cancel(trial, 'canceled'), 'not-found')
+    await assert.rejects(workflows.cancel(trial, 'canceled'), /has no tenant/)
     assert.equal(await workflows.cancel(trial, 'canceled', { tenant }), 'canceled')
     await assert.rejects(workflows.send(trial, 'late', 'paid', 3), /has no tenant/)
 

@@ -1,7 +1,8 @@
 /** Code that runs for a tenant reaches that tenant's work and keys, unless it names another. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { connect, type Holdfast, job, startWorker, workflow } from 'holdfast'
+import { connect, event, type Holdfast, job, on, startWorker, subscribe, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import { Pool } from 'pg'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
@@ -29,9 +30,18 @@ const inStep = workflow({
   id: (id) => id,
   run: (w) => w.step('perform', () => perform(holdfast)),
 })
+const bank = contract('bank', { paid: event({ payload: z.string() }) })
+const invoice = workflow({
+  name: 'invoice',
+  input: z.string(),
+  id: (id) => id,
+  events: { paid: on(bank.paid, (id) => id) },
+  run: async (w) => void (await w.wait('payment', 'paid', { timeout: '1h' })),
+})
 const worker = await startWorker({
   jobs: [withClient, withContext],
-  workflows: [inStep],
+  workflows: [inStep, invoice],
+  subscriptions: [subscribe(bank.paid, () => {}, { subscriber: 'billing' })],
   environment: { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' },
 })
 after(async () => {
@@ -186,6 +196,43 @@ test("in a tenant's job, `wait` and `override` follow the same rule", async () =
 
   assert.deepEqual(found, [undefined, id])
   assert.deepEqual((await db.query('select tenant from hf.override')).rows, [{ tenant: 'a' }])
+})
+
+test('a call without a tenant is refused if only a tenant has its ID, unless it passes null', async () => {
+  const { jobs, workflows } = holdfast
+  const { id } = await jobs.enqueue(idle, 'owned', { ...LATER, tenant: 'a' })
+  await workflows.start(trip, 'owned', { ...LATER, tenant: 'a' })
+  await jobs.schedule(idle, 'owned', { every: '24h', input: '', tenant: 'a' })
+  const calls: ((option: { readonly tenant: null | undefined }) => Promise<unknown>)[] = [
+    (option) => workflows.get(trip, 'owned', option),
+    (option) => workflows.wait(trip, 'owned', option),
+    (option) => Array.fromAsync(workflows.watch(trip, 'owned', option)),
+    (option) => workflows.cancel(trip, 'owned', option),
+    (option) => workflows.retry(trip, 'owned', option),
+    (option) => workflows.erase(trip, 'owned', option),
+    (option) => jobs.get(idle, id, option),
+    (option) => jobs.cancel(idle, id, option),
+    (option) => jobs.unschedule(idle, 'owned', option),
+  ]
+
+  for (const call of calls) {
+    await assert.rejects(call({ tenant: undefined }), { fix: /`tenant: null`/ }, String(call))
+    await call({ tenant: null })
+  }
+
+  assert.equal(await workflows.get(trip, 'of nobody'), undefined)
+  assert.equal((await workflows.get(trip, 'owned', { tenant: 'a' }))?.status, 'waiting')
+  assert.equal(await jobs.unschedule(idle, 'owned', { tenant: 'a' }), true)
+})
+
+test("an event reaches the run of the tenant for which it was emitted, and no other's", async () => {
+  for (const tenant of TENANTS) await worker.workflows.start(invoice, 'i1', { tenant })
+
+  await worker.emit(bank.paid, 'i1', { tenant: 'a' })
+  await worker.settle()
+
+  const { items } = await worker.workflows.list(invoice, { status: 'completed' })
+  assert.deepEqual(tenantsOf({ items }), ['a'])
 })
 
 const once = (key: string | number, tenant?: string) =>

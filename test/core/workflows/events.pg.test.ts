@@ -32,7 +32,7 @@ async function fill(rig: WorkflowRig): Promise<void> {
 }
 
 describe('events', () => {
-  test('an event without a tenant fails if every run has one, instead of reaching no run', async () => {
+  test('an event without a tenant fails if any run has one, instead of reaching no run', async () => {
     const principal = z.object({ id: z.string(), tenant: z.string() })
     const owned = { ...trip, job: { ...trip.job, principal } }
     await using rig = await WorkflowRig.open(postgres, owned)
@@ -46,7 +46,11 @@ describe('events', () => {
     assert.equal(await asAcme.send(owned, 't2', 'paid', { note: '' }), 'not-started')
 
     await anonymous.start(owned, { id: 't3' })
-    assert.equal(await anonymous.send(owned, 't4', 'paid', { note: '' }), 'not-started')
+    await assert.rejects(anonymous.send(owned, 't1', 'paid', { note: '' }), /has no tenant/)
+    assert.equal(await rig.deliver('approved', 't1'), 500)
+    assert.equal(await anonymous.send(owned, 't3', 'paid', { note: '' }), 'sent')
+    const meant = { tenant: null }
+    assert.equal(await anonymous.send(owned, 't4', 'paid', { note: '' }, meant), 'not-started')
   })
 
   test('`send` delivers events in order, and says whether the run has started or ended', async () => {

@@ -101,7 +101,9 @@ export const order = workflow(sales, database, {
   name: 'order',
   input: Order,
   id: ({ id }) => id,
-  events: { decided: on(stock.decided, ({ id }) => id, { tenant: ({ tenant }) => tenant }) },
+  events: {
+    decided: on(stock.decided, ({ id }) => id, { tenant: ({ tenant }) => tenant ?? null }),
+  },
   async run(w, { id }) {
     await w.transaction(
       'note',

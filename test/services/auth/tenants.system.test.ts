@@ -68,7 +68,6 @@ test("runs-are-scoped-to-tenant, tenantless-work-names-no-tenant: a user cannot 
       assert.deepEqual(found, [undefined, undefined, undefined, 'not-found'])
     }
   }
-  // If every run had a tenant, the event without one would be rejected before it could be misdirected.
   await start(shop, 'eve')
   await shop.decide('eve@evil', { id: 'o1', tenant: 'acme', isApproved: false })
   await shop.decide(undefined, { id: '@acme/o1', isApproved: false })

@@ -16,13 +16,13 @@ interface Access {
  */
 export function forTenant<A extends Access>(
   access: A,
-  tenant: string | undefined,
+  tenant: string | null | undefined,
   values: StoredValues,
 ): A {
-  if (tenant === undefined || tenant === access.principal?.tenant) return access
-  values.checkIdentifier(tenant, '`tenant`')
+  if (tenant === undefined || tenant === (access.principal?.tenant ?? null)) return access
+  if (tenant !== null) values.checkIdentifier(tenant, '`tenant`')
   if (access.principal?.id === undefined && access.place === undefined)
-    return { ...access, principal: { tenant } }
+    return { ...access, principal: tenant === null ? undefined : { tenant } }
   throw values.invalidValue(
     access.principal?.id === undefined
       ? 'in a sharded service, only the principal can supply the tenant. Remove `tenant`'

@@ -35,6 +35,7 @@ import {
   toChangeSelection,
   toSelection,
 } from './filter.ts'
+import { assertTenantNotMissing } from './missing-tenant.ts'
 import { listSchedules } from './schedule-list.ts'
 import { scheduleJob, unscheduleJob } from './schedules.ts'
 import { countRows, findPage } from './search.ts'
@@ -95,9 +96,7 @@ export function createJobWriter(
   const change =
     (action: JobAction) =>
     (jobs: unknown, target: string | JobFilter, options: TenantOption = {}) =>
-      withCall(withStore, jobs, (call) =>
-        changeJobs(call.store, action, toChangeSelection(call, target, options)),
-      )
+      withCall(withStore, jobs, (call) => changeSelected(call, action, target, options))
   const cancel = (
     jobs: unknown,
     target: string | JobFilter,
@@ -107,8 +106,7 @@ export function createJobWriter(
       const singleAttempts = [...call.jobs, ...call.store.declared].flatMap(({ name, retry }) =>
         retry.maxAttempts === 1 ? name : [],
       )
-      const selection = toChangeSelection(call, target, options)
-      const report = await changeJobs(call.store, 'withdraw', selection, {
+      const report = await changeSelected(call, 'withdraw', target, options, {
         singleAttempts,
         isForced: force === true,
       })
@@ -121,7 +119,7 @@ export function createJobWriter(
     retry: (jobs: unknown, target: string | JobFilter, options = {}) =>
       withCall(withStore, jobs, (call) => {
         const [allowed, rest] = splitAllowed(call, options)
-        return changeJobs(call.store, 'retry', toChangeSelection(call, target, rest), allowed)
+        return changeSelected(call, 'retry', target, rest, allowed)
       }),
     runNow: change('runNow'),
     dismiss: change('dismiss'),
@@ -141,6 +139,20 @@ export function createJobWriter(
   return refusingSurplus('jobs', writer)
 }
 
+async function changeSelected(
+  call: Call,
+  action: JobAction,
+  target: string | JobFilter,
+  options: TenantOption,
+  conditions?: Parameters<typeof changeJobs>[3],
+): Promise<ChangeReport> {
+  const selection = toChangeSelection(call, target, options)
+  const report = await changeJobs(call.store, action, selection, conditions)
+  if (report.changed + report.skipped === 0)
+    await assertTenantNotMissing(call, selection, typeof target === 'string' ? options : target)
+  return report
+}
+
 async function getJob<Result, Input>(
   call: Call,
   id: string,
@@ -148,7 +160,10 @@ async function getJob<Result, Input>(
 ): Promise<JobSnapshot<Result, Input> | undefined> {
   assertKnownOptions('the options', options, ['tenant'])
   if (typeof id !== 'string') return undefined
-  return (await listJobs<Result, Input>(call, { ...options, id })).items[0]
+  const filter = { ...options, id }
+  const [found] = (await listJobs<Result, Input>(call, filter)).items
+  if (found === undefined) await assertTenantNotMissing(call, toSelection(call, filter), options)
+  return found
 }
 
 async function listJobs<Result, Input>(

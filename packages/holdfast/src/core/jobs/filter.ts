@@ -81,7 +81,7 @@ export function readTenant(
 ): string | undefined {
   if (!('tenant' in options)) return store.tenant
   if (options.tenant === undefined) return store.tenant ?? ''
-  const tenant = values.checkIdentifier(options.tenant, '`tenant`')
+  const tenant = options.tenant === null ? '' : values.checkIdentifier(options.tenant, '`tenant`')
   if (store.isConfined !== true || tenant === store.tenant) return tenant
   throw values.invalidValue(
     "code that runs for a signed-in user can reach only the work of that user's tenant",

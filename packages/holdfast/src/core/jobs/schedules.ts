@@ -22,6 +22,7 @@ import { rejectIfHiding } from '../model/serialization/serialize.ts'
 import type { Principal } from '../model/principal.ts'
 import { forTenant, storedPrincipalOf } from './actor.ts'
 import type { JobAccess } from './enqueue.ts'
+import { isInRequest, missingTenantError } from './missing-tenant.ts'
 import { REPLACED_TIMING_SQL } from './replaced-timing.ts'
 import { jobValues } from './values.ts'
 
@@ -76,11 +77,23 @@ const UPSERT = `
     slot_at = ${KEPT_OR_NEW_SLOT},
     next_at = ${KEPT_OR_NEW_SLOT}`
 
+/** Selects a row if a tenant has a schedule of the job $1 with the ID $2. */
+const SELECT_OF_TENANT = `
+  select 1 as found
+  from hf.job_schedule
+  where name = $1
+    and tenant > ''
+    and id = $2
+  limit 1`
+
 /** Creates or replaces a schedule. @throws the error of `values` (effect none) */
 export async function scheduleJob(
   given: ScheduleAccess,
   id: string,
-  options: TimingOptions & { readonly input?: unknown; readonly tenant?: string | undefined },
+  options: TimingOptions & {
+    readonly input?: unknown
+    readonly tenant?: string | null | undefined
+  },
   values: StoredValues = jobValues,
 ): Promise<void> {
   const access = forTenant(given, options.tenant, values)
@@ -120,13 +133,18 @@ export async function scheduleJob(
 export async function unscheduleJob(
   given: ScheduleAccess,
   id: string,
-  options: { readonly tenant?: string | undefined } = {},
+  options: { readonly tenant?: string | null | undefined } = {},
   values: StoredValues = jobValues,
 ): Promise<boolean> {
   assertKnownOptions('unschedule', options, ['tenant'])
   const access = forTenant(given, options.tenant, values)
   const text = `delete from hf.job_schedule where ${IS_SELECTED} returning id`
-  return (await access.executor.query(text, select(access, id, values))).rows.length > 0
+  const [name, tenant, storedId] = select(access, id, values)
+  if ((await access.executor.query(text, [name, tenant, storedId])).rows.length > 0) return true
+  if (access.principal !== undefined || options.tenant === null || isInRequest()) return false
+  const owned = await access.executor.query(SELECT_OF_TENANT, [name, storedId])
+  if (owned.rows.length > 0) throw missingTenantError(values, 'the schedule')
+  return false
 }
 
 /** Validates the input of a schedule, and returns the key and the input that each slot gets. */

@@ -89,7 +89,10 @@ export interface DeliveredEvent {
   readonly subscription: Subscription
   /** The payload as parsed by the subscriber's schema. */
   readonly event: unknown
-  readonly context: { readonly principal?: Principal | undefined }
+  readonly context: {
+    readonly principal?: Principal | undefined
+    readonly tenant?: string | undefined
+  }
   /** The message as it was delivered. */
   readonly envelope: {
     readonly id: string

@@ -24,6 +24,7 @@ import type { CancelWorkflowResult, StartedWorkflow } from '../model/workflows/w
 import type { Principal } from '../model/principal.ts'
 import type { Schema } from '../model/schema.ts'
 import type { StartOptions } from '../model/jobs/job-client.ts'
+import type { TenantOption } from '../model/jobs/work-filter.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { holdsSecret } from '../model/serialization/secrets.ts'
 import { jsonOf, type SerializedWork } from '../model/serialization/serialize.ts'
@@ -393,7 +394,7 @@ export async function send(
   id: string,
   type: string,
   payload: unknown,
-  options: { readonly idempotencyKey?: string | undefined },
+  options: TenantOption & { readonly idempotencyKey?: string | undefined },
 ): Promise<SendResult> {
   assertKnownOptions('workflows.send', options, ['idempotencyKey', 'tenant'])
   const { events, name } = access.workflow
@@ -405,10 +406,11 @@ export async function send(
   const serialized = await serializeBounded(schema, payload, `the event '${type}'`)
   const event = { type, payload: serialized.text ?? STORED_UNDEFINED, version: 1 }
   checkIdentifier(id, `the ID of '${name}'`)
-  if (options.idempotencyKey === undefined) return storeEvent(access, id, event)
+  const target = { id, isWithoutTenant: options.tenant === null }
+  if (options.idempotencyKey === undefined) return storeEvent(access, target, event)
   const key = checkKey(options.idempotencyKey, '`idempotencyKey`')
   const fingerprint = await fingerprintOf(schema, serialized, `${id}\0${key}\0${type}\0`)
-  return storeEvent(access, id, event, { key, fingerprint })
+  return storeEvent(access, target, event, { key, fingerprint })
 }
 
 /**
@@ -450,11 +452,32 @@ const INSERT_EVENT = `
 
 const INSERT_KEYED_EVENT = insertKeyedEventSql(NEW_EVENT)
 
-/** Selects a row if the workflow whose job is named $1 has runs with a tenant, and none without one. */
-const HAS_ONLY_TENANTS = `
+/** True if the workflow whose job is named $1 has runs of tenants, or early events for such runs. */
+const HAS_TENANTS = `exists (select from hf.job where name = $1 and tenant > '')`
+
+/** Selects a row if the run with the `RunKey` in $1 to $3 has started, or if all runs of its workflow have a tenant. */
+const SELECT_IF_OF_TENANT = `
   select
-  where exists (select from hf.job where name = $1 and tenant > '')
-    and not exists (select from hf.job where name = $1 and tenant = '' and status <> 'unmatched')`
+  where exists (select from hf.job where ${HAS_KEY} and status <> 'unmatched')
+    or (${HAS_TENANTS} and not exists (select from hf.job where name = $1 and tenant = '' and status <> 'unmatched'))`
+
+/**
+ * Returns true if an event that was emitted for the tenant of `access` is for that tenant's run. Events inherit their
+ * tenant, so one can also be for a workflow that has no tenants.
+ */
+export async function isForRunOfTenant(access: RunAccess, id: string): Promise<boolean> {
+  return (await access.executor.query(SELECT_IF_OF_TENANT, keyOf(access, id))).rowCount > 0
+}
+
+/** The run that an event is for. */
+interface EventTarget {
+  readonly id: string
+  /** True if the sender has said that the run has no tenant. */
+  readonly isWithoutTenant: boolean
+}
+
+const MISSING_TENANT_FIX =
+  "Pass the run's `tenant` to `send`, or return it from the `tenant` of `on`. For a run without a tenant, use `null`."
 
 /**
  * Keeps an event for a run, and wakes the run.
@@ -463,7 +486,7 @@ const HAS_ONLY_TENANTS = `
  */
 export async function storeEvent(
   access: RunAccess,
-  id: string,
+  { id, isWithoutTenant }: EventTarget,
   event: StoredEvent,
   eventKey?: EventKey,
 ): Promise<SendResult> {
@@ -496,13 +519,14 @@ export async function storeEvent(
     )
   // No repair can continue an erased run, and a repeated webhook would bring its data back.
   if (run.isErased) return 'too-late'
-  // Refuse an event without a tenant if every run has one. The event would otherwise wait for a run that
+  // Refuse an event without a tenant if it may have needed one. The event would otherwise wait for a run that
   // never starts, while the run that it is meant for times out.
-  const mayLackTenant = run.status === 'unmatched' && key[1] === ''
-  if (mayLackTenant && (await executor.query(HAS_ONLY_TENANTS, [key[0]])).rowCount > 0)
+  const mayLackTenant = run.status === 'unmatched' && key[1] === '' && !isWithoutTenant
+  if (mayLackTenant && (await executor.query(`select where ${HAS_TENANTS}`, [key[0]])).rowCount > 0)
     throw invalidValue(
-      `the event '${type}' has no tenant, but every run of '${workflow.name}' has one. ` +
+      `the event '${type}' has no tenant, but '${workflow.name}' has runs of tenants. ` +
         'Pass `tenant` to `on` or to `send`',
+      { fix: MISSING_TENANT_FIX },
     )
   const mayBeNeeded = run.status === 'running' || run.status === 'unmatched'
   const result = run.status === 'running' ? 'sent' : mayBeNeeded ? 'not-started' : 'too-late'

@@ -24,7 +24,7 @@ import {
 } from '../telemetry/context.ts'
 import { type JobEngine, openReadStore } from '../jobs/engine.ts'
 import type { WithStore } from '../jobs/store.ts'
-import { type RunAccess, storeEvent } from './client.ts'
+import { isForRunOfTenant, type RunAccess, storeEvent } from './client.ts'
 import { JournalCache } from './journal-cache.ts'
 import { SAVE_GROUP } from './store.ts'
 import { workflowValues } from './values.ts'
@@ -147,7 +147,7 @@ export class WorkflowEngine {
     const {
       subscription,
       envelope,
-      context: { principal },
+      context: { principal, tenant: emittedFor },
     } = delivered
     const { contract, name } = subscription.event
     const stored = {
@@ -161,19 +161,19 @@ export class WorkflowEngine {
         if (source.event.contract !== contract || source.event.name !== name) continue
         const id = source.id(payload)
         if (id === undefined) continue
-        const given = principal?.tenant ?? source.tenant?.(payload)
-        const tenant =
-          given === undefined
-            ? undefined
-            : checkIdentifier(given, `the tenant for ${contract}.${name}`)
-        const access = {
+        const runId = checkIdentifier(id, `the ID for ${contract}.${name}`)
+        const named = principal?.tenant ?? source.tenant?.(payload)
+        const accessFor = (tenant: string | undefined): RunAccess => ({
           ...this.open(context, tx, workflow),
           principal: tenant === undefined ? undefined : { tenant },
-        }
-        await storeEvent(access, checkIdentifier(id, `the ID for ${contract}.${name}`), {
-          ...stored,
-          type: source.type,
         })
+        let tenant: string | undefined
+        if (named !== undefined && named !== null)
+          tenant = checkIdentifier(named, `the tenant for ${contract}.${name}`)
+        else if (named === undefined && emittedFor !== undefined)
+          tenant = (await isForRunOfTenant(accessFor(emittedFor), runId)) ? emittedFor : undefined
+        const target = { id: runId, isWithoutTenant: named === null }
+        await storeEvent(accessFor(tenant), target, { ...stored, type: source.type })
       }
   }
 

@@ -41,6 +41,7 @@ import { ChangeTally, type WithStore } from '../jobs/store.ts'
 import { countRows, findAll, findPage } from '../jobs/search.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
 import { forTenant } from '../jobs/actor.ts'
+import { assertTenantNotMissing } from '../jobs/missing-tenant.ts'
 import { listSchedules } from '../jobs/schedule-list.ts'
 import { type RowKey, type WaitContext, waitFor } from '../jobs/waits.ts'
 import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
@@ -212,6 +213,7 @@ async function getRun<Result, Input>(
       : `${RUN_COLUMNS}, ${hasReachedSql(bind(step))} as "hasReachedStep"`
   const selection = { ...toSelection(call, { id }), tenant }
   const { items } = await findPage<RunRow>(call.store.executor, selection, { columns, limit: 1 })
+  if (items[0] === undefined) await assertTenantNotMissing(call, selection, options)
   return items[0] && toRunSnapshot(call.jobs[0], items[0])
 }
 
@@ -230,14 +232,21 @@ async function listRuns<Result, Input>(
   return { ...page, items: await Promise.all(items) }
 }
 
-function cancelById(call: Call, id: string, options: TenantOption): Promise<CancelWorkflowResult> {
+async function cancelById(
+  call: Call,
+  id: string,
+  options: TenantOption,
+): Promise<CancelWorkflowResult> {
   const { name, tenant } = locate(call, options)
   const reason = `Canceled by ${toDeclaredName(currentContext()?.operation ?? 'the application')}`
-  return call.store.transact(async (tx) => {
+  const outcome = await call.store.transact(async (tx) => {
     const result = await cancelRun(tx.executor, toKey(name, tenant, id), reason)
     await tx.onChange(name, 'enqueued', [])
     return result
   })
+  if (outcome === 'not-found')
+    await assertTenantNotMissing(call, { ...toSelection(call, { id }), tenant }, options)
+  return outcome
 }
 
 interface Action {
@@ -318,5 +327,8 @@ async function changeRuns(
       if (reason === undefined) tally.changed += 1
       else tally.skip({ ...known, id: unqualifyId(id) }, reason)
     }
-  return tally.report()
+  const report = tally.report()
+  if (report.changed + report.skipped === 0)
+    await assertTenantNotMissing(call, selection, isById ? options : target)
+  return report
 }

@@ -155,7 +155,7 @@ export interface EnqueueOptions extends StartOptions {
 /** When a schedule starts its job or workflow, and with which input. `cron` has at most 255 characters. */
 export interface JobScheduleOptions<Input> extends TimingOptions {
   /** The tenant that owns the schedule and its work. @defaultValue that of the current principal, or none */
-  readonly tenant?: string | undefined
+  readonly tenant?: string | null | undefined
   /** At most 16 KiB as JSON. */
   readonly input: Input
 }

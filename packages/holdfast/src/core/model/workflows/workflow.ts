@@ -59,15 +59,15 @@ type ReceivedPayloads<Events> = {
  * Delivers an event of any service to the runs of a workflow. The service subscribes to it.
  *
  * @param id - Returns the ID of the run that the event is for, or `undefined` if it is for none.
- * @param options - `tenant` names that run's tenant, for an event that was not emitted on behalf of one. By default
- *   such an event reaches only runs without a tenant, and fails if every run has one.
+ * @param options - `tenant` names that run's tenant, or returns `null` if it has none. By default it is the tenant of
+ *   the event. An event without one fails if it finds no run, and the workflow has runs of tenants.
  *   A sharded service needs `shardBy`, with the run's shard key.
  */
 export function on<E extends NamedOperation<Event>, C extends EventGroup = EventGroup>(
   event: E,
   id: (payload: ReceivedPayload<E>) => string | undefined,
   options: {
-    readonly tenant?: (payload: ReceivedPayload<E>) => string | undefined
+    readonly tenant?: (payload: ReceivedPayload<E>) => string | null | undefined
     readonly shardBy?: EventShardKey<C, E>
   } = {},
 ): EventSource<E> {
