@@ -11,6 +11,7 @@ import { consoleRequest } from '../support/console-request.ts'
 import { byLevel } from '../support/level.ts'
 import { runSql } from '../support/managed-postgres.ts'
 import { type PostgresServer, startPostgres } from '../support/postgres-server.ts'
+import { RENEW_IDENTITY_SQL } from '../support/migrated-templates.ts'
 import { plantWork, SECRET, SECRET_KINDS, SECRET_NUMBER } from './console-work.ts'
 
 const ADDRESS = 'https://app.example/admin'
@@ -143,6 +144,7 @@ describe('with a secret in every payload, and no worker', () => {
   async function openCopy(setup?: string) {
     const name = `copy${(databases += 1)}`
     await runSql(server.url, `create database ${name} template planted`)
+    await runSql(urlOf(name), RENEW_IDENTITY_SQL)
     if (setup !== undefined) await runSql(urlOf(name), setup)
     return open(urlOf(name))
   }

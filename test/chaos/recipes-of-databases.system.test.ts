@@ -21,6 +21,7 @@ import { place, waitForRow } from '../support/shop/shop.ts'
 
 const POSTGRES = 'reference/postgres.md'
 const ROLES = recipe('services/postgres.md', '-- One role for migrations')
+const RELEASE = 'npx --no-install holdfast restored --release --yes'
 
 selectSimulatorPrograms()
 
@@ -128,7 +129,9 @@ if (isFull)
       `OLD_BIN=${dirname(oldest)} OLD_DATA=${old.options.cwd}/data NEW_DATA=data\n${recipe(POSTGRES, 'pg_upgrade')}`,
     )
 
-    await finishWork({ orders: await upgraded.start('data'), ledger })
+    const orders = await upgraded.start('data')
+    await operate(orders, RELEASE)
+    await finishWork({ orders, ledger })
   })
 
 if (isFull)
@@ -155,6 +158,7 @@ if (isFull)
     await queryOnce(old.url, `insert into effect values ('last')`)
     await waitForRow(urls.orders, `select from effect where line = 'last'`)
     await queryOnce(urls.orders, 'drop subscription everything')
+    await operate(urls.orders, RELEASE)
 
     await finishWork(urls)
     await using running = await start(urls)

@@ -1,13 +1,14 @@
 /**
- * The `holdfast restored` command, which an operator runs after restoring a database
+ * The `holdfast restored` command, which an operator runs after restoring or copying a database
  * (docs/library/backup-and-restore.md).
  */
 import { auditStatement } from '../core/db/audit.ts'
-import type { Database } from '../core/db/database.ts'
+import type { Database, Transaction } from '../core/db/database.ts'
 import { listInstalledFeatures } from '../core/db/migrations/framework-migrations.ts'
 import { migrate } from '../core/db/migrations/migrate.ts'
 import { repairRestore, restoreStatus, type RestoreStatus } from '../core/db/restore.ts'
-import type { Statement } from '../core/db/connection.ts'
+import { holdWork } from '../core/db/hold-work.ts'
+import { RELEASE_OR_DISCARD } from '../core/db/tables/copies.ts'
 import { HoldfastError } from '../core/base/errors/error.ts'
 import { nodeClock, nodeRandom } from '../core/base/world/node.ts'
 import { uuid } from '../core/base/world/random.ts'
@@ -19,10 +20,12 @@ import {
 } from '../extensions/sharding/moves/restored-owners.ts'
 import type { Service } from '../services/model/service.ts'
 import type { System } from '../services/model/system.ts'
+import { countHeldWork, discardWork, type HeldWork, releaseWork } from './held-work.ts'
 import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
-import { loadSystem, projectConfig } from './project/load-system.ts'
+import { projectConfig } from './project/load-system.ts'
+import { loadOrReadSystem } from './project/read-system.ts'
 import { featureTablesOf } from './project/features.ts'
 
 interface Options {
@@ -30,14 +33,28 @@ interface Options {
   readonly yes?: boolean
   readonly service?: string
   readonly skipIds?: string
+  readonly release?: boolean
+  readonly discard?: boolean
+  readonly hold?: boolean
 }
+
+/** What each flag does to the unfinished work. It returns the number of items for the audit log. */
+const DECISIONS = {
+  release: releaseWork,
+  discard: discardWork,
+  hold: (tx: Transaction) => holdWork(tx).then(() => 0),
+}
+
+type Decision = keyof typeof DECISIONS
 
 /** Prints the status of each database. With `yes`, it repairs them first. */
 export async function runRestored(folder: string, options: Options): Promise<void> {
   const skipIds = parseSkipIds(options)
-  const system = await loadSystem(folder)
+  const decision = parseDecision(options)
+  const system = await loadOrReadSystem(folder)
   const operator = { actor: userName(), entryId: uuid(nodeRandom, nodeClock.wallMs()) }
-  const action = skipIds === undefined ? 'repair' : `repair and skip ${skipIds} IDs`
+  const repairs = skipIds === undefined ? 'repair' : `repair and skip ${skipIds} IDs`
+  const action = decision === undefined ? repairs : `${decision} copied work, ${repairs}`
   const services = await withEachDatabase(
     system,
     async (service, database, shard) => {
@@ -45,16 +62,23 @@ export async function runRestored(folder: string, options: Options): Promise<voi
       // The backup may be older than some of Holdfast's tables.
       const features = featureTablesOf(service, projectConfig(system))
       if (options.yes) await migrate(database, [], { features })
-      const audit = auditStatement(operator, { kind: 'database', name, action })
-      const sequences = options.yes ? await repair(database, skipIds, audit) : []
+      const finish = async (tx: Transaction): Promise<void> => {
+        const count = decision === undefined ? 0 : await DECISIONS[decision](tx)
+        tx.beforeCommit(auditStatement(operator, { kind: 'database', name, action, count }))
+      }
+      const sequences = options.yes ? await repair(database, skipIds, finish) : []
       const status = await restoreStatus(database)
       const lostEvents =
         status.state === 'incomplete' ? undefined : await findLostEvents(system, service, database)
-      return { service: name, shard, ...status, sequences, lostEvents }
+      const held = status.state === 'repaired' ? await countHeldWork(database) : undefined
+      return { service: name, shard, ...status, held, sequences, lostEvents }
     },
     selectService(system, options.service),
   )
   if (services.some(({ state }) => state === 'incomplete')) process.exitCode = 1
+  const isHolding = services.some(({ held }) => describeHeld(held) !== '')
+  // A script that only repairs must not go on as if the work continued.
+  if (isHolding && options.yes && decision === undefined) process.exitCode = 1
   const shardProblems: string[] = []
   for (const service of system.services) {
     const own = services.filter((each) => each.service === service.name)
@@ -69,6 +93,8 @@ export async function runRestored(folder: string, options: Options): Promise<voi
   for (const each of services) {
     const subject = each.shard === undefined ? each.service : `${each.service}/${each.shard}`
     print(`${paint('cyan', subject.padEnd(12))} ${describe(each)}`)
+    const held = describeHeld(each.held)
+    if (held !== '') print(`  Held: ${held}`)
     for (const { name, lastValue } of each.sequences)
       print(`  ${name} continues after ${lastValue}`)
     const { edges, after } = each.lostEvents ?? {}
@@ -78,6 +104,7 @@ export async function runRestored(folder: string, options: Options): Promise<voi
       )
   }
   for (const problem of shardProblems) print(problem)
+  if (isHolding || services.some(({ state }) => state === 'restored')) print(RELEASE_OR_DISCARD)
   if (!options.yes) print('Nothing was changed. Add --yes to repair these databases.')
 }
 
@@ -123,13 +150,21 @@ async function checkOwners(
 async function repair(
   database: Database,
   skipIds: number | undefined,
-  audit: Statement,
+  finish: (tx: Transaction) => Promise<void>,
 ): ReturnType<typeof repairRestore> {
   const installed = await listInstalledFeatures(database)
   const statements = ALL_TABLES.filter(({ name }) => installed.has(name)).flatMap(
     (each) => each.afterRestoreSql ?? [],
   )
-  return repairRestore(database, { skipIds, statements, audit })
+  return repairRestore(database, { skipIds, statements, finish })
+}
+
+function parseDecision(options: Options): Decision | undefined {
+  const [decision, other] = (['release', 'discard', 'hold'] as const).filter(
+    (flag) => options[flag],
+  )
+  if (other === undefined) return decision
+  throw new HoldfastError('HF_USAGE', { detail: `--${decision} and --${other} exclude each other` })
 }
 
 function parseSkipIds({ skipIds }: Options): number | undefined {
@@ -138,10 +173,19 @@ function parseSkipIds({ skipIds }: Options): number | undefined {
   throw new HoldfastError('HF_USAGE', { detail: '--skip-ids must be a positive integer' })
 }
 
+/** Returns an empty string if nothing is held. */
+function describeHeld(held: HeldWork | undefined): string {
+  return Object.entries(held ?? {})
+    .filter(([, count]) => count > 0)
+    .map(([kind, count]) => `${count} ${count === 1 ? kind.slice(0, -1) : kind}`)
+    .join(', ')
+}
+
 function describe(status: RestoreStatus): string {
   if (status.state === 'repaired') return `restored, and repaired at ${status.at}`
   if (status.state === 'incomplete') return `partly restored: ${status.reason}`
   if (status.state === 'emptied') return 'empty, and not initialized yet'
-  if (status.state === 'restored') return 'restored or moved, and not repaired yet'
-  return 'no restore detected (a physical restore cannot be detected)'
+  if (status.state === 'restored')
+    return 'a copy that is not repaired yet, so its unfinished work cannot start'
+  return 'no restore detected (a physical copy looks like a failover)'
 }

@@ -9,6 +9,7 @@ import { dirname, resolve } from 'node:path'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import { releaseWork } from '../../../../packages/holdfast/src/cli/held-work.ts'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { repairRestore, restoreStatus } from '../../../../packages/holdfast/src/core/db/restore.ts'
@@ -50,6 +51,11 @@ async function emitAndDeliver(orders: string, ledger: string, n: number) {
   return await deployment.seen()
 }
 
+async function releaseCopy(url: string): Promise<void> {
+  await using database = open(connectPostgres({ url }))
+  await repairRestore(database, { finish: async (tx) => void (await releaseWork(tx)) })
+}
+
 async function leaderToken(database: string): Promise<bigint> {
   await using candidate = await startCandidate({ database })
   return (await candidate.term(1)).token
@@ -82,6 +88,7 @@ test('after a dump is restored into another cluster, no event is repeated or dro
   await waitUntilClockPasses(lostToken)
   assert.deepEqual([await statusOf(original), await statusOf(restored)], ['original', 'restored'])
 
+  await releaseCopy(restored)
   // Event 4 gets the sequence number that event 3 had.
   assert.deepEqual(await emitAndDeliver(restored, ledger, 4), [1, 2, 3, 4])
   assert.ok((await leaderToken(restored)) > lostToken)
@@ -152,6 +159,7 @@ test('new-rows-follow-restored-ones: after a move that did not copy the sequence
       fix: /holdfast restored --yes/,
     })
   }
+  await releaseCopy(moved)
 
   assert.deepEqual(await emitAndDeliver(moved, ledger, 3), [1, 2, 3])
 })

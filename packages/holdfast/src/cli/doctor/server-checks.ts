@@ -5,6 +5,7 @@ import type { Database } from '../../core/db/database.ts'
 import type { FeatureTables } from '../../core/db/migrations/framework-migrations.ts'
 import { findUnusableTables, inspectPrivileges } from '../../core/db/migrations/privileges.ts'
 import { restoreStatus } from '../../core/db/restore.ts'
+import { RELEASE_OR_DISCARD } from '../../core/db/tables/copies.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
 import { serviceMigrationStatus } from '../../services/host/migrations.ts'
 import type { Service } from '../../services/model/service.ts'
@@ -77,6 +78,9 @@ export async function checkMigrations(
   }
 }
 
+/** A table that has not been migrated yet lacks the column. */
+const IS_HOLDING = `select from hf.restore where to_jsonb(restore) ->> 'held_at' is not null`
+
 /** Checks that the database is not a partly restored copy. */
 export async function checkRestore(database: Database): Promise<Verdict> {
   const status = await restoreStatus(database)
@@ -84,9 +88,13 @@ export async function checkRestore(database: Database): Promise<Verdict> {
     return fail(`the restore is incomplete: ${status.reason}`, 'Finish or repeat the restore.')
   if (status.state === 'emptied')
     return pass('the tables are empty; the next start initializes them')
+  if (status.state === 'repaired' && (await database.query(IS_HOLDING)).rows.length > 0)
+    return unknown('the database is a copy, and its unfinished work is held', RELEASE_OR_DISCARD)
   if (status.state === 'repaired') return pass(`restored, and repaired at ${status.at}`)
   return pass(
-    status.state === 'restored' ? 'restored; the next start repairs it' : 'no restore was detected',
+    status.state === 'restored'
+      ? 'restored; the next start repairs it, and holds its unfinished work'
+      : 'no restore was detected',
   )
 }
 

@@ -29,6 +29,8 @@ import {
 import { findSchema, qualify, USABLE_SCHEMAS_SQL } from '../db/framework-schema.ts'
 import { migrate } from '../db/migrations/migrate.ts'
 import { readApplied } from '../db/migrations/migration-table.ts'
+import { recoverFromRestore } from '../db/restore.ts'
+import { IS_COPY_SQL } from '../db/tables/copies.ts'
 import { WORKER } from '../model/worker-name.ts'
 import type { Subject } from './client-backend.ts'
 import { hasCitus } from '../db/distribution.ts'
@@ -51,6 +53,10 @@ const IDENTIFY = `select current_database() || '/' || to_regclass('hf.migration'
 const REFRESH_CATALOG = 'select 1 as found from pg_catalog.pg_ts_template limit 0'
 
 const IS_READABLE = `select 1 as found where has_table_privilege('hf.migration', 'select')`
+
+const MAY_READ_RESTORE = `select 1 as found where has_table_privilege('hf.restore', 'select')`
+
+const IS_COPY = `select 1 as found from hf.restore where ${IS_COPY_SQL}`
 
 /** The tables that a client has migrated. */
 interface Migrated {
@@ -162,6 +168,8 @@ export class ProducerTables {
       schema !== undefined &&
       (await isMigrated(inSchema(probe, schema), job)) &&
       (!(await this.hasCitus(probe)) || (await commitsInTwoPhases(probe)))
+    if (isCurrent && (await isUncheckedCopy(inSchema(probe, schema))))
+      await withinWait(this.#withDatabase(checkCopy)).catch(() => undefined)
     if (isCurrent) return undefined
     return wait(this.#migrating.get(kindOf(job)) ?? this.#migrate(job, schema))
   }
@@ -176,6 +184,7 @@ export class ProducerTables {
       // With the name on record, a service cannot start in another schema and leave the work behind.
       await claimSchema(database, WORKER, { jobs: job?.name ? [job] : [] })
       await migrate(database, [], { features: tablesFor(job) })
+      if (await isUncheckedCopy(database)) await checkCopy(database).catch(() => undefined)
       this.#migratedMs = nodeClock.monotonicMs()
       return { schema, id: await identify(database) }
     }).finally(() => this.#migrating.delete(kind))
@@ -206,6 +215,17 @@ async function findExistingSchema(
 async function isMigrated(executor: Executor, job: Subject['job']): Promise<boolean> {
   if ((await executor.query(IS_READABLE, [])).rows.length === 0) return true
   return compareFramework(await readApplied(executor), tablesFor(job)).pending.length === 0
+}
+
+/** Holds the work of a copy before this client adds its own. If that fails, the first worker holds both. */
+async function checkCopy(database: Database): Promise<void> {
+  if (database.isServer === true) await recoverFromRestore(database)
+}
+
+async function isUncheckedCopy(executor: Executor): Promise<boolean> {
+  for (const text of [MAY_READ_RESTORE, IS_COPY])
+    if ((await executor.query(text, [])).rows.length === 0) return false
+  return true
 }
 
 function inSchema(executor: Executor, schema: string): Executor {

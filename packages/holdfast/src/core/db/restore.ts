@@ -13,23 +13,25 @@
  *   incomplete-restore-is-refused: A service does not start on a restored database that lacks the constraints of
  *     Holdfast's tables. `pg_restore` creates them last, and deduplication depends on them.
  *   new-rows-follow-restored-ones: After a restore, new outbox rows sort after all restored ones.
- *   failover-is-not-a-restore: A restart or a failover is not reported as a restore, and revokes no lease.
+ *   failover-is-not-a-restore: A restart or a failover is not reported as a restore, revokes no lease and holds no
+ *     work back (`hold-work.ts`).
  *   one-epoch-per-server: Each server has its own epoch, and no transaction ID is stored before the check has begun it.
  *     The identity is not enough: a physical clone that then follows by logical replication, as in a managed blue/green
  *     deployment, keeps the identity but counts its own transactions.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { isOwnedSql } from './bucket-fence.ts'
-import type { Statement } from './connection.ts'
 import type { Database, Transaction } from './database.ts'
 import { INSERT_RESTORE_ROW, inspectUnrecorded, markIfTruncated } from './emptied-schema.ts'
+import { holdWork } from './hold-work.ts'
+import { BRANCH_SQL, IS_COPY_SQL } from './tables/copies.ts'
 import { IS_SERVER_CHECKED } from './tables/recovery.ts'
 
 /** Says whether a database is a restored copy. A physical restore looks like a failover. */
 export type RestoreStatus =
   /** No restore was detected or announced. */
   | { readonly state: 'original' }
-  /** The next start of the service repairs the database. */
+  /** The next start of the service repairs the database, and holds its unfinished work. */
   | { readonly state: 'restored' }
   /** `at` is the time of the most recent repair, in ISO 8601. */
   | { readonly state: 'repaired'; readonly at: string }
@@ -49,11 +51,12 @@ export interface RepairOptions {
   readonly skipIds?: number | undefined
   /** The `afterRestoreSql` of the features whose tables exist. */
   readonly statements?: readonly string[]
-  /** The audit entry that commits with the repair. */
-  readonly audit?: Statement
+  /** Runs last, in the same transaction. */
+  readonly finish?: (tx: Transaction) => Promise<void>
 }
 
-const TIMEOUTS = { timeoutMs: 60_000, lockTimeoutMs: 60_000 }
+/** Holding work changes each unfinished item. */
+const TIMEOUTS = { timeoutMs: 3_600_000, lockTimeoutMs: 60_000 }
 
 /** Returns the status without writing anything, even to an empty database. */
 export async function restoreStatus(database: Database): Promise<RestoreStatus> {
@@ -66,7 +69,7 @@ export async function restoreStatus(database: Database): Promise<RestoreStatus> 
 }
 
 /**
- * Checks a migrated database if its server is new, and repairs it if it was restored.
+ * Checks a migrated database if its server is new, and repairs it if it is a copy.
  *
  * @throws HF_DB_RESTORE_INCOMPLETE (effect none)
  */
@@ -74,13 +77,15 @@ export async function recoverFromRestore(
   database: Database,
   timeoutMs: number = TIMEOUTS.timeoutMs,
 ): Promise<void> {
-  await database.transaction({ timeoutMs, lockTimeoutMs: timeoutMs }, async (tx) => {
+  const lockTimeoutMs = Math.min(timeoutMs, TIMEOUTS.lockTimeoutMs)
+  await database.transaction({ timeoutMs, lockTimeoutMs }, async (tx) => {
     // A handler must be able to emit right after a truncation, before `RestoreCheck` has noticed it.
     if ((await tx.query(LOCK)).rows.length === 0 && (await markIfTruncated(tx)))
       await tx.query(INSERT_RESTORE_ROW)
     const status = await readStatus(tx)
     if (status.state === 'incomplete') throw incompleteRestoreError(status.reason)
-    if (status.state === 'restored') return repair(tx)
+    if (status.state === 'restored') return repair(tx).then(() => holdWork(tx))
+    await tx.query(RECORD_BRANCH)
     // A clone has the identity of its origin, and only its sequence can show that it is a copy. The
     // rows of a bucket that is arriving were numbered by another shard.
     const isNewServer = (await tx.query(RECORD_SERVER)).rowCount > 0
@@ -97,15 +102,16 @@ export async function recoverFromRestore(
  */
 export async function repairRestore(
   database: Database,
-  { skipIds = 0, statements = [], audit }: RepairOptions,
+  { skipIds = 0, statements = [], finish }: RepairOptions,
 ): Promise<readonly AdvancedSequence[]> {
   return database.transaction(TIMEOUTS, async (tx) => {
     await tx.query(LOCK)
     const status = await readStatus(tx)
     if (status.state === 'incomplete') throw incompleteRestoreError(status.reason)
     await repair(tx)
+    if (status.state === 'restored') await holdWork(tx)
     for (const text of statements) await tx.query(text)
-    if (audit !== undefined) tx.beforeCommit(audit)
+    await finish?.(tx)
     return skipIds === 0 ? [] : (await tx.query<AdvancedSequence>(SKIP_IDS, [skipIds])).rows
   })
 }
@@ -133,6 +139,7 @@ async function repair(tx: Transaction): Promise<void> {
   await advanceSequence(tx)
   await tx.query(RESET_RELAY_LEASES)
   await tx.query(RECORD_SERVER)
+  await tx.query(RECORD_BRANCH)
   await tx.query(
     'update hf.restore set identity = hf.database_identity(), restored_at = clock_timestamp()',
   )
@@ -163,12 +170,16 @@ async function advanceSequence(tx: Transaction, condition = 'true'): Promise<boo
 
 const IS_NEW_SERVER = `(server_started_at is null or not ${IS_SERVER_CHECKED})`
 
+const IS_NEW_BRANCH = `branch is distinct from ${BRANCH_SQL}`
+
+const RECORD_BRANCH = `update hf.restore set branch = ${BRANCH_SQL} where ${IS_NEW_BRANCH}`
+
 /**
  * A SQL expression that is true if `recoverFromRestore` has work to do. A server that accepts no
- * writes needs no check yet.
+ * writes needs no check yet. A copy from a template has the server and the table OIDs of its origin.
  */
 export const IS_CHECK_DUE: string = `(current_setting('transaction_read_only') = 'off'
-  and not exists (select from hf.restore where not ${IS_NEW_SERVER}))`
+  and not exists (select from hf.restore where not (${IS_NEW_SERVER} or ${IS_NEW_BRANCH} or ${IS_COPY_SQL})))`
 
 const RECORD_SERVER = `
   update hf.restore set epoch = epoch + 1, server_started_at = pg_postmaster_start_time(), table_oid = tableoid
@@ -177,7 +188,7 @@ const RECORD_SERVER = `
 const LOCK = 'select from hf.restore for update'
 
 const SELECT_STATE = `
-  select identity <> hf.database_identity() as "isRestored", to_json(restored_at) #>> '{}' as at
+  select ${IS_COPY_SQL} as "isRestored", to_json(restored_at) #>> '{}' as at
   from hf.restore`
 
 const OWN_TABLES = `pg_class c where relkind = 'r'

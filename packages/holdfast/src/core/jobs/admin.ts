@@ -1,6 +1,7 @@
 /**
  * What operators see of the jobs of all tenants in one database.
  */
+import { INPUT_VERSION_SQL } from '../db/tables/copies.ts'
 import { parseExactJson } from '../base/exact-json.ts'
 import type { Database } from '../db/database.ts'
 import { epochMs } from '../db/sql-times.ts'
@@ -95,7 +96,7 @@ export function summarySql(bind: Bind, selection: Selection): string {
   const isBreakerOpen = isBreakerOpenSql(thresholds)
   const byId = { ...selection, ids: [] }
   return `name, id, tenant, account, key, is_canceled as "isCanceled", failures, progress, error, parent,
-    abs(version) as version, priority,
+    ${INPUT_VERSION_SQL} as version, priority,
     ${JOB_STATUS_SQL} as status,
     cancel_reason is not null as "isUnwanted",
     ${JOB_EFFECT_SQL} as effect,

@@ -13,6 +13,7 @@
  *   erased-jobs-never-run: A job that was erased never runs again, and no parent finds it.
  *   ids-accept-no-risk: An ID accepts no risk (`risks.ts`). Only `allow` does.
  */
+import { INPUT_VERSION_SQL } from '../db/tables/copies.ts'
 import type { Executor } from '../db/connection.ts'
 import { inMs } from '../db/sql-times.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
@@ -265,7 +266,7 @@ export const ACTIONS: Readonly<Record<JobAction, Action>> = {
     refusalSql: () =>
       `case when ${HAS_FAILED_IN_DOUBT_SQL} then 'failed' else ${assumptionRefusalSql()} end`,
     assignmentsSql: () => `${setStatusSql(`'ready'`)}, context = ${RETRIED_CONTEXT_SQL},
-      ${SETTLE_SQL}, version = abs(version),
+      ${SETTLE_SQL}, version = ${INPUT_VERSION_SQL},
       final_error = 'An operator recorded that it failed', error_code = 'HF_FAIL_REQUESTED'`,
     tells: 'enqueued',
   },

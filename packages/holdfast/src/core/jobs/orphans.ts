@@ -1,6 +1,7 @@
 /**
  * Finds the jobs, runs and schedules that are due, but that no live worker declares (`core/queue/orphans.ts`).
  */
+import { isHeldVersionSql } from '../db/tables/copies.ts'
 import { isOwnedSql } from '../db/bucket-fence.ts'
 import {
   ORPHAN_CUTOFF_SQL,
@@ -37,7 +38,8 @@ const SELECT_ORPHANS = `
       and ${isOwnedSql()}
     order by next_at
     limit ${ORPHAN_SCAN_ROWS}) as schedule
-  where live_version = 0`
+  where live_version = 0
+    or ${isHeldVersionSql()}`
 
 /** The orphans in the tables of jobs. */
 export const JOB_ORPHANS: OrphanSource = {

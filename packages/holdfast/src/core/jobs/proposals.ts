@@ -9,6 +9,7 @@
  *   proposals-never-call-the-function: No worker calls the function of a job with a proposal. Such a job has its
  *     `version` negated, so a worker of version 0.4 cannot read its input, and leaves it to another worker.
  */
+import { INPUT_VERSION_SQL } from '../db/tables/copies.ts'
 import { setStatusSql } from '../queue/transitions.ts'
 import { RETRIED_CONTEXT_SQL } from './revisions.ts'
 
@@ -22,7 +23,7 @@ export interface Proposal {
 
 /** Returns the assignments that store a `Proposal`, whose JSON is the parameter. */
 export const proposeSql = (proposal: string): string => `${setStatusSql(`'ready'`)},
-  version = -abs(version),
+  version = -${INPUT_VERSION_SQL},
   crashes = 0,
   context = ${RETRIED_CONTEXT_SQL} || jsonb_build_object('proposal', ${proposal}::text::jsonb)`
 

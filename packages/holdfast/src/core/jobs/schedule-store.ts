@@ -1,6 +1,7 @@
 /**
  * The statements that turn the slots of schedules into jobs. A run of a workflow is a job too.
  */
+import { IS_COPY_CHECKED, isHeldVersionSql } from '../db/tables/copies.ts'
 import { atMs, epochMs } from '../db/sql-times.ts'
 import { CURRENT_BUCKET } from '../db/tables/buckets.ts'
 import type { Database, Transaction } from '../db/database.ts'
@@ -120,6 +121,9 @@ export const SELECT_SCHEDULES: string = `
 /** True if this shard may change a schedule: it holds the row's bucket, and has checked which buckets it owns. */
 export const IS_WRITABLE: string = `${isHeldSql()} and (select hf.is_ownership_checked())`
 
+/** True unless a schedule was copied from another database, and has not been released. */
+const MAY_ADVANCE = `not ${isHeldVersionSql()} and ${IS_COPY_CHECKED}`
+
 /** Returns a SQL expression for the time at which a schedule of these jobs is next due. */
 export function selectNextSlot(names: string): string {
   return `(
@@ -130,6 +134,7 @@ export function selectNextSlot(names: string): string {
         from hf.job_schedule
         where name = wanted
           and next_at is not null
+          and ${MAY_ADVANCE}
           and ${isOwnedSql()}
         order by next_at
         limit 1
@@ -152,6 +157,7 @@ const FIND_FIRST = `
       where name = given.name
         and (next_at, tenant, id) >= (${atMs('given.ms')}, given.tenant, given.id)
         and next_at < now() + interval '1 second'
+        and ${MAY_ADVANCE}
         and ${isOwnedSql()}
       order by next_at, tenant, id
       limit 1
@@ -172,6 +178,7 @@ const LOCK_DUE = `${SELECT_SCHEDULES}
     and name = $1
     and (next_at, tenant, id) >= (${atMs('$2')}, $3, $4)
     and next_at <= now()
+    and ${MAY_ADVANCE}
     and ${IS_WRITABLE}
   order by next_at, tenant, id
   limit ${BATCH_ROWS}

@@ -1,6 +1,7 @@
 /**
  * Creates and removes the schedules of a job or a workflow, in a transaction that the caller has opened.
  */
+import { HELD_VERSION, isHeldVersionSql } from '../db/tables/copies.ts'
 import { isTemporalDuration } from '../base/time/duration.ts'
 import { assert } from '../base/errors/assert.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
@@ -70,7 +71,9 @@ const UPSERT = `
     coalesce((select bucket from hf.job_schedule where ${IS_SELECTED} limit 1 for update), ${CURRENT_BUCKET})
   )
   on conflict (name, tenant, id, bucket) do update
-  set cron = $4, time_zone = $5, key = $6, version = $7,
+  set cron = $4, time_zone = $5, key = $6,
+    -- A schedule of a copied database stays held, because it keeps the slots that it has missed.
+    version = $7 + ${isHeldVersionSql('stored.version')}::int * ${HELD_VERSION},
     input = excluded.input, error = null,
     context = excluded.context || ${REPLACED_TIMING_SQL}
       || jsonb_strip_nulls(jsonb_build_object('missedJob', stored.context->'missedJob')),

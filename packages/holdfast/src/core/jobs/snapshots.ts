@@ -1,6 +1,7 @@
 /**
  * Says what the statuses of a filter mean for jobs, and turns their rows into snapshots.
  */
+import { INPUT_VERSION_SQL } from '../db/tables/copies.ts'
 import { toDate } from '../base/world/timestamp.ts'
 import { epochMs } from '../db/sql-times.ts'
 import type { Job } from '../model/jobs/job.ts'
@@ -56,7 +57,7 @@ export const IS_ERASED_SQL = `(context->'isErased' is not null)`
 export const SNAPSHOT_COLUMNS: string = `
   json_strip_nulls(json_build_object(
     'name', name, 'id', id, 'status', ${JOB_STATUS_SQL}, 'tenant', nullif(tenant, ''), 'key', nullif(key, ''),
-    'version', abs(version), 'priority', priority, 'enqueuedBy', context->'principal'->'id',
+    'version', ${INPUT_VERSION_SQL}, 'priority', priority, 'enqueuedBy', context->'principal'->'id',
     'createdAt', ${epochMs('enqueued_at')},
     'startedAt', ${epochMs(STARTED_AT_SQL)},
     'endedAt', ${epochMs(ENDED_AT_SQL)},

@@ -10,6 +10,7 @@
  *     stated as the cause.
  *   wait-reasons-omit-payloads: No text contains a key, an error message or any other payload.
  */
+import { isHeldVersion, RELEASE_OR_DISCARD } from '../db/tables/copies.ts'
 import { ABANDONED_MS } from '../queue/orphans.ts'
 import { hasAccountRoom } from '../queue/limits.ts'
 import type { ScopeUsage } from '../queue/rates.ts'
@@ -84,9 +85,12 @@ export interface WaitFacts {
   readonly overrides: readonly OperatorOverride[]
 }
 
+const HELD = `It was copied from another database, and is held. ${RELEASE_OR_DISCARD}`
+
 /** Returns nothing for an item that is running, and for a run that only waits for its own steps. */
 export function explainWait(facts: WaitFacts): WaitReason[] {
   const { status, nowMs, wakeAtMs } = facts
+  if (isHeldVersion(facts.version)) return [...findPauses(facts), { kind: 'operator', text: HELD }]
   const isDue = status === 'ready' || (wakeAtMs !== null && wakeAtMs <= nowMs)
   if (status === 'running' && facts.hasOwner && !isDue) return []
   const mayStart = isDue && status !== 'running'

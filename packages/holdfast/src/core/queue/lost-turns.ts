@@ -10,6 +10,7 @@
  *     snapshot, so no concurrent work can make an item seem lost.
  *   checks-take-little-time: The batches of a long backlog are so far apart that they take `TIME_RATIO` of the time.
  */
+import { isHeldVersionSql } from '../db/tables/copies.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { inMs } from '../db/sql-times.ts'
@@ -77,7 +78,9 @@ const checkSql = memoize(
       from batch
       group by name, line, account, rank, version, tenant, key
     ) as lane
-    where not ${isReachableSql(table, 'lane.first_at', 'lane.last_at')}
+    -- The work that a copied database holds back needs no turns.
+    where not ${isHeldVersionSql()}
+      and not ${isReachableSql(table, 'lane.first_at', 'lane.last_at')}
   ),
 
   -- Those in which an item has no turn at all.

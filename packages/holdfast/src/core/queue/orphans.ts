@@ -9,6 +9,7 @@
  *     depend on its progress.
  *   orphan-search-only-reads: The search changes nothing, and reads a bounded number of rows for each name.
  */
+import { isHeldVersion, RELEASE_OR_DISCARD } from '../db/tables/copies.ts'
 import { assert } from '../base/errors/assert.ts'
 import { formatTimestamp } from '../base/world/timestamp.ts'
 import type { Database } from '../db/database.ts'
@@ -142,6 +143,10 @@ export async function findOrphanedWork(
     assert(source !== undefined, 'each row has the index of its source')
     const { subject, discard } = source.describe(group)
     const amount = count < ORPHAN_SCAN_ROWS ? count : `at least ${count}`
+    if (isHeldVersion(version)) {
+      const detail = `'${name}' has work that was copied from another database, and is held (${amount} due)`
+      return { name, version, count, detail, fix: RELEASE_OR_DISCARD }
+    }
     return {
       name,
       version,

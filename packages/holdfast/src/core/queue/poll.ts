@@ -20,6 +20,7 @@ import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
 import { OPTIMIZATION_FENCE, USE_TIMER_INDEX } from '../db/planner-hints.ts'
 import { queryAllByIndex, queryByIndex } from '../db/planner-settings.ts'
 import { sqlTag } from '../db/statement-tags.ts'
+import { isHeldVersionSql } from '../db/tables/copies.ts'
 import {
   CRASHES_PARKED,
   type HeldAccount,
@@ -261,7 +262,10 @@ const lateLeasesSql = (kind: WorkTable): string =>
     {
       from: SPANS,
       isInRange: isInSpanUntil(LATE_UNTIL),
-      condition: `waiting = 'running' and not ${isRenewedSql(kind, LATE_UNTIL)} and id <> all($4::uuid[])`,
+      condition: `waiting = 'running'
+        and not ${isHeldVersionSql()}
+        and not ${isRenewedSql(kind, LATE_UNTIL)}
+        and id <> all($4::uuid[])`,
     },
   )
 

@@ -12,6 +12,7 @@
  *     declares. Other runs may belong to another program or to a newer release. If they do not, they are reported as
  *     orphaned when they are due.
  */
+import { INPUT_VERSION_SQL } from '../db/tables/copies.ts'
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
 import { devHooks } from '../base/world/dev-hooks.ts'
@@ -143,7 +144,7 @@ const SELECT_CHILDREN = `
 const SELECT_RUNS = `
   select tenant, id, wakes, ${IS_PARKED_SQL} as "isParked", ${SAVED_BY_SQL} as "savedBy",
     run_id as "runId", context->'principal' as principal, context->'slotMs' as "slotMs",
-    input::text, version, checkpoint::text, status,
+    input::text, ${INPUT_VERSION_SQL} as version, checkpoint::text, status,
     -- Each event increases "wakes", so the lookup is skipped for a run that has received none.
     ${pendingEventsSql('run = job.id and wakes > 0')} as events,
     case when checkpoint->'hasArchive' is not null then ${selectArchive('job.id')} end as archive

@@ -1,6 +1,7 @@
 /**
  * Says what the statuses of a filter mean for runs, and turns their rows into snapshots.
  */
+import { INPUT_VERSION_SQL } from '../db/tables/copies.ts'
 import { toDate } from '../base/world/timestamp.ts'
 import { epochMs } from '../db/sql-times.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
@@ -78,7 +79,8 @@ export const RUNS_FOR_OPERATORS: WorkKind = {
 }
 
 /** The columns of a `RunRow`. */
-export const RUN_COLUMNS: string = `name, tenant, run_id as id, ${RUN_STATUS_SQL} as status, key, version,
+export const RUN_COLUMNS: string = `name, tenant, run_id as id, ${RUN_STATUS_SQL} as status, key,
+  ${INPUT_VERSION_SQL} as version,
   ${RUN_PROGRESS_SQL} as progress,
   context->'principal'->>'id' as "startedBy",
   ${epochMs('enqueued_at')} as "createdAtMs",

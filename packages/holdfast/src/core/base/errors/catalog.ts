@@ -300,8 +300,8 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
   HF_DB_RESTORED: {
     effect: 'none',
     status: 503,
-    title: 'the database was restored to an earlier state',
-    fix: 'Holdfast continues by itself. Check whether work that was done after the backup may be repeated.',
+    title: 'the database is a copy, or was restored to an earlier state',
+    fix: 'Run `holdfast restored` to see which work is held, and then release or discard it. Check whether work that was done after the backup may be repeated.',
   },
   HF_DB_RESTORE_INCOMPLETE: {
     effect: 'none',

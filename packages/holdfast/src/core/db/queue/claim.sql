@@ -770,7 +770,8 @@ begin
   end if;
   -- A restored shard can have old copies of items that have continued on another shard. It claims nothing until its
   -- buckets have been compared with those of the other shards.
-  if not hf.is_ownership_checked() then
+  -- Nor does a copy of a database claim anything before its work is held (`tables/copies.ts`).
+  if not (hf.is_ownership_checked() and IS_COPY_CHECKED) then
     return;
   end if;
   claim := row(claim_owner, lease_ms, '{}', '{}', may_start_suspect, null, null, null, null, null, null);

@@ -2,9 +2,13 @@
  * The migrations that give one kind of work its turns and the functions that claim it.
  */
 import { readSql } from '../read-sql.ts'
+import { IS_COPY_CHECKED } from '../tables/copies.ts'
 
 const TURNS = readSql(new URL('./turns.sql', import.meta.url))
-const CLAIM = readSql(new URL('./claim.sql', import.meta.url))
+const CLAIM = readSql(new URL('./claim.sql', import.meta.url)).replace(
+  'IS_COPY_CHECKED',
+  IS_COPY_CHECKED,
+)
 const LANE = readSql(new URL('./lane.sql', import.meta.url))
 const TRIGGERS = readSql(new URL('./triggers.sql', import.meta.url))
 const BACKFILL = readSql(new URL('./backfill.sql', import.meta.url))

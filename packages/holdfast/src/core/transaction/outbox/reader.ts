@@ -22,6 +22,7 @@ import { isOwnedSql } from '../../db/bucket-fence.ts'
 import { queryWithRelaySettings } from '../../db/planner-settings.ts'
 import type { Statement } from '../../db/connection.ts'
 import { withoutIndex } from '../../db/planner-hints.ts'
+import { IS_COPY_CHECKED } from '../../db/tables/copies.ts'
 import type { Partition } from './partition.ts'
 import {
   heldParams,
@@ -222,6 +223,7 @@ const FETCH = `
         limit $1
       ) as due
     where ahead < ${FETCH_BYTES_MAX}
+      and ${IS_COPY_CHECKED}
   )
   select current_setting('synchronous_standby_names') <> '' as "isReplicated", ${SERVER_SQL} as server,
     partition, seq::text, id, key, payload, bytes, headers,

@@ -12,6 +12,7 @@
  *     has received, including what compensations have changed in them.
  *   moves-keep-children-with-parents: No move starts that would separate a child from a parent that still needs it.
  */
+import { INPUT_VERSION_SQL } from '../../../core/db/tables/copies.ts'
 import { receivePrincipal } from '../../../core/runtime/principal.ts'
 import type { Database } from '../../../core/db/database.ts'
 import { UNASSIGNED_BUCKET } from '../../../core/db/tables/buckets.ts'
@@ -127,7 +128,8 @@ interface JobRow {
   readonly isExpired?: boolean
 }
 
-const JOB_COLUMNS = `array[name, tenant, id::text] as position, name, bucket, version, input::text`
+const JOB_COLUMNS = `array[name, tenant, id::text] as position, name, bucket,
+  ${INPUT_VERSION_SQL} as version, input::text`
 
 // A run that has not started knows only the tenant of its events.
 const SELECT_JOBS = `
