@@ -99,6 +99,8 @@ function runProcess(
     env: {
       NODE_COMPILE_CACHE,
       ...MALLOC_SETTINGS,
+      // As under `holdfast dev`, a service without a URL gets an embedded database.
+      HOLDFAST_DEV_EMBEDDED: 'true',
       ...process.env,
       ...first.env,
       NODE_TEST_CONTEXT: undefined,

@@ -388,3 +388,4 @@ export { watchPgPools } from './services/sql-clients/guard-pg-pools.ts'
 
 export type { WorkerSnapshot } from './core/metrics/snapshot.ts'
 export { toServiceSnapshot } from './services/metrics/snapshot.ts'
+export { EMBEDDED_VARIABLE } from './serve/connections.ts'

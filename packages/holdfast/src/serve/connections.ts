@@ -3,7 +3,7 @@
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Config } from '../services/config/config.ts'
+import { type Config, toEnvName } from '../services/config/config.ts'
 import { HoldfastError } from '../core/base/errors/error.ts'
 import { schemaNameOf } from '../core/model/executor.ts'
 import type { Service } from '../services/model/service.ts'
@@ -18,23 +18,33 @@ import { addressOf, describeDatabase, parseUrl, withDatabase } from '../core/db/
 import { WORKER } from '../core/model/worker-name.ts'
 
 /**
+ * `holdfast dev` sets this variable in its own process. Any other process without a URL has a wrong configuration, and
+ * would confirm work that it stores only in a local folder.
+ */
+export const EMBEDDED_VARIABLE = 'HOLDFAST_DEV_EMBEDDED'
+
+/**
  * Opens the database of a service. In order of preference, this is the URL configured for the
- * service, its schema in the shared database, or an embedded database in the data directory. An
+ * service, its schema in the shared database, or under `holdfast dev` an embedded database in the data directory. An
  * embedded database, or that of a shard without a URL, is created unless `createIfMissing` is false.
  *
- * @throws HF_DB_UNREACHABLE, HF_DB_IN_USE (effect none); HF_CONFIG_INVALID if the database is
- *   missing and `createIfMissing` is false.
+ * @throws HF_DB_UNREACHABLE, HF_DB_IN_USE (effect none); HF_CONFIG_INVALID if the service has no database, or if
+ *   it is missing and `createIfMissing` is false.
  */
 export async function connectService(
   config: Config,
   service: Service,
-  { createIfMissing = true, shard, poolSize = config.poolSize, onListenError }: ConnectOptions = {},
+  options: ConnectOptions = {},
 ): Promise<ConnectionPool> {
+  const { createIfMissing = true, shard, poolSize = config.poolSize, onListenError } = options
   const postgres = postgresOptionsOf(config, service, shard)
   const { name, url } = locate(config, service, shard)
   if (postgres === undefined) {
     const files = join(config.directory, 'db', name)
     if (!createIfMissing && !existsSync(files)) throw missingDatabaseError(service, files, shard)
+    const isLeftByDev =
+      options.isCommand === true && process.env['NODE_ENV'] !== 'production' && existsSync(files)
+    if (process.env[EMBEDDED_VARIABLE] !== 'true' && !isLeftByDev) throw missingUrlError(service)
     return connectPglite({ directory: files })
   }
   const { databaseUrl } = config
@@ -65,6 +75,8 @@ export function listenUrlOf(
 
 interface ConnectOptions extends Pick<PostgresOptions, 'poolSize'> {
   readonly createIfMissing?: boolean
+  /** True for a command of the CLI. Outside production, it may open an embedded database that exists. */
+  readonly isCommand?: boolean
   /** Receives the problems of `DATABASE_LISTEN_URL`, which is used only with this option. */
   readonly onListenError?: (error: HoldfastError) => void
   /** The shard of a sharded service. @defaultValue the first */
@@ -173,6 +185,16 @@ function locate(config: Config, { name }: Service, shard: string | undefined): L
 
 function databaseNameOf(serverUrl: string, name: string): string {
   return `${parseUrl(serverUrl).database || 'holdfast'}_${name.toLowerCase()}`
+}
+
+function missingUrlError({ name }: Service): HoldfastError {
+  const isWorker = name === WORKER
+  const variables = isWorker ? 'DATABASE_URL' : `DATABASE_URL or DATABASE_URL_${toEnvName(name)}`
+  const tool = isWorker ? 'holdfast db run main.ts' : 'holdfast dev main.ts'
+  return new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `${isWorker ? 'the worker' : `the service '${name}'`} has no database`,
+    fix: `Set ${variables}. For an embedded database, start the program with \`${tool}\`, or use the test kit.`,
+  })
 }
 
 /**

@@ -9,6 +9,9 @@ import { sql } from 'kysely'
 import { z } from 'zod'
 import { assertResponse, createEnvironment, post, SETTINGS } from './support.ts'
 
+// As under `holdfast dev`, a service without a URL gets an embedded database.
+process.env['HOLDFAST_DEV_EMBEDDED'] = 'true'
+
 const operations = {
   add: command({
     input: z.object({ id: z.string() }),

@@ -6,6 +6,9 @@ import { contract, serve, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
 import { createEnvironment } from './support.ts'
 
+// As under `holdfast dev`, a service without a URL gets an embedded database.
+process.env['HOLDFAST_DEV_EMBEDDED'] = 'true'
+
 const notes = contract('notes', { added: event({ payload: z.string() }) })
 const subscriptions = [subscribe(notes.added, () => {})]
 const app = system('app', { services: [service(notes, sql(), { handlers: {}, subscriptions })] })

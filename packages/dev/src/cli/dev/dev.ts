@@ -22,6 +22,7 @@ import {
   type TelemetryListener,
   nodeClock,
   devHooks,
+  EMBEDDED_VARIABLE,
   loadSystem,
   paint,
   print,
@@ -87,6 +88,7 @@ export async function dev(target: DevTarget, options: DevOptions, hooks: DevHook
   installWorkflowTraps()
   // After an edit, the runs that no longer fit are parked, and the system still starts.
   devHooks.acceptsAnyRelease = () => true
+  process.env[EMBEDDED_VARIABLE] = 'true'
   const start = async (startup: Startup): Promise<RunningSystem> => {
     hooks.onLoad?.(startup.system)
     const running = await startWithTools(startup, options)

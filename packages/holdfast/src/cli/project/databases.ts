@@ -102,7 +102,11 @@ async function withDatabase<T>(
   }: OpenOptions & { readonly shard: string | undefined },
   work: (database: Database) => Promise<T>,
 ): Promise<T> {
-  const connections = await connect(config, service, { createIfMissing: creates, shard })
+  const connections = await connect(config, service, {
+    createIfMissing: creates,
+    shard,
+    isCommand: true,
+  })
   const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
   const database =
     service.name === WORKER
