@@ -5,7 +5,7 @@
  * No acknowledged order may be lost or charged twice, and every event must be consumed once.
  *
  * Customers place orders over HTTP and retry each with the same idempotency key until it is
- * acknowledged. Meanwhile, the process that runs all services is killed HOLDFAST_KILLS times: first
+ * acknowledged. Meanwhile, the process that runs all services is killed TEST_KILLS times: first
  * during checkouts, and then 0.2 to 5 seconds after each start, so also during migration and
  * recovery. The test then lets the market finish and compares the four databases with the
  * provider's charges. Unlike the simulator, it covers crash recovery of a real PGlite directory.
@@ -20,7 +20,7 @@ import { staffToken } from '../support/market-tokens.ts'
 import { audit, waitUntilSettled } from './market-audit.ts'
 import { Market } from './market-process.ts'
 
-const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 1, full: 5 }))
+const KILLS = Number(process.env['TEST_KILLS'] ?? byLevel({ push: 1, full: 5 }))
 /** Enough orders to outlast the kills. No order completes while the market is down. */
 const ORDERS_PER_KILL = byLevel({ push: 12, full: 40 })
 

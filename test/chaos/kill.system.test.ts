@@ -20,7 +20,7 @@ import { audit, queryRows, waitUntilSettled } from './market-audit.ts'
 import { MarketInstance } from './market-instance.ts'
 import { Market } from './market-process.ts'
 
-const KILLS = Number(process.env['HOLDFAST_KILLS'] ?? byLevel({ push: 2, full: 30 }))
+const KILLS = Number(process.env['TEST_KILLS'] ?? byLevel({ push: 2, full: 30 }))
 const PAUSES = Math.ceil(KILLS / 10)
 /** The load has 16 kinds of baskets. The 33 faults of `--full` make 1,023 checkouts. */
 const ORDERS_PER_FAULT = byLevel({ push: 16, full: 31 })

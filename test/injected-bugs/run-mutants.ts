@@ -74,7 +74,7 @@ async function runTest(
       env: {
         ...env,
         TEST_ENGINES: engine,
-        HOLDFAST_MUTANT: mutant && String(mutants.indexOf(mutant)),
+        TEST_MUTANT: mutant && String(mutants.indexOf(mutant)),
       },
       stdio: ['ignore', 'pipe', 'inherit'],
     },

@@ -1,12 +1,12 @@
 /**
  * Runs generated programs (`claim-program.ts`), in which claims overlap with each other and with applications.
  *
- * - `HOLDFAST_SEEDS=7,12` runs only these seeds.
- * - `HOLDFAST_MINUTES=20` searches for that long, from `HOLDFAST_FIRST_SEED` or else from a random seed.
+ * - `TEST_SEEDS=7,12` runs only these seeds.
+ * - `TEST_MINUTES=20` searches for that long, from `TEST_FIRST_SEED` or else from a random seed.
  *
  * Node's own runner shows the coverage of a search, and the statements at which it has held no claim:
  *
- *     HOLDFAST_MINUTES=20 node --conditions=holdfast-src --test test/conformance/work-queue/generated-claims.pg.test.ts
+ *     TEST_MINUTES=20 node --conditions=holdfast-src --test test/conformance/work-queue/generated-claims.pg.test.ts
  */
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
@@ -19,8 +19,8 @@ import { MINUTE, range } from './rig.ts'
 /** The seeds that have ever failed. What a seed does also depends on the statements of the queue's functions. */
 const RECORDED_SEEDS: readonly number[] = [11, 19]
 
-const SEEDS = process.env['HOLDFAST_SEEDS']?.split(',').map(Number)
-const SEARCH_MS = Number(process.env['HOLDFAST_MINUTES'] ?? 0) * MINUTE
+const SEEDS = process.env['TEST_SEEDS']?.split(',').map(Number)
+const SEARCH_MS = Number(process.env['TEST_MINUTES'] ?? 0) * MINUTE
 
 /** A search ends after this many failures. */
 const FAILURES_MAX = 10
@@ -33,7 +33,7 @@ function* listSeeds(): Generator<number> {
   if (SEARCH_MS === 0)
     return yield* new Set([...RECORDED_SEEDS, ...range(byLevel({ push: 9, full: 200 }))])
   const endMs = performance.now() + SEARCH_MS
-  let seed = Number(process.env['HOLDFAST_FIRST_SEED'] ?? randomInt(2 ** 30))
+  let seed = Number(process.env['TEST_FIRST_SEED'] ?? randomInt(2 ** 30))
   while (performance.now() < endMs) yield seed++
 }
 

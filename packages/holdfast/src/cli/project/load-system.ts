@@ -14,6 +14,7 @@ import { WORKER } from '../../core/model/worker-name.ts'
 import type { System } from '../../services/model/system.ts'
 import { importUserModule } from './import-user-module.ts'
 import { WORKER_VARIABLES } from '../../core/worker/worker-config.ts'
+import { assertKnownVariables } from '../../core/runtime/known-variables.ts'
 
 const EXTENSIONS = ['ts', 'js', 'mjs', 'cjs']
 
@@ -52,6 +53,7 @@ export function projectConfig(system: System, environment?: Environment): Config
   const { options = {}, address } = projectsBySystem.get(system) ?? {}
   const variables = options.environment ?? environment ?? process.env
   if (system.name !== WORKER) return configOf(system, { ...options, environment: variables })
+  assertKnownVariables(variables)
   // As in `startWorker`, the application's other variables mean nothing here.
   const known = Object.entries(variables).filter(
     ([name]) => WORKER_VARIABLES.test(name) || name === 'HOLDFAST_DIR',

@@ -32,6 +32,7 @@ import { awaitCommitsOf, ProducerTables } from './producer-tables.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
 import { loadDriver, openApplicationDatabase } from './open-database.ts'
 import { assertNoSurplus } from '../model/surplus-arguments.ts'
+import { assertKnownVariables } from '../runtime/known-variables.ts'
 
 /** Options for `connect`. */
 export interface ConnectOptions {
@@ -105,6 +106,7 @@ export function connectApplication(
   application: Application | undefined,
   options: ConnectOptions,
 ): ConnectedHoldfast {
+  assertKnownVariables(options.environment ?? process.env)
   const own = new OwnDatabase(options)
   const tables = new ProducerTables((work) =>
     outsideTransaction(() => own.use(({ database }) => work(database))),

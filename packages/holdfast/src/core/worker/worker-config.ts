@@ -10,6 +10,7 @@ import type { WorkerSettings } from '../runtime/runtime.ts'
 import { assertCount, optionMs } from '../model/options.ts'
 import { readRelease } from '../telemetry/process/settings.ts'
 import { hostname } from 'node:os'
+import { assertKnownVariables } from '../runtime/known-variables.ts'
 
 /**
  * The variables that `startWorker` reads, besides those that the `pg` driver reads, and those of the application's
@@ -29,6 +30,7 @@ export interface WorkerConfig {
 
 /** @throws HF_CONFIG_INVALID (effect none), with all invalid values. */
 export function readWorkerConfig(environment: Environment): WorkerConfig {
+  assertKnownVariables(environment)
   const problems: string[] = []
   const config = {
     listenUrl: readDatabaseUrl(environment, 'DATABASE_LISTEN_URL', problems),

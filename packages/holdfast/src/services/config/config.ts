@@ -39,6 +39,7 @@ import {
 import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 import { type DatabaseAddress, readDatabaseUrl } from '../../core/client/application-pool.ts'
 import { readInteger, readPoolSize, readShutdownGraceMs } from '../../core/worker/worker-config.ts'
+import { assertKnownVariables } from '../../core/runtime/known-variables.ts'
 
 /** A validated configuration. */
 export interface Config extends ReplicaConfig {
@@ -169,8 +170,10 @@ export function readConfig(environment: Environment, system: System): Config {
     etcd: readEtcd(environment, problems),
   }
   rejectNats(environment, problems)
-  if (problems.length === 0) return config
-  throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
+  if (problems.length > 0)
+    throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
+  assertKnownVariables(environment)
+  return config
 }
 
 /**
