@@ -27,7 +27,7 @@ const OPTIONS =
 
 const CREATE_BASE_IMAGE = String.raw`
   mkdir -p base/{usr/local/bin,usr/local/lib/node_modules,root} && mkdir -m 1777 base/tmp
-  programs=$(echo /bin/{sh,cp,rm,ln,sed,dirname,uname,readlink} /usr/bin/env)
+  programs=$(echo /bin/{sh,cp,find,rm,ln,sed,dirname,uname,readlink} /usr/bin/env)
   libraries=$(ldd "$(command -v node)" $programs | grep -oP '\s\K/\S+' | sort -u)
   cp -L --parents $programs $libraries /lib/*-linux-gnu/librt.so.1 /etc/ld.so.cache ${CERTIFICATES} base
   cp -L "$(command -v node)" base/usr/local/bin

@@ -14,7 +14,7 @@ import { buildImage, type Image } from './buildah.ts'
 import type { Project } from './project.ts'
 
 const UNWANTED = [
-  '{.env,.holdfast,checkout.test.ts,kubernetes,dist/stale.js}',
+  '{.env,backup.sql,.holdfast,checkout.test.ts,kubernetes,dist/stale.js}',
   'node_modules/{,.pnpm/*/node_modules/}{holdfast-dev,typescript,@electric-sql/pglite}',
 ]
 
@@ -37,7 +37,7 @@ export async function checkCompiledImage(project: Project): Promise<void> {
 /** Exports the system in a folder of a scaffolded project, and builds, migrates and runs its image. */
 export async function checkImage(project: Project, folder = '.'): Promise<void> {
   await project.run(`
-    echo SECRET=1 > .env
+    echo SECRET=1 | tee backup.sql > .env
     ${project.manager} pkg set scripts.prepare='test -f .env'
     for target in docker compose kubernetes; do node_modules/.bin/holdfast export $target ${folder} --force; done`)
   const { services } = parse(readFileSync(join(project.folder, 'compose.yaml'), 'utf8'))

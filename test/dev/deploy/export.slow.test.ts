@@ -1,8 +1,16 @@
 /** Tests what `holdfast export docker`, `compose` and `kubernetes` derive, without any server. */
 import assert from 'node:assert/strict'
-import { mkdtempDisposableSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { execSync } from 'node:child_process'
+import {
+  globSync,
+  mkdirSync,
+  mkdtempDisposableSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, matchesGlob } from 'node:path'
+import { dirname, join, matchesGlob } from 'node:path'
 import { test } from 'node:test'
 import { client, system } from 'holdfast/services'
 import marketSettings from '../../../examples/market/holdfast.deploy.json' with { type: 'json' }
@@ -210,10 +218,12 @@ test('invalid settings are reported by name, without their values', () => {
   assert.throws(() => manifestsOf(system('my shop', { services: [] })), /DNS label/)
 })
 
+function projectWith(ignoreFile: string | undefined): (path: string) => string | undefined {
+  return (path) => (path === '.dockerignore' ? ignoreFile : '{ "packageManager": "npm@11.0.0" }')
+}
+
 function ignoreFileAfter(existing?: string): string {
-  const read = (path: string): string | undefined =>
-    path === '.dockerignore' ? existing : '{ "packageManager": "npm@11.0.0" }'
-  return generateDockerfile(read, 'main.ts').files['.dockerignore'] ?? ''
+  return generateDockerfile(projectWith(existing), 'main.ts').files['.dockerignore'] ?? ''
 }
 
 test(".dockerignore excludes files that usually hold secrets, and keeps the user's patterns", () => {
@@ -227,6 +237,34 @@ test(".dockerignore excludes files that usually hold secrets, and keeps the user
   assert.equal(ignoreFileAfter(extended), extended)
   assert.equal(ignoreFileAfter('secrets/\r\n!ca.pem\r\n'), extended)
   assert.equal(ignoreFileAfter(`secrets/\n${fresh}!ca.pem\n`), extended)
+})
+
+test('the image gets only source code, manifests, migrations and what the project includes', () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'holdfast-image-'))
+  const wanted = [
+    'ca.pem',
+    'drizzle/meta/_journal.json',
+    'main.ts',
+    'orders/migrations/0001_a.sql',
+    'package.json',
+    'views/a.html',
+  ]
+  for (const path of [
+    ...wanted,
+    'backup.sql',
+    'id_rsa',
+    'orders/service-account.json',
+    'users.csv',
+  ]) {
+    mkdirSync(dirname(join(folder.path, path)), { recursive: true })
+    writeFileSync(join(folder.path, path), '')
+  }
+  const { Dockerfile = '' } = generateDockerfile(projectWith('!ca.pem'), 'main.ts', ['views/']).files
+
+  execSync(/^RUN (find [^]*-delete)$/m.exec(Dockerfile)?.[1] ?? assert.fail(), { cwd: folder.path })
+
+  assert.deepEqual(globSync('**/*[._]*', { cwd: folder.path }).toSorted(), wanted)
+  assert.match(Dockerfile, /^COPY --chmod=755 --from=sources \/app \.$/m)
 })
 
 test('the command overwrites nothing without --force, and --check writes nothing', async () => {

@@ -4,7 +4,8 @@
  * Invariant: without `--force`, nothing is written if any existing file would change.
  */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
-import { dirname, join, relative, resolve, sep } from 'node:path'
+import { dirname, join, posix, relative, resolve, sep } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { HoldfastError, loadSystem, print, type System, writeOutputFile } from 'holdfast/internal'
 import {
   type DeploySettings,
@@ -44,7 +45,10 @@ export async function exportDeployment(
   const generate = target === 'compose' ? generateCompose : generateKubernetes
   const { files, notes } =
     target === 'docker'
-      ? generateDockerfile((path) => readText(join(root, path)), settings.entry ?? 'main.ts')
+      ? generateDockerfile((path) => readText(join(root, path)), settings.entry ?? 'main.ts', [
+          ...listMigrations(system, root),
+          ...(settings.include ?? []),
+        ])
       : generate(system, settings, inImage)
   const directory = target === 'kubernetes' ? (output ?? join(root, 'kubernetes')) : root
   const outputs = Object.entries(files).map(([name, text]) => compare(join(directory, name), text))
@@ -61,6 +65,20 @@ export async function exportDeployment(
   }
   await write(outputs, force)
   for (const note of notes) print(`- ${note}`)
+}
+
+/** Returns the patterns for the declared migrations, whose folder can have any name. */
+function listMigrations({ services }: System, root: string): readonly string[] {
+  return services.flatMap(({ db: { migrations } }) => {
+    if (migrations === undefined) return []
+    const path = relative(
+      root,
+      migrations instanceof URL ? fileURLToPath(migrations) : migrations,
+    ).replaceAll(sep, '/')
+    return path.endsWith('.sql')
+      ? path
+      : [posix.join(path, '*.sql'), posix.join(path, '*_journal.json')]
+  })
 }
 
 async function write(outputs: readonly OutputFile[], force: boolean): Promise<void> {

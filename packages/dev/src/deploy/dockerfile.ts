@@ -1,6 +1,9 @@
 /**
  * Generates the Dockerfile of an npm or pnpm project. One image runs every service and every
  * migration, and contains nothing about its environment.
+ *
+ * The image gets only the listed kinds of files, so that a dump or a key with an unusual name stays out. A stage
+ * deletes the others, because builders differ in how they apply the exceptions of a `.dockerignore` to folders.
  */
 import { HoldfastError } from 'holdfast/internal'
 import { type GeneratedFiles, headerFor } from './generated-files.ts'
@@ -42,14 +45,37 @@ const IGNORED = [
   'kubernetes',
 ]
 
+/** Patterns for `find -path`, in which `*` also matches a slash. */
+const INCLUDED = [
+  ...['ts', 'mts', 'cts', 'tsx', 'js', 'mjs', 'cjs', 'jsx', 'prisma'].map(
+    (extension) => `*.${extension}`,
+  ),
+  ...['package.json', 'tsconfig*.json', 'nest-cli.json', '.swcrc', 'schema.sql'].map(
+    (name) => `*/${name}`,
+  ),
+  ...['migrations', 'drizzle'].flatMap((folder) => [
+    `*/${folder}/*.sql`,
+    `*/${folder}/*/_journal.json`,
+  ]),
+  '*/migration_lock.toml',
+]
+
+const INCLUDE_NOTE =
+  'The image gets only source code, manifests and migrations. List other files under `include` in holdfast.deploy.json.'
+
 const OWN_PATTERNS = '# Add your own patterns below this line. The command keeps them.'
 
 /**
- * Generates the files for a project that starts with the file `entry`.
+ * Generates the files for a project that starts with the file `entry`. `include` has the paths of further files and
+ * folders, which can contain `*`.
  *
  * @throws HF_USAGE (effect none) if the image could not be built or started.
  */
-export function generateDockerfile(read: ReadFile, entry: string): GeneratedFiles {
+export function generateDockerfile(
+  read: ReadFile,
+  entry: string,
+  include: readonly string[] = [],
+): GeneratedFiles {
   const { files, setup, installProduction, build } = planInstallation(read)
   const mayBeBuilt = build !== undefined && /\.[cm]?js$/.test(entry)
   if (!mayBeBuilt && read(entry) === undefined) {
@@ -61,12 +87,15 @@ export function generateDockerfile(read: ReadFile, entry: string): GeneratedFile
   const buildStage = build && [
     'FROM manifests AS build',
     `${RUN_WITH_NPMRC} ${build.install}`,
-    'COPY . .',
+    'COPY --from=sources /app .',
     // The output of a local build can contain files whose sources have been deleted.
     `RUN ${entry.startsWith('dist/') ? 'rm -rf dist && ' : ''}${build.run} && rm -r node_modules`,
     `RUN test -f ${entry} || { echo 'The build did not write ${entry}. Set "entry" in holdfast.deploy.json.'; exit 1; }`,
     '',
   ]
+  const ownPatterns = findOwnPatterns(read('.dockerignore'))
+  // An exception in .dockerignore also asks for a file.
+  const exceptions = ownPatterns.match(/(?<=^!\/?)[^/\s].*/gm) ?? []
   const lines = [
     `FROM ${BASE_IMAGE} AS manifests`,
     // The link leads nowhere unless the secret is mounted, which npm and pnpm accept.
@@ -82,19 +111,40 @@ export function generateDockerfile(read: ReadFile, entry: string): GeneratedFile
     'FROM manifests AS dependencies',
     `${RUN_WITH_NPMRC} ${installProduction}`,
     '',
+    ...sourcesStage([...include, ...exceptions.map((pattern) => pattern.replaceAll('**/', '*'))]),
     ...(buildStage ?? []),
     `FROM ${BASE_IMAGE}`,
     'ENV NODE_ENV=production HOST=0.0.0.0',
     'WORKDIR /app',
     'COPY --from=dependencies /app/node_modules node_modules',
     '# The files belong to root, so the service can read them but not change them.',
-    `COPY --chmod=755 ${build === undefined ? '.' : '--from=build /app'} .`,
+    `COPY --chmod=755 --from=${build === undefined ? 'sources' : 'build'} /app .`,
     `USER ${USER_ID}:${USER_ID}`,
     `EXPOSE ${PORTS.public}`,
     `CMD ${JSON.stringify(['node', entry])}`,
   ]
-  const ignored = toText([...IGNORED, OWN_PATTERNS]) + findOwnPatterns(read('.dockerignore'))
-  return { files: { Dockerfile: toText(lines), '.dockerignore': ignored }, notes: [] }
+  const ignored = toText([...IGNORED, OWN_PATTERNS]) + ownPatterns
+  return { files: { Dockerfile: toText(lines), '.dockerignore': ignored }, notes: [INCLUDE_NOTE] }
+}
+
+function sourcesStage(include: readonly string[]): readonly string[] {
+  const own = include
+    .map((path) => path.replace(/\/$/, ''))
+    .flatMap((path) => [`./${path}`, `./${path}/*`])
+  return [
+    `FROM ${BASE_IMAGE} AS sources`,
+    'WORKDIR /app',
+    'COPY . .',
+    `# ${INCLUDE_NOTE}`,
+    'RUN find . ! -type d \\',
+    ...[...new Set([...INCLUDED, ...own])].map((pattern) => `  ! -path ${quote(pattern)} \\`),
+    '  -delete',
+    '',
+  ]
+}
+
+function quote(text: string): string {
+  return `'${text.replaceAll("'", String.raw`'\''`)}'`
 }
 
 /** Returns what the user wrote. Dropping a pattern could put a secret into the image. */

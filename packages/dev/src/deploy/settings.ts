@@ -45,6 +45,8 @@ interface WorkerSettings extends Pick<ServiceSettings, 'replicas' | 'cpu' | 'mem
 /** The validated contents of the file. */
 export interface DeploySettings extends ServiceSettings {
   readonly entry?: string
+  /** The files and folders that the image gets besides source code, manifests and migrations. */
+  readonly include?: readonly string[]
   readonly image?: string
   readonly namespace?: string
   readonly clusterDomain?: string
@@ -170,6 +172,9 @@ function schemaFor({ services, external, clients }: System): Check {
     object(Object.fromEntries(named.map(({ name }) => [name, check])))
   return object({
     ...SERVICE,
+    include: list(
+      text('a relative path such as views or locales/*.json', /^(?!\.\.?(?:\/|$)|\/)[\w.*@/ -]+$/),
+    ),
     entry: text('a relative path such as src/main.ts', /^\w[\w.-]*(?:\/\w[\w.-]*)*$/),
     image: text('an image reference such as registry.example/shop:1.4.0', /^[a-z0-9][\w.:/@-]*$/),
     namespace: DNS_LABEL,
