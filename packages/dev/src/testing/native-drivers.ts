@@ -41,7 +41,8 @@ function watchAddons(): void {
 }
 
 function listLoadedLibraries(): readonly string[] {
-  const { report } = process
+  // The types of Node.js lack this setting.
+  const report: NodeJS.ProcessReport & { excludeNetwork?: boolean | undefined } = process.report
   const { excludeNetwork } = report
   // The report would otherwise look up the name of each socket's address.
   report.excludeNetwork = true
