@@ -2,6 +2,7 @@
  * Tests that the databases of the test kit and the simulator do not hide the bugs that one in production would show.
  */
 import assert from 'node:assert/strict'
+import { spawnSync } from 'node:child_process'
 import { copyFileSync, globSync, mkdtempDisposableSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -99,21 +100,23 @@ suite("a test's database", async () => {
   })
 })
 
-// An addon cannot be unloaded, so this test comes last.
 test('the kit refuses a native driver, whether that is loaded before or after it starts', async () => {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'holdfast-driver-'))
   const file = join(folder.path, 'libquery_engine-test.so.node')
   const addons = join(import.meta.dirname, '../../../node_modules/@oxc-resolver/binding-*/*.node')
   copyFileSync(globSync(addons).find((each) => !each.includes('musl')) ?? addons, file)
-  const load = () => process.dlopen({ exports: {} }, file)
-  const start = () => startTestSystem({ jobs: [job({ name: 'idle', run() {} })] })
+  const refusal = /cannot redirect Prisma's Rust engine/
 
-  const app = await start()
-  try {
-    assert.throws(load, /cannot redirect Prisma's Rust engine/)
-  } finally {
-    await app.stop()
-  }
-  load()
-  await assert.rejects(start(), /cannot redirect Prisma's Rust engine/)
+  await using _app = await startTestSystem({ jobs: [job({ name: 'idle', run() {} })] })
+  assert.throws(() => process.dlopen({ exports: {} }, file), refusal)
+
+  // An addon cannot be unloaded, and other test files share this process.
+  const program = `
+    process.dlopen({ exports: {} }, ${JSON.stringify(file)})
+    const { job } = await import('holdfast')
+    const { startTestSystem } = await import('holdfast-dev/testing')
+    await (await startTestSystem({ jobs: [job({ name: 'idle', run() {} })] })).stop()`
+  const flags = ['--conditions=holdfast-src', '--input-type=module', '--eval', program]
+  const { stderr } = spawnSync(process.execPath, flags, { cwd: import.meta.dirname })
+  assert.match(String(stderr), refusal)
 })
