@@ -19,7 +19,7 @@ import { ConnectionWaitError } from './connection-share.ts'
 import { NO_QUORUM_SQLSTATE } from './quorum-sql.ts'
 import { UNCHECKED_SERVER_SQLSTATE } from './tables/recovery.ts'
 import { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
-import { WRONG_SHARD_SQLSTATE } from './tables/buckets.ts'
+import { FOREIGN_ROW_SQLSTATE, WRONG_SHARD_SQLSTATE } from './tables/buckets.ts'
 import { UNFINISHED_SQLSTATE } from './distribution.ts'
 
 /** The fields that are read from a driver's error. */
@@ -33,7 +33,9 @@ interface DriverError {
   readonly routine: string | undefined
 }
 
-const KNOWN_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
+type KnownError = readonly [code: Code, description: string, fix?: string]
+
+const KNOWN_ERRORS: Readonly<Record<string, KnownError>> = {
   '57014': ['HF_DB_TIMEOUT', 'the server canceled the statement'],
   '25P03': ['HF_DB_TIMEOUT', 'the server terminated a transaction that was idle past its deadline'],
   '25P04': ['HF_DB_TIMEOUT', 'the server terminated the transaction at its timeout'],
@@ -52,6 +54,12 @@ const KNOWN_ERRORS: Readonly<Record<string, readonly [Code, string]>> = {
   ],
   [NO_QUORUM_SQLSTATE]: ['HF_DB_NO_QUORUM', "the server's synchronous_standby_names is empty"],
   [WRONG_SHARD_SQLSTATE]: ['HF_DB_WRONG_SHARD', 'this shard does not own the bucket'],
+  [FOREIGN_ROW_SQLSTATE]: [
+    'HF_DB_STATEMENT_FAILED',
+    'a handler wrote a row of another shard key than the one that its `shardBy` has returned',
+    'Restrict the statement to that key, and emit an event to write for another key. ' +
+      'If `shardBy` has changed, restore it.',
+  ],
   '53100': ['HF_DB_FULL', 'the database disk is full'],
   ENOSPC: ['HF_DB_FULL', 'the database disk is full'],
   EDQUOT: ['HF_DB_FULL', 'the database disk quota is exceeded'],
@@ -83,13 +91,14 @@ const CONNECTION_LOST_CODES =
 export function databaseError(error: unknown, sanitizedSql = ''): HoldfastError {
   if (isHoldfastError(error)) return error
   const driver = parseDriverError(error)
-  const [code, description] =
+  const [code, description, fix]: KnownError =
     driver.constraint === 'accepted_token_fence' ? SAME_FIRST_TOKEN : classifyDriverError(driver)
   const sqlState = driver.code === '' ? '' : ` (${driver.code})`
   // Responses hide the detail only for these codes.
   const place = sanitizedSql !== '' && code.startsWith('HF_DB_') ? `, in '${sanitizedSql}'` : ''
   return new HoldfastError(code, {
     detail: `${description}${sqlState}${place}`,
+    ...(fix === undefined ? {} : { fix }),
     data: buildErrorData(driver),
     cause: error,
   })
@@ -107,8 +116,8 @@ export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
   if (error === undefined) return undefined
   if (!DATABASE_CODES.test(error.code) && !(error instanceof ConnectionWaitError)) return undefined
   if (error === thrown) return error
-  const { code, detail, effect, data } = error
-  return new HoldfastError(code, { detail, effect, data, cause: thrown })
+  const { code, detail, fix, effect, data } = error
+  return new HoldfastError(code, { detail, fix, effect, data, cause: thrown })
 }
 
 /** Returns true if the error means that the connection is lost and cannot run more statements. */
@@ -149,7 +158,7 @@ export function isStalePreparedStatement(error: unknown): boolean {
   return code === '26000' || (code === '0A000' && routine === 'RevalidateCachedQuery')
 }
 
-function classifyDriverError(driver: DriverError): readonly [Code, string] {
+function classifyDriverError(driver: DriverError): KnownError {
   if (isStalePreparedStatement(driver))
     return ['HF_DB_CONFLICT', 'the prepared statement is no longer valid']
   const known = KNOWN_ERRORS[driver.code]

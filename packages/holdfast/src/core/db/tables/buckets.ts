@@ -6,6 +6,9 @@
 /** Raised by the fence if the shard does not own the bucket. */
 export const WRONG_SHARD_SQLSTATE = 'HF0B1'
 
+/** Raised if a transaction on one bucket writes a row of another. */
+export const FOREIGN_ROW_SQLSTATE = 'HF0B2'
+
 /** The bucket of a row that was written while the service was not sharded. */
 export const UNASSIGNED_BUCKET = -1
 
