@@ -27,6 +27,7 @@ const desk = contract('desk', {
   enqueue: command({ input: Work }),
   announce: command({ input: Work }),
   start: command({ input: Work }),
+  step: command({ input: Work }),
   announced: event({ payload: Work }),
 })
 const sms = contract('sms', { send: command({ input: Nothing }) })
@@ -74,14 +75,25 @@ const inform = workflow(desk, database, {
   },
 })
 
+const stepwise = workflow(desk, database, {
+  name: 'stepwise',
+  input: Work,
+  id: () => 'one',
+  async run(w, { plan }) {
+    await w.step('follow', ({ call }) => follow(plan, call), { pivot: true })
+    await w.transaction('finish', () => void (counts.finished += 1))
+  },
+})
+
 const office = system('office', {
   services: [
     service(desk, database, {
       uses: [toSms, toCrm, toAgent],
       jobs: [work],
-      workflows: [inform],
+      workflows: [inform, stepwise],
       handlers: {
         start: async ({ input, workflows }) => void (await workflows.start(inform, input)),
+        step: async ({ input, workflows }) => void (await workflows.start(stepwise, input)),
         enqueue: async ({ input, jobs }) => void (await jobs.enqueue(work, input)),
         announce: ({ input, emit }) => emit.announced(input),
       },
@@ -115,7 +127,7 @@ const office = system('office', {
 async function runUnder(
   target: string,
   options: Omit<OverrideOptions, 'for'>,
-  operation: 'enqueue' | 'announce' | 'start',
+  operation: 'enqueue' | 'announce' | 'start' | 'step',
   plan: z.infer<typeof Plan>,
   { times = 1, seconds = 20 } = {},
 ) {
@@ -165,10 +177,25 @@ test('a job with more calls than it can borrow finishes after the rate has ended
   assert.deepEqual([during.finished, after.finished, found], [0, 1, []])
 })
 
+for (const [operation, target] of [
+  ['announce', 'agent>crm'],
+  ['enqueue', 'desk>crm'],
+  ['step', 'desk>crm'],
+] as const) {
+  test(`paused-work-does-not-start: ${operation} waits until the pause of ${target} has ended`, async () => {
+    const { during, after, found } = await runUnder(
+      target,
+      { pause: true },
+      operation,
+      'text first',
+    )
+    assert.deepEqual(during, { texts: 1, finds: 0, finished: 0 })
+    assert.deepEqual([after, found], [{ texts: 2, finds: 1, finished: 1 }, []])
+  })
+}
+
 for (const [operation, plan, target] of [
-  ['announce', 'text first', 'agent>crm'],
   ['announce', 'text wrapped', 'crm'],
-  ['enqueue', 'text first', 'desk>crm'],
   ['enqueue', 'text wrapped', 'crm'],
   ['enqueue', 'text elsewhere', 'crm'],
   ['start', 'text elsewhere', 'crm'],

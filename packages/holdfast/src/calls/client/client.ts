@@ -262,9 +262,11 @@ function createCallFunction(
         return mapResult(result, reference)
       }
       if (held === undefined) return runPipeline(start(), finish)
-      return held
-        .call(() => runPipeline(start(), (result) => result))
-        .then((result) => finish(result, reference))
+      const send = (): Promise<CallResult> => {
+        const context = start()
+        return runPipeline(context, (result) => held.reportPauses(result, context.overrides))
+      }
+      return held.call(send).then((result) => finish(result, reference))
     } catch (error) {
       return Promise.reject(error)
     }

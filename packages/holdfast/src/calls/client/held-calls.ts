@@ -6,12 +6,24 @@
  *
  * Requests do not use this, because their calls must stay within the attempts that the map shows.
  */
-import { isOverridden } from '../../core/runtime/active-overrides.ts'
+import { type ActiveOverride, isOverridden } from '../../core/runtime/active-overrides.ts'
 import type { CallResult } from './types.ts'
 
 /** The calls of one run. */
 export class HeldCalls {
   readonly #inFlight = new Set<Promise<CallResult>>()
+  readonly #onPaused: (pause: ActiveOverride) => void
+
+  constructor(onPaused: (pause: ActiveOverride) => void = () => {}) {
+    this.#onPaused = onPaused
+  }
+
+  /** Reports the pauses among the overrides of a call, if it has been rejected. */
+  reportPauses(result: CallResult, overrides: readonly ActiveOverride[]): CallResult {
+    if (!isHeld(result)) return result
+    for (const each of overrides) if (each.stored.limits.pause) this.#onPaused(each)
+    return result
+  }
 
   /** Makes one call. If an override rejects it without effect, it is sent again each time another call has passed. */
   async call(send: () => Promise<CallResult>): Promise<CallResult> {

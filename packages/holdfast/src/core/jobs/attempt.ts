@@ -55,7 +55,7 @@ import type { EventGroup } from '../model/event.ts'
 import { type Job, jobOperation } from '../model/jobs/job.ts'
 import type { JobContext, JobTransactionOptions } from '../model/jobs/job-context.ts'
 import type { Principal } from '../model/principal.ts'
-import type { Calls } from '../runtime/calls.ts'
+import type { Calls, RepeatableWork } from '../runtime/calls.ts'
 import { createPrepareContext } from '../transaction/prepare-context.ts'
 import { captureContext, currentContext } from '../telemetry/context.ts'
 import { createLogger } from '../telemetry/logger.ts'
@@ -478,7 +478,8 @@ export class Attempt implements WorkAttempt {
   }
 
   #call(input: unknown, checkpoint: unknown): Promise<unknown> {
-    const { job, claimed } = this.options
+    const { job, claimed, calls } = this.options
+    calls.assertMayStart?.(this.#describeWork())
     const context = this.#createContext(input, checkpoint)
     devHooks.onValues?.(currentContext()?.trace, { input })
     this.#report('started', Math.max(0, claimed.waitedMs))
@@ -681,14 +682,17 @@ export class Attempt implements WorkAttempt {
   }
 
   #createCall(): Call {
-    const { runtime, calls, job, claimed } = this.options
     const saveReceipts = savingReceipts(this.options, (write) => this.#retrier.persist(write))
-    const keys = {
+    return this.options.calls.bind(this.#runner.abort, this.#describeWork(), saveReceipts)
+  }
+
+  #describeWork(): RepeatableWork {
+    const { runtime, job, claimed } = this.options
+    return {
       scope: `job:${jobOperation(runtime.work.name, job)}`,
       id: claimed.idempotencyKey,
       isResumable: job.checkpoint !== undefined,
     }
-    return calls.bind(this.#runner.abort, keys, saveReceipts)
   }
 
   /** Commits a transaction of the running function. After a timeout or at a shutdown, it can still save its work. */

@@ -37,7 +37,9 @@ export type CallOutcome =
 
 /** Makes the calls of one worker. `abort` cancels them. */
 export interface Calls {
-  /** Returns the `call` of one attempt. */
+  /** @throws HF_OVERRIDE_ACTIVE (effect none) while a pause that has rejected a call of the work is in force. */
+  assertMayStart?(work: RepeatableWork): void
+  /** Returns the `call` of one attempt. It throws as `assertMayStart` does. */
   bind(abort: TimedSignal, work: RepeatableWork, saveReceipts?: SaveReceipts): Call
   /** Sends the call of a step. */
   send(abort: TimedSignal, step: StepCall, saveReceipts: SaveReceipts): Promise<CallOutcome>

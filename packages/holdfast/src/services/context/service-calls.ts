@@ -12,6 +12,7 @@ import { backgroundReceipts, isReadYourWrites } from '../../calls/client/positio
 import type { Calls, SaveReceipts } from '../../core/runtime/calls.ts'
 import { TimedSignal } from '../../core/base/world/wait.ts'
 import { HeldCalls } from '../../calls/client/held-calls.ts'
+import { PausedWork } from '../../calls/client/paused-work.ts'
 import type { Call } from '../../calls/model/call.ts'
 import { withInternalOptions } from '../../calls/client/internal-options.ts'
 import { toSchemaInput } from '../../core/model/serialization/validate.ts'
@@ -65,8 +66,15 @@ export function servicesWithPositions({
   return [...declared.map(({ name }) => name), ...called.map(({ target }) => target)]
 }
 
-/** Lets jobs, steps and subscriptions call through `factory`. Their parallel calls take turns under an override. */
-export function backgroundCalls({ work, world }: ServiceContext, factory: CallFactory): Calls {
+/**
+ * Lets jobs, steps and subscriptions call through `factory`. Their parallel calls take turns under an override, and
+ * work whose call is paused waits until the pause has ended.
+ */
+export function backgroundCalls(
+  { work, world, operatorOverrides }: ServiceContext,
+  factory: CallFactory,
+): Calls {
+  const paused = new PausedWork(operatorOverrides, world.clock)
   const bind = (
     abort: TimedSignal,
     save: SaveReceipts | undefined,
@@ -79,7 +87,11 @@ export function backgroundCalls({ work, world }: ServiceContext, factory: CallFa
     return withSavedReceipts(factory.bind(abort, { receipts }, claim, held), receipts, save)
   }
   return {
-    bind: (abort, repeatable, save) => bind(abort, save, repeatable, new HeldCalls()),
+    assertMayStart: (repeatable) => paused.assertMayStart(repeatable),
+    bind(abort, repeatable, save) {
+      paused.assertMayStart(repeatable)
+      return bind(abort, save, repeatable, new HeldCalls((pause) => paused.add(repeatable, pause)))
+    },
     send(abort, { operation, json, idempotencyKey }, save) {
       // The callee compares the JSON with that of the first attempt, which may predate this schema.
       const options = withInternalOptions(idempotencyKey === undefined ? {} : { idempotencyKey }, {
