@@ -8,6 +8,7 @@ import type { Code } from '../../core/base/errors/code.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
 import { command, contract, query } from '../../calls/model/contract.ts'
 import { event } from '../../core/model/event.ts'
+import { compensation } from '../../calls/model/compensation.ts'
 import { edge } from '../../calls/model/edge.ts'
 import { type Service, service } from './service.ts'
 import { subscribe } from '../../core/model/subscription.ts'
@@ -227,4 +228,23 @@ test('one-handler-per-operation: a service whose handlers do not match its contr
     () => service(payments, db, { handlers }),
     matchesError('HF_DECLARATION_INVALID', /balance.*nonsense/),
   )
+})
+
+const bookings = (name: string, retention: '7d' | '30d') =>
+  contract(name, {
+    book: command({ input: z.object({}), idempotencyKey: 'from-caller', retention }),
+    cancel: compensation('book'),
+  })
+
+test('a compensation cannot call one whose keys expire before its own', () => {
+  const agencyWith = (retention: '7d' | '30d') =>
+    service(bookings('agency', '30d'), db, {
+      uses: [edge(bookings('hotel', retention), { only: 'all', deadline: '1s' })],
+      handlers: { book: () => {}, cancel: { prepare: async () => {}, run: () => {} } },
+    })
+
+  assert.throws(() => agencyWith('7d'), {
+    fix: /Give hotel.book at least the `retention` of 'book'/,
+  })
+  agencyWith('30d')
 })

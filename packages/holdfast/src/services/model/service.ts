@@ -23,6 +23,7 @@ import {
   type Follower,
   withFollowerSubscriptions,
 } from '../../extensions/event-sourcing/declarations/follower.ts'
+import { assertCompensationsOutlast } from './compensation-retention.ts'
 import { deepFreeze } from '../../core/model/freeze.ts'
 import { type Handler, type HandlerDefinition, toHandler } from '../../core/model/handler.ts'
 import type { HandlersOf } from './operation-handler.ts'
@@ -256,6 +257,7 @@ export function service<
     ...(shardBy === undefined ? {} : { shardBy }),
   }
   assertCommandsHaveTransactions(where, declared)
+  assertCompensationsOutlast(where, declared)
   assertSchedulesFit(where, schedules, declared)
   assertClientsFit(where, declared)
   assertShardable(where, declared)
