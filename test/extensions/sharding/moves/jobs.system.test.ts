@@ -111,22 +111,19 @@ for (const method of ['held', 'logical'] as const)
     assert.equal(runs, 3)
   })
 
-test('a release whose shardBy gives a waiting job another bucket reports that', async () => {
+test('a release whose shardBy gives a waiting job another bucket does not start', async () => {
   await using rig = await openOnServers(2, {
     declare: (shards) => declare(shards, async () => assert.fail()),
   })
-  const reports = () => rig.errors.map(String).filter((each) => each.includes('`shardBy`'))
   await rig.call('sweep', { owner: rig.ownerIn(1) })
   await eventually(
     async () => (await rig.column('a', 'select status from hf.job'))[0] === 'scheduled',
   )
   await rig.restart()
-  assert.deepEqual(reports(), [])
 
   await rig.column('a', 'update hf.job set bucket = 2')
-  await rig.restart()
 
-  assert.match(reports().join(), /'sweep' has waiting work in bucket 2, .* a key of bucket 1/)
+  await assert.rejects(rig.restart(), /'sweep' has waiting work in bucket 2, .* a key of bucket 1/)
 })
 
 test('on a shard, runOnce and cancelKey need a transaction that has a bucket', async () => {

@@ -2,10 +2,9 @@
  * Attaches sharding to a service.
  */
 import type { ServiceExtension } from '../../services/host/service-extension.ts'
-import { reportError } from '../../core/telemetry/report-error.ts'
 import { SHARD_OPERATIONS } from './admin-operations.ts'
 import { measureDirectory } from './measure-directory.ts'
-import { findMisplacedJob } from './routing/unassigned.ts'
+import { verifyWaitingJobs } from './routing/unassigned.ts'
 import { MOVED_TABLES } from './routing/bucket-tables.ts'
 import { verifyShardTables } from './routing/table-check.ts'
 import { verifyStreamBuckets } from './routing/unassigned-streams.ts'
@@ -36,13 +35,11 @@ export const shardingExtension: ServiceExtension = {
     const { sharding } = options.service.db
     return sharding && new ShardedDatabases(options, sharding, createWorker)
   },
-  attach: ({ service, database, shards, shard, onTelemetry }) => ({
+  attach: ({ service, database, shards, shard }) => ({
     async afterMigrations({ newer }) {
       if (shards === undefined) return verifyUnsharded(service, database)
       await verifyShardTables(service, database, { hasNewerMigrations: newer.length > 0 })
-      const misplaced = await findMisplacedJob({ service, database })
-      if (misplaced !== undefined)
-        reportError({ work: service, onTelemetry }, 'sharding', misplaced)
+      await verifyWaitingJobs({ service, database })
       return verifyStreamBuckets(service, database)
     },
     async measure(timeoutMs) {

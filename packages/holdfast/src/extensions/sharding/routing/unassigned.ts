@@ -219,22 +219,23 @@ const SAMPLE_JOBS = ['scheduled', 'ready']
   )
   .join(' union all ')
 
-/** Checks a sample of the waiting jobs and runs, and returns an error if one of them now has another shard key. */
-export async function findMisplacedJob({ service, database }: Source): Promise<Error | undefined> {
+/** Checks a sample of the waiting jobs and runs. @throws HF_SHARD_MISMATCH if one of them now has another shard key. */
+export async function verifyWaitingJobs({ service, database }: Source): Promise<void> {
   const names = service.jobs.filter(({ shardBy }) => shardBy).map(({ name }) => name)
-  if (names.length === 0) return undefined
+  if (names.length === 0) return
   for (const row of (await database.query<JobRow>(SAMPLE_JOBS, [names])).rows) {
     // A job whose input cannot be read is parked when it is claimed.
     const placed = await bucketOfJob(service, { ...row, bucket: UNASSIGNED_BUCKET }, JOBS).catch(
       () => row.bucket,
     )
     if (placed === row.bucket) continue
-    return new HoldfastError('HF_SHARD_MISMATCH', {
-      detail: `'${row.name}' has waiting work in bucket ${row.bucket}, but its \`shardBy\` now returns a key of bucket ${placed}. The work runs in its old bucket, where handlers with the new key do not find it`,
-      fix: 'Restore the previous `shardBy` until that work has finished.',
+    throw new HoldfastError('HF_SHARD_MISMATCH', {
+      detail:
+        `'${row.name}' has waiting work in bucket ${row.bucket}, but its \`shardBy\` now returns a key of ` +
+        `bucket ${placed}. Handlers with the new key would not find that work`,
+      fix: 'Restore the previous `shardBy` until that work has finished, or declare the new one under another name.',
     })
   }
-  return undefined
 }
 
 /** Handlers find a run by its own shard key, so it cannot simply follow its parent, as a job does. */
