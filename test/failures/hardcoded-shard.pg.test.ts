@@ -13,10 +13,11 @@ const customer = customerIn(0)
 const shardOf = (name: string): string => (name < 'm' ? 'a' : 'b')
 
 describe('data that moves to another shard', () => {
-  test('an instance with a hard-coded rule reads the old copy, and its acknowledged write is lost', async () => {
+  test('without the fence, a hard-coded rule reads the old copy, and its acknowledged write is lost', async () => {
     await using rig = await Rig.create()
     const { call } = await rig.start()
     await call(carts.add, { customer, note: '1 before' })
+    await rig.database('a').query('drop trigger holdfast_fence_new on entry')
 
     await rig.move(0, 'a', 'b')
     await call(carts.add, { customer, note: '2 new instance' })

@@ -18,7 +18,7 @@ for (const engine of engines) {
     const request = await rig.deposit(owner)
 
     const [copied] = await rig.column('a', 'select balance from wallets')
-    await rig.column('b', 'insert into wallets values ($1, $2)', [owner, copied])
+    await rig.force('b', 'insert into wallets values ($1, $2)', [owner, copied])
     await rig.deposit(owner)
     const switchOver = (shard: string, state: 'moved' | 'owned'): Promise<void> =>
       rig

@@ -198,7 +198,8 @@ test('the built-in checks find two owners, a wrong route and rows that were left
   )
   const [leftover = ''] = await damage(
     'bank/c',
-    `insert into accounts values ('ada', 0, 0) on conflict do nothing`,
+    `insert into accounts select 'ada', 0, 0 from set_config('holdfast.skip_row_fence', 'on', true)
+     on conflict do nothing`,
   )
   assert.match(leftover, /^shard c has 1 rows of bucket \d in accounts$/)
 })

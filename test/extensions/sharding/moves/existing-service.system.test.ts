@@ -14,7 +14,7 @@ import {
   schedule,
   type Schedule,
 } from '../../../../packages/holdfast/src/core/model/schedules/schedule.ts'
-import type { MoveRig } from './rig.ts'
+import { type MoveRig, SKIP_FENCE } from './rig.ts'
 import { openOnServers } from './servers.ts'
 
 const SCHEDULES = [schedule({ name: 'tick', cron: '@yearly', run: () => {} })]
@@ -23,10 +23,11 @@ const SCHEDULES = [schedule({ name: 'tick', cron: '@yearly', run: () => {} })]
 async function checkWithPlans(
   rig: MoveRig,
   schedules: readonly Schedule[] = [],
+  migratedBy: 'holdfast' | 'external' = 'holdfast',
 ): Promise<MoveCheck> {
   const { wallets } = rig.declared
-  const sharding = { ...rig.declared.sharding, unshardedTables: ['plans'] }
-  const service = { ...wallets, schedules, db: { ...wallets.db, sharding } }
+  const sharding = { ...rig.declared.sharding, unshardedTables: ['plans', '_prisma_migrations'] }
+  const service = { ...wallets, schedules, db: { ...wallets.db, sharding, migratedBy } }
   const mover = createMover({ service, world: rig.world, shards: rig.moverShards() })
   return mover.check({ buckets: [1], to: 'b', method: 'held' })
 }
@@ -43,6 +44,11 @@ test('a reference table that differs refuses the move, unless a schedule may own
   await rig.script('a', 'update plans set price = 20')
   const differs = /public.plans differs between shards 'a' and 'b'/
   assert.match((await checkWithPlans(rig)).problems.join(), differs)
+
+  await onBoth('create table _prisma_migrations as select gen_random_uuid() as id')
+  const external = await checkWithPlans(rig, [], 'external')
+  assert.match(external.problems.join(), differs)
+  assert.doesNotMatch(external.problems.join(), /_prisma_migrations/)
 
   const { problems, warnings } = await checkWithPlans(rig, SCHEDULES)
   assert.deepEqual(problems, [])
@@ -98,7 +104,7 @@ test('rows that a restore wrote together with the history of migrations are no s
   const buckets = [rig.bucketOf('ada')]
   await rig.script(
     'b',
-    `update hf.migration set name = name; insert into wallets values ('ada', 1)`,
+    `${SKIP_FENCE}; update hf.migration set name = name; insert into wallets values ('ada', 1)`,
   )
 
   await assert.rejects(rig.start({ buckets, to: 'b' }), /public.wallets on shard 'b' has rows/)

@@ -9,7 +9,7 @@ import { readDirectory } from '../../../../packages/holdfast/src/extensions/shar
 import { sleep } from '../../../../packages/holdfast/src/core/base/world/wait.ts'
 import { engines } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
-import { MoveRig, unreachable } from './rig.ts'
+import { MoveRig, unreachable, SKIP_FENCE } from './rig.ts'
 import { insertValues, readValues, VALUE_TABLES } from './values.ts'
 
 const SLOW_SEAL = `
@@ -244,7 +244,8 @@ for (const engine of engines) {
     // A failover to a standby that lacks the last commit.
     await rig.script(
       'b',
-      `delete from entries; delete from wallets; update hf.move_part set phase = 'prepared'`,
+      `${SKIP_FENCE}; delete from entries; delete from wallets;
+       update hf.move_part set phase = 'prepared'`,
     )
     assert.match((await rig.mover().run(lossy.id)).error ?? '', /lost its copy/)
     await rig.deposit(rig.ownerIn(1))
@@ -369,7 +370,7 @@ for (const engine of engines) {
         /entries.id is unique and comes from a sequence/,
       ],
       [
-        `insert into wallets values ('${rig.ownerIn(1)}', 1)`,
+        `${SKIP_FENCE}; insert into wallets values ('${rig.ownerIn(1)}', 1)`,
         'delete from wallets',
         /has rows of these buckets/,
       ],

@@ -9,7 +9,7 @@ import type { Move } from '../../../../packages/holdfast/src/extensions/sharding
 import { whileOpen } from '../../../../packages/holdfast/src/extensions/sharding/moves/statement-options.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { byLevel } from '../../../support/level.ts'
-import { type MoveRig, startLoad, unreachable } from './rig.ts'
+import { type MoveRig, startLoad, unreachable, SKIP_FENCE } from './rig.ts'
 import { connect, openOnServers } from './servers.ts'
 import { insertValues, readValues, VALUE_TABLES } from './values.ts'
 
@@ -90,7 +90,7 @@ test('rows arrive byte for byte, including large values that an update left unch
   for (const owner of [copied, held]) await insertValues(rig, owner)
   const { id } = await copyOnly(rig, { buckets: [1, 2] })
   await insertValues(rig, streamed)
-  await rig.column('a', 'update samples set touched = 1')
+  await rig.force('a', 'update samples set touched = 1')
   const read = (shard: string): Promise<unknown[][]> =>
     Promise.all([copied, streamed, held].map((owner) => readValues(rig, shard, owner)))
   const values = await read('a')
@@ -156,7 +156,7 @@ test('a move is reverted before the seal if it lags, differs, is migrated or can
   await reverted
 
   const damaged = await copyOnly(rig)
-  await rig.column('b', 'update wallets set balance = 7')
+  await rig.force('b', 'update wallets set balance = 7')
   await assertReverts(rig, damaged, /the copy of public.wallets differs/)
 
   const conflicting = await copyOnly(rig)
@@ -202,7 +202,10 @@ test('confirmation-reads-the-seal-marker: the target does not confirm changes th
       await eventually(async () => String(await lastMarker('a')) === String(await lastMarker('b')))
     } else if (isSealed && !hasCrashed && sent.includes('from hf.move_marker')) {
       hasCrashed = true
-      await rig.script('b', 'delete from entries; update hf.move_marker set number = number - 1')
+      await rig.script(
+        'b',
+        `${SKIP_FENCE}; delete from entries; update hf.move_marker set number = number - 1`,
+      )
     }
   })
 
@@ -241,6 +244,7 @@ test('a revert during the initial copy leaves no slot behind', async () => {
 
   // The copy of `wallets` waits for this uncommitted row.
   const { moved } = await whileOpen(rig.shard('b'), LONG, async (tx) => {
+    await tx.query(SKIP_FENCE)
     await tx.query('insert into wallets values ($1, 0)', [rig.ownerIn(1)])
     const running = rig.mover().run(id)
     await eventually(async () => (await rig.column('b', copying)).length > 0)

@@ -58,6 +58,9 @@ export type Gate = (sent: string, shard: string) => Promise<void> | void
 export const unreachable = (): HoldfastError =>
   new HoldfastError('HF_DB_UNREACHABLE', { detail: 'the test has cut the connection' })
 
+/** Lets the rest of a transaction write rows that the row fence would reject. */
+export const SKIP_FENCE = 'set local holdfast.skip_row_fence = on'
+
 /** The running services. The shards are named a, b, c. The first one starts with all buckets. */
 export class MoveRig implements AsyncDisposable {
   readonly declared: WalletSystem
@@ -158,6 +161,14 @@ export class MoveRig implements AsyncDisposable {
   async column(shard: string, text: string, params: readonly unknown[] = []): Promise<unknown[]> {
     const { rows } = await this.shard(shard).query(text, params, { timeoutMs: 60_000 })
     return rows.map((row) => Object.values(row)[0])
+  }
+
+  /** Runs a statement that the row fence would reject, to damage a shard or to write during a move. */
+  async force(shard: string, text: string, params: readonly unknown[] = []): Promise<void> {
+    await this.shard(shard).transaction({ timeoutMs: 60_000 }, async (tx) => {
+      await tx.query(SKIP_FENCE)
+      await tx.query(text, params)
+    })
   }
 
   async script(shard: string, text: string): Promise<void> {

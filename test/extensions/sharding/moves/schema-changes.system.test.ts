@@ -84,16 +84,31 @@ test('a move is refused while a migration in several steps is incomplete', async
   await assert.rejects(rig.start(REQUEST), /0002_next.sql is incomplete/)
 })
 
-test("another tool's migration reverts the move, so that it is not applied twice", async () => {
+test("moving-rows-need-the-fence: another tool's migration cannot change the rows of a move", async () => {
   await using rig = await openOnServers(2)
   const owner = rig.ownerIn(1)
   await rig.deposit(owner)
   const { id } = await rig.start({ ...REQUEST, method: 'logical' })
   await rig.runAndKill(id, (sent) => sent.includes('"cut-over"'))
 
-  await rig.script('a', TO_CENTS)
+  for (const shard of SHARDS)
+    await assert.rejects(rig.script(shard, TO_CENTS), { code: 'HF_DB_WRONG_SHARD' })
+  assert.equal((await rig.mover().run(id)).status, 'completed')
+  for (const shard of SHARDS) await rig.script(shard, TO_CENTS)
+
+  assert.equal(await rig.call('balance', { owner }), 100)
+})
+
+test("another tool's change of a table reverts the move, so that its migration is not applied twice", async () => {
+  await using rig = await openOnServers(2)
+  const owner = rig.ownerIn(1)
+  await rig.deposit(owner)
+  const { id } = await rig.start({ ...REQUEST, method: 'logical' })
+  await rig.runAndKill(id, (sent) => sent.includes('"cut-over"'))
+
+  await rig.force('a', TO_CENTS)
   await eventually(async () => (await rig.column('b', 'select balance from wallets'))[0] === 100)
-  await rig.script('b', TO_CENTS)
+  await rig.force('b', TO_CENTS)
   for (const shard of SHARDS) await rig.script(shard, 'alter table wallets add currency text')
   const { error } = await rig.mover().run(id)
 
@@ -117,7 +132,7 @@ test('publications-need-replica-identity: a generated column in the replica iden
   }
   const { id } = await rig.start({ ...REQUEST, method: 'logical' })
   await rig.runAndKill(id, (sent) => sent.includes('"catch-up"'))
-  await rig.column('a', 'update lines set n = 2')
+  await rig.force('a', 'update lines set n = 2')
 
   assert.equal((await rig.mover().run(id)).status, 'completed')
   assert.deepEqual(await rig.column('b', 'select twice from lines'), [4])

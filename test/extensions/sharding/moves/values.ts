@@ -2,7 +2,7 @@
  * A table with values that a careless copy changes.
  */
 import assert from 'node:assert/strict'
-import type { ExtraTables, MoveRig } from './rig.ts'
+import { type ExtraTables, MoveRig, SKIP_FENCE } from './rig.ts'
 
 /** `notes` is partitioned, and has a trigger that must not fire for a moved row. */
 export const VALUE_TABLES: ExtraTables = {
@@ -32,6 +32,7 @@ export async function insertValues(rig: MoveRig, owner: string): Promise<void> {
   await rig.script(
     'a',
     String.raw`
+    ${SKIP_FENCE};
     insert into samples (owner, plain, "Binary JSON", bytes, matrix, words, amount, ratio, at, local, daytime, span, padded, mood, during, large)
     values ('${owner}', 'null', 'null', '\x00ff5c27', '[0:1][2:3]={{1,null},{3,4}}', array['', 'NULL', null, 'a,"b"\ ü'],
         1.500, 0.1::float8 + 0.2, '2024-03-31 02:30:00.123456+05:45', '0044-03-15 12:00 BC', '01:02:03+13', '-1 mon +2 days -00:00:00.000001',

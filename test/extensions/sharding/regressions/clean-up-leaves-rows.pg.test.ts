@@ -16,7 +16,7 @@ for (const engine of engines) {
   test(`${engine.name}: a row that appears behind the clean-up is deleted too`, async () => {
     await using rig = await open()
     const insert = (): Promise<unknown> =>
-      rig.column('a', 'insert into docs values ($1)', [rig.ownerIn(1)])
+      rig.force('a', 'insert into docs values ($1)', [rig.ownerIn(1)])
     await insert()
     let hasInserted = false
     const mover = rig.mover(async (sent) => {
@@ -36,7 +36,7 @@ for (const engine of engines) {
     const owner = rig.ownerIn(1)
     await rig.deposit(owner)
     const { id } = await rig.move(REQUEST)
-    await rig.column('a', 'insert into docs values ($1)', [owner])
+    await rig.force('a', 'insert into docs values ($1)', [owner])
     await assert.rejects(rig.start({ ...REQUEST, to: 'a' }), /has rows of these buckets/)
 
     await rig.mover().run(id)

@@ -92,7 +92,11 @@ for (const engine of engines) {
     await assert.rejects(rig.deposit('abcd '), /HF_SHARD_KEY_INVALID/)
 
     for (const shard of ['a', 'b'])
-      await rig.script(shard, 'alter table codes alter owner type char(4)')
+      await rig.script(
+        shard,
+        `drop trigger holdfast_fence_new on codes; drop trigger holdfast_fence_old on codes;
+        alter table codes alter owner type char(4)`,
+      )
     await assert.rejects(rig.start(REQUEST), /codes.owner has the type character,/)
   })
 }

@@ -150,7 +150,10 @@ export class Rig implements AsyncDisposable {
       const select = `select coalesce(json_agg(t), '[]')::text as json from ${table.name} t where ${table.bucket} = $1`
       const { rows } = await source.query<{ json: string }>(select, [bucket])
       const insert = `insert into ${table.name} select * from json_populate_recordset(null::${table.name}, $1::text::json)`
-      await target.query(insert, [rows[0]?.json])
+      await target.transaction(timeout, async (tx) => {
+        await tx.query('set local holdfast.skip_row_fence = on')
+        await tx.query(insert, [rows[0]?.json])
+      })
     })
     await Promise.all(copies)
     await target.query(`select setval('hf.seq', 1000 + (select last_value from hf.seq))`)

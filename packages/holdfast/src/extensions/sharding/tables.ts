@@ -3,6 +3,7 @@
  * ownership of buckets and their fence belong to the core.
  */
 import type { Migration } from '../../core/db/migrations/migration.ts'
+import { ROW_FENCE_FUNCTIONS } from './routing/row-fence.ts'
 
 /** A SQL expression on `hf.shard_identity`. It changes with every restart, failover and restore. */
 export const SERVER_SQL = `extract(epoch from pg_postmaster_start_time())::text || '/' || tableoid::text`
@@ -152,4 +153,5 @@ end $$;
 /** See `Feature.migrations` for the rules. */
 export const SHARDING_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'sharding', sql: INITIAL },
+  { number: 2, name: 'row_fence', sql: ROW_FENCE_FUNCTIONS },
 ]

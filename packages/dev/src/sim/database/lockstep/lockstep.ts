@@ -13,7 +13,7 @@
 import { RandomStream } from '../../kernel/prng.ts'
 import { classifyStatement } from '../classify-statement.ts'
 import { type AttemptOutcome, attemptAutocommit, type Engine } from '../engine.ts'
-import { type ExecutionOutcome, type QueryRunner, WOULD_BLOCK } from '../execute.ts'
+import type { ExecutionOutcome, QueryRunner } from '../execute.ts'
 import type { Notification, Query } from '../postgres.ts'
 import type { InjectedError } from '../sql-error.ts'
 import { StoredRoutines } from '../stored-routines.ts'
@@ -36,11 +36,8 @@ const CAN_BE_IN_TRANSACTION = /^\s*(?:insert|update|delete|merge|with|select)\b/
 const ROLLBACK: Query = { text: 'rollback', params: undefined }
 const EMPTY: Query = { text: '', params: undefined }
 
-/** Reads in a session's open transaction, and keeps no lock. Returns `undefined` if that is not possible. */
-export type Inspect = <T>(read: (run: QueryRunner) => T) => T | undefined
-
-/** Called before a statement. The function that it returns is called if the statement succeeds without waiting. */
-export type StatementWatcher = (query: Query, inspect: Inspect) => (() => void) | undefined
+/** Called before each statement. Its result is called if the statement ends without a wait, with its error if any. */
+export type StatementWatcher = (query: Query) => (error?: unknown) => void
 
 /** What the engine needs from the simulated server. */
 export interface LockstepOptions {
@@ -217,31 +214,11 @@ export class Lockstep implements Engine {
     }
     this.#noteStart(link, query)
     this.#setMoment(link)
-    const onSuccess = this.#options.watch?.(query, (read) => this.#inspect(link, read))
+    const onEnd = this.#options.watch?.(query)
     const step = backend.start(query)
-    if ('result' in step) onSuccess?.()
+    if ('result' in step) onEnd?.()
+    if ('error' in step) onEnd?.(step.error)
     return this.#settle(link, query, step)
-  }
-
-  /** Under SERIALIZABLE, the reads would cause conflicts that the application does not have. */
-  #inspect<T>({ backend, transaction }: Link, read: (run: QueryRunner) => T): T | undefined {
-    if (backend.status !== 'open' || transaction.isSerializable) return undefined
-    const run: QueryRunner = (query) => {
-      const step = backend.start(query)
-      if ('result' in step) return step.result
-      if ('error' in step) throw step.error
-      backend.interrupt()
-      throw WOULD_BLOCK
-    }
-    run({ text: 'savepoint hf_inspect', params: undefined })
-    try {
-      return read(run)
-    } catch (error) {
-      if (error === WOULD_BLOCK || codeOf({ error }) === '40P01') return undefined
-      throw error
-    } finally {
-      run({ text: 'rollback to hf_inspect; release hf_inspect', params: undefined })
-    }
   }
 
   #noteStart(link: Link, query: Query): void {

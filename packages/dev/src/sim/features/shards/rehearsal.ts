@@ -5,25 +5,23 @@
  * and the backend, so it examines a statement in the transaction and state in which it really runs.
  *
  * Invariants:
- *   every-write-is-examined: Every write is examined. A statement is probed for reads the first `PROBES_FULL` times
- *     that foreign rows exist, and then every `PROBE_INTERVAL`th time.
+ *   every-write-is-examined: Every write that the row fence rejects is reported. A statement is probed for reads the
+ *     first `PROBES_FULL` times that foreign rows exist, and then every `PROBE_INTERVAL`th time.
  *   reads-are-probed-immediately-afterward: A statement of a read-only transaction is probed as soon as that
  *     transaction has left the backend, because a probe deletes rows. No other transaction has run in between.
  *   rehearsal-is-invisible: The rehearsal takes no simulated time, and the handler receives the real result.
  */
-import type { BucketTable } from 'holdfast/internal'
+import { type BucketTable, FOREIGN_ROW_SQLSTATE } from 'holdfast/internal'
 import { classifyStatement, hasTag } from '../../database/classify-statement.ts'
 import type { QueryRunner } from '../../database/execute.ts'
-import type { Inspect } from '../../database/lockstep/lockstep.ts'
 import type { Postgres, Query } from '../../database/postgres.ts'
 import type { QueryResult } from '../../database/transaction-state.ts'
 import { findSender, findSenderLine, type Sender } from '../../database/statement-origin.ts'
 import {
   findReadTables,
-  findWrittenTables,
+  findTablesWithForeignRows,
   type ProbedStatement,
   type ProbeScope,
-  readForeignRows,
 } from './row-probe.ts'
 
 const PROBES_FULL = 16
@@ -54,6 +52,13 @@ interface Examined extends ProbedStatement {
   readonly readOnlySettings: readonly unknown[] | undefined
 }
 
+/** The tables in which a statement has used rows outside its bucket. */
+interface Access {
+  readonly verb: 'read' | 'wrote'
+  readonly bucket: number
+  readonly tables: readonly string[]
+}
+
 /** Examines the statements of one service's handlers on all its shards. */
 export class Rehearsal {
   readonly #options: RehearsalOptions
@@ -78,18 +83,14 @@ export class Rehearsal {
   }
 
   /** Examines a statement on a real server. Only writes are found there, because a probe would lock rows. */
-  watch(query: Query, inspect: Inspect): (() => void) | undefined {
-    if (hasTag(query.text, 'enter-bucket'))
-      return () => this.#options.onBucketUsed(Number(query.params?.[0]))
-    const { writes, callsFunction } = classifyStatement(query.text)
-    if (findSender(query) === undefined || !(writes || callsFunction)) return undefined
-    return inspect((run) => {
-      const examined = this.#select(run, query, {})
-      if (examined?.mayWrite !== true) return undefined
-      const before = readForeignRows(examined.scope)
-      const findWritten = () => findWrittenTables(examined.scope, before)
-      return () => this.#report(examined, 'wrote', inspect(findWritten) ?? [])
-    })
+  watch(query: Query): (error?: unknown) => void {
+    return (error) => {
+      if (error === undefined && hasTag(query.text, 'enter-bucket'))
+        this.#options.onBucketUsed(Number(query.params?.[0]))
+      const sender = findSender(query)
+      const written = toForeignWrite(error)
+      if (sender !== undefined && written !== undefined) this.#report(sender, written)
+    }
   }
 
   #select(
@@ -119,32 +120,32 @@ export class Rehearsal {
 
   #run(examined: Examined, deferred: (() => void)[]): QueryResult {
     const { scope, sender, query, context, readOnlySettings } = examined
-    const before = readForeignRows(scope)
-    const candidates = [...before.keys()]
+    const candidates = findTablesWithForeignRows(scope)
     const isProbed = candidates.length > 0 && this.#isDue(sender)
     const isImmediate = isProbed && readOnlySettings === undefined
     const read = isImmediate ? findReadTables(scope, examined, candidates) : []
     if (isProbed && !isImmediate) deferred.push(() => this.#probeLater(examined, candidates))
-    let written: readonly BucketTable[] = []
+    let written: Access | undefined
     try {
       const result = scope.run(query, context)
       this.#completed.add(sender)
-      if (examined.mayWrite) written = findWrittenTables(scope, before)
       this.#options.onBucketUsed(scope.bucket)
       return result
+    } catch (error) {
+      written = toForeignWrite(error)
+      throw error
     } finally {
       // A statement can also fail because of a foreign row, as on a unique index.
-      if (written.length > 0) this.#report(examined, 'wrote', written)
-      else this.#report(examined, 'read', read)
+      this.#report(sender, written ?? toRead(scope, read))
     }
   }
 
   #probeLater(examined: Examined, candidates: readonly BucketTable[]): void {
-    const { scope, readOnlySettings } = examined
+    const { scope, sender, readOnlySettings } = examined
     scope.run({ text: 'begin', params: undefined })
     try {
       scope.run({ text: RESTORE_SETTINGS_SQL, params: readOnlySettings })
-      this.#report(examined, 'read', findReadTables(scope, examined, candidates))
+      this.#report(sender, toRead(scope, findReadTables(scope, examined, candidates)))
     } finally {
       scope.run({ text: 'rollback', params: undefined })
     }
@@ -157,16 +158,27 @@ export class Rehearsal {
     return count < PROBES_FULL || count % PROBE_INTERVAL === 0
   }
 
-  #report({ sender, scope }: Examined, verb: string, tables: readonly BucketTable[]): void {
+  #report(sender: Sender, { verb, bucket, tables }: Access): void {
     if (tables.length === 0) return
     const operation = sender.context?.operation ?? this.#options.service
-    const names = tables.map(({ name }) => name.replaceAll('"', '')).join(' and ')
+    const names = tables.join(' and ')
     const statement = sender.text.replaceAll(/\s+/g, ' ').trim().slice(0, STATEMENT_CHARS_MAX)
     const line = findSenderLine(sender)
     const suffix = line === undefined ? '' : ` (${line})`
     this.#options.report(
       operation,
-      `it ${verb} rows of ${names} outside its bucket ${scope.bucket}: ${statement}${suffix}`,
+      `it ${verb} rows of ${names} outside its bucket ${bucket}: ${statement}${suffix}`,
     )
   }
+}
+
+function toRead({ bucket }: ProbeScope, tables: readonly BucketTable[]): Access {
+  return { verb: 'read', bucket, tables: tables.map(({ name }) => name.replaceAll('"', '')) }
+}
+
+/** Describes the write that the row fence has rejected, if that is the error. */
+function toForeignWrite(error: unknown): Access | undefined {
+  const { code, table, detail } = Object(error)
+  if (code !== FOREIGN_ROW_SQLSTATE) return undefined
+  return { verb: 'wrote', bucket: Number(detail), tables: [String(table)] }
 }

@@ -1,5 +1,5 @@
 /**
- * Finds out whether a statement writes, or depends on, rows outside one bucket.
+ * Finds out whether a statement depends on rows outside one bucket.
  *
  * The text of a statement does not show which rows it uses, and the rows that PostgreSQL visits
  * depend on the plan. The probe therefore compares outcomes. It runs the statement as it is, and
@@ -23,9 +23,6 @@ import type { Query } from '../../database/postgres.ts'
 /** The SQLSTATE classes of conflicts with other transactions, which say nothing about the rows. */
 const CONFLICT = /^(?:40|55|57)/
 
-/** The position of every row outside the bucket, by table. Any write changes it. */
-export type ForeignRows = ReadonlyMap<BucketTable, unknown>
-
 /** The open transaction in which a probe runs. */
 export interface ProbeScope {
   readonly run: QueryRunner
@@ -44,24 +41,14 @@ export interface ProbedStatement {
   readonly mayWrite: boolean
 }
 
-/** Reads the positions of the foreign rows. Tables without any are omitted. */
-export function readForeignRows(scope: ProbeScope): ForeignRows {
-  const positions = scope.tables.map(
-    (table) => `(select array_agg(ctid)::text from ${table.name} where ${isForeign(table)})`,
+/** Returns the tables that have rows of other buckets. */
+export function findTablesWithForeignRows(scope: ProbeScope): readonly BucketTable[] {
+  const tests = scope.tables.map(
+    (table) => `exists (select from ${table.name} where ${isForeign(table)})::text`,
   )
-  const [row] = runAsOwner(scope, `select array[${positions.join(', ')}] as positions`)
-  const values = row?.['positions']
-  return new Map(
-    scope.tables
-      .map((table, index) => [table, Array.isArray(values) ? values[index] : null] as const)
-      .filter(([, value]) => value !== null),
-  )
-}
-
-/** Returns the tables whose foreign rows have changed since `before`. */
-export function findWrittenTables(scope: ProbeScope, before: ForeignRows): readonly BucketTable[] {
-  const after = readForeignRows(scope)
-  return scope.tables.filter((table) => before.get(table) !== after.get(table))
+  const [row] = runAsOwner(scope, `select array[${tests.join(', ')}] as found`)
+  const found = row?.['found']
+  return scope.tables.filter((_, index) => Array.isArray(found) && found[index] === 'true')
 }
 
 /**

@@ -172,7 +172,7 @@ export class ShardedService {
         { name: shardDatabaseName(this.name, names, name), postgres },
         {
           wrapRunner: (run) => rehearsal.wrap(run, postgres),
-          watchStatement: (query, inspect) => rehearsal.watch(query, inspect),
+          watchStatement: (query) => rehearsal.watch(query),
           onCommit: (ordinal, client) => this.#onCommit(server, ordinal, client),
         },
       )

@@ -5,6 +5,7 @@ import { featureScope } from '../../../core/db/migrations/framework-migrations.t
 import type { Transaction } from '../../../core/db/database.ts'
 import { type BucketTable, MOVED_TABLES } from '../routing/bucket-tables.ts'
 import { IS_SERVICE_RELATION_SQL } from '../routing/service-relations.ts'
+import { FENCE_TRIGGERS } from '../routing/row-fence.ts'
 import { hasGrantToSkipTriggers } from './statement-options.ts'
 
 /** All names are quoted for SQL. */
@@ -275,6 +276,7 @@ const SELECT_TABLES = `
     'triggers', array(
       select json_build_object('name', tgname, 'firesOnReplica', tgenabled <> 'O') from pg_trigger
       where tgrelid = any(tree.oids) and not tgisinternal and tgenabled <> 'D' and tgparentid = 0
+        and tgname <> all('{${FENCE_TRIGGERS.join()}}')
         and not (c.relnamespace = 'hf'::regnamespace and tgname = any('{${SAFE_TRIGGERS.join()}}')) order by tgname),
     'isTable', not exists (select from pg_class where oid = any(tree.oids) and relkind not in ('r', 'p')),
     'usesInheritance', c.relkind = 'r' and exists (select from pg_inherits where c.oid in (inhrelid, inhparent)),

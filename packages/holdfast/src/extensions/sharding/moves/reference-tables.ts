@@ -3,8 +3,7 @@
  *
  * The tables are not copied. Some hold the data of schedules, leaders, authenticators or a migration
  * tool, which is meant to differ, and the declaration does not say which. So a difference refuses the
- * move if a sharded table references the table or the service has no such data, and is otherwise a
- * warning.
+ * move if a sharded table references the table or it cannot hold such data, and is otherwise a warning.
  */
 import type { Transaction } from '../../../core/db/database.ts'
 import type { Service } from '../../../services/model/service.ts'
@@ -45,25 +44,35 @@ export async function compareReferenceTables(
     const [original, copy] = await Promise.all([read(source), read(target)])
     if (original === undefined) continue
     const { name } = original
+    const mustBeEqual = !mayHaveLocalData(service, table) || referenced.includes(name)
     if (original.sum === undefined || (copy !== undefined && copy.sum === undefined)) {
-      warnings.push(`${name} was not compared, because the role cannot read all of its rows`)
+      const unreadable = `${name} cannot be compared, because the role cannot read all of its rows`
+      if (mustBeEqual)
+        problems.push(`${unreadable}. Grant it SELECT, and BYPASSRLS if the table has a policy`)
+      else warnings.push(unreadable)
     } else if (original.sum !== copy?.sum) {
       const differs = `the unsharded table ${name} differs between shards '${source.name}' and '${target.name}', so handlers would read other rows after the move`
       const fix = 'Copy its rows to every shard, for example with pg_dump --data-only'
       // A table that no migration has created on the target is a leftover, such as an earlier tool's.
-      if (copy !== undefined && (!mayHaveLocalData(service) || referenced.includes(name)))
-        problems.push(`${differs}. ${fix}`)
+      if (copy !== undefined && mustBeEqual) problems.push(`${differs}. ${fix}`)
       else warnings.push(`${differs}. ${fix}, unless no handler with a shard key reads it`)
     }
   }
   return { problems, warnings }
 }
 
-function mayHaveLocalData({ db, schedules, leaders, authenticators }: Service): boolean {
+/** Matches the names of the tables in which migration tools keep their history. */
+const MIGRATION_HISTORY =
+  /migrat|schema_?(?:history|version|revisions)|changelog|sequelize|(?:alembic|db)_version/i
+
+function mayHaveLocalData(
+  { db, schedules, leaders, authenticators }: Service,
+  table: string,
+): boolean {
   return (
     schedules.length + leaders.length > 0 ||
     authenticators.some(({ kind }) => kind === 'apiKey' || kind === 'sessionCookie') ||
-    db.migratedBy === 'external'
+    (db.migratedBy === 'external' && MIGRATION_HISTORY.test(table))
   )
 }
 

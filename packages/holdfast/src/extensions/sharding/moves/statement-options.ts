@@ -2,6 +2,7 @@
  * Helpers for the mover's statements.
  */
 import type { Database, Transaction, TransactionOptions } from '../../../core/db/database.ts'
+import { SKIP_FENCE_SETTING } from '../routing/row-fence.ts'
 
 /** The time limit of a statement whose duration does not depend on the amount of data. */
 export const SHORT: TransactionOptions = { timeoutMs: 15_000 }
@@ -44,12 +45,16 @@ export async function hasGrantToSkipTriggers(tx: Transaction): Promise<boolean> 
   )
 }
 
-/** Turns off triggers and foreign key checks if the role may. Otherwise the preflight has found that they can stay on. */
-export function skipTriggers(tx: Transaction): Promise<void> {
+/**
+ * Turns off the row fence. It also turns off triggers and foreign key checks if the role may. Otherwise the preflight
+ * has found that they can stay on.
+ */
+export async function skipTriggers(tx: Transaction): Promise<void> {
+  await tx.query(`select set_config('${SKIP_FENCE_SETTING}', 'on', true)`)
   return setReplicationRole(tx, 'replica')
 }
 
-/** Undoes `skipTriggers`. */
+/** Turns triggers and foreign key checks on again. */
 export function resumeTriggers(tx: Transaction): Promise<void> {
   return setReplicationRole(tx, 'origin')
 }

@@ -99,6 +99,7 @@ export function quoteTable(table: string): string {
   return table.split('.').map(quoteIdentifier).join('.')
 }
 
-function quoteIdentifier(name: string): string {
+/** Quotes one name. */
+export function quoteIdentifier(name: string): string {
   return `"${name.replaceAll('"', '""')}"`
 }

@@ -22,6 +22,7 @@ import { uuid } from '../../../core/base/world/random.ts'
 import type { World } from '../../../core/base/world/world.ts'
 import { type BucketTable, bucketTablesOf } from './bucket-tables.ts'
 import { publishRoutes, readDirectory, type Route } from './ownership.ts'
+import { installRowFence } from './row-fence.ts'
 import { hasOnlySeedRows } from './seed-rows.ts'
 
 /** A migrated database and the name under which it is configured. */
@@ -68,16 +69,17 @@ export async function checkShards(setup: ShardSetup): Promise<readonly string[]>
 }
 
 /**
- * Checks the reachable shards and initializes the new ones. Returns the names of the shards that can
- * be used. A new shard needs the first one, and a new first shard needs all others.
+ * Checks the reachable shards, fences their rows, and initializes the new ones. Returns the names of the shards that
+ * can be used. A new shard needs the first one, and a new first shard needs all others.
  *
- * @throws HF_SHARD_MISMATCH, HF_DB_*
+ * @throws HF_SHARD_MISMATCH, HF_CONFIG_INVALID, HF_DB_*
  */
 export async function joinShards(
   setup: ShardSetup,
   world: Pick<World, 'clock' | 'random'>,
 ): Promise<readonly string[]> {
   const found = await inspect(setup)
+  for (const { database } of found) await installRowFence(database, setup.sharding)
   const first = found.find(({ name }) => name === setup.names[0])
   if (first === undefined) return found.filter((each) => each.identity).map(({ name }) => name)
   if (first.identity === undefined && found.length < setup.names.length) return []

@@ -8,7 +8,8 @@
  * the write would reach one shard's copy and stay behind in a move.
  */
 import type { Database, Transaction } from '../../../core/db/database.ts'
-import { SERVICE_BUCKET } from '../../../core/db/tables/buckets.ts'
+import { findDatabaseError } from '../../../core/db/sqlstate.ts'
+import { SERVICE_BUCKET, WRONG_SHARD_SQLSTATE } from '../../../core/db/tables/buckets.ts'
 import type { Statement } from '../../../core/db/connection.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { Sharding } from '../declarations/sharding-options.ts'
@@ -34,16 +35,15 @@ const FIND_WRITTEN = `${FIND_USED} and mode not in ('AccessShareLock', 'RowShare
 export function withoutShardedTables(first: Database, sharding: Sharding): Database {
   const tables = Object.keys(sharding.tables).map(quoteTable)
   const transaction: Database['transaction'] = (options, work) =>
-    first.transaction(options, async (tx) => {
-      if (options.readOnly !== true) tx.beforeCommit(MARK_ROWS)
-      const value = await work(tx)
-      const { rows } = await tx.frameworkQuery<{ name: string }>(FIND_USED, [tables])
-      if (rows[0] === undefined) return value
-      throw new HoldfastError('HF_HANDLER_FAILED', {
-        detail: `the sharded table ${rows[0].name} was used without a shard key`,
-        fix: "Schedules, leaders and authenticators can use only `unshardedTables`. Call one of the service's operations, or emit an event that it subscribes to (docs/services/sharding.md).",
+    first
+      .transaction(options, async (tx) => {
+        if (options.readOnly !== true) tx.beforeCommit(MARK_ROWS)
+        const value = await work(tx)
+        const { rows } = await tx.frameworkQuery<{ name: string }>(FIND_USED, [tables])
+        if (rows[0] === undefined) return value
+        throw missingKeyError(rows[0].name)
       })
-    })
+      .catch(explainRowFence)
   // A proxy keeps the optional methods of the database, whichever it has.
   return new Proxy(first, {
     get(target, name) {
@@ -52,6 +52,19 @@ export function withoutShardedTables(first: Database, sharding: Sharding): Datab
       const value: unknown = Reflect.get(target, name)
       return typeof value === 'function' ? value.bind(target) : value
     },
+  })
+}
+
+/** The row fence can reject a statement first, with an error that suggests a retry. */
+function explainRowFence(error: unknown): never {
+  const { sqlState, table } = Object(findDatabaseError(error)?.data)
+  throw sqlState === WRONG_SHARD_SQLSTATE && table ? missingKeyError(table) : error
+}
+
+function missingKeyError(table: string): HoldfastError {
+  return new HoldfastError('HF_HANDLER_FAILED', {
+    detail: `the sharded table ${table} was used without a shard key`,
+    fix: "Schedules, leaders and authenticators can use only `unshardedTables`. Call one of the service's operations, or emit an event that it subscribes to (docs/services/sharding.md).",
   })
 }
 
