@@ -7,6 +7,7 @@ import { copyForAttempt } from '../../core/transaction/copy-for-attempt.ts'
 import { openExecutor } from '../../core/transaction/application-executor.ts'
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
+import type { HandlerExecutor } from '../../core/model/executor.ts'
 import type { Handler } from '../../core/model/handler.ts'
 import { createLogger } from '../../core/telemetry/logger.ts'
 import { currentShareClaim } from '../../core/db/connection-share.ts'
@@ -45,8 +46,9 @@ export async function scatterRows(
   const parts = await shards.scatter(options, async (tx, condition) => {
     let isFiltered = false
     const members = hooks.map((each) => each.openReadScope?.(serviceContext, tx, () => {}))
+    const executor = openExecutor(serviceContext, tx, principal, 'read-only')
     const context = {
-      tx: service.db.wrapExecutor(openExecutor(serviceContext, tx, principal, 'read-only')),
+      tx: service.db.wrapExecutor(requireOwned(executor, Object.keys(shards.sharding.tables))),
       // The other members work on one key, which this shard may not own.
       projections: Object.assign({}, ...members).projections,
       input: copyForAttempt(input),
@@ -65,14 +67,40 @@ export async function scatterRows(
         `returned ${rows.length} rows from one shard, but maxRowsPerShard is ${maxRowsPerShard}`,
         'Add a limit to its statement.',
       )
-    if (rows.length > 0 && !isFiltered)
-      throw scatterError(
-        'did not use `owned`, so it would return some rows twice after a move',
-        'Add the condition that `owned(column)` returns to its where clause.',
-      )
+    // A view or a function can hide the table from `requireOwned`.
+    if (rows.length > 0 && !isFiltered) throw missingOwnedError()
     return rows
   })
   return parts.flat()
+}
+
+/** Every condition from `owned` reads this setting. */
+const OWNED_MARK = `'holdfast.buckets'`
+
+/** Matches each name that follows `from` or `join`, without its schema. */
+const READ_TABLE = /\b(?:from|join)\s+(?:only\s+)?(?:(?:\w+|"[^"]+")\.)?(?:(\w+)|"([^"]+)")/gi
+
+/** Rejects each statement that names a sharded table and has no condition from `owned`. */
+function requireOwned(executor: HandlerExecutor, tables: readonly string[]): HandlerExecutor {
+  const names = new Set(tables.map((table) => table.split('.').at(-1)))
+  return {
+    '~schema': executor['~schema'],
+    defer: (text, params) => executor.defer(text, params),
+    async query(text, params, rowMode) {
+      for (const [, plain, quoted] of text.includes(OWNED_MARK) ? [] : text.matchAll(READ_TABLE)) {
+        const name = quoted ?? plain?.toLowerCase()
+        if (names.has(name)) throw missingOwnedError(` in a statement on ${name}`)
+      }
+      return executor.query(text, params, rowMode)
+    },
+  }
+}
+
+function missingOwnedError(place = ''): HoldfastError {
+  return scatterError(
+    `did not use \`owned\`${place}, so it would read some rows twice after a move`,
+    'Add the condition that `owned(column)` returns to the where clause of every statement.',
+  )
 }
 
 function scatterError(problem: string, fix: string): HoldfastError {

@@ -125,7 +125,9 @@ export const cartsService = service(carts, database, {
     all: scatterGather({
       maxRowsPerShard: 100,
       scatter: async ({ tx, input, owned }) => {
-        const condition = input.isFiltered ? owned('customer') : 'true'
+        await tx.query(`select from setting`)
+        const filter = owned('customer')
+        const condition = input.isFiltered ? filter : 'true'
         return (await tx.query<{ note: string }>(`select note from entry where ${condition}`)).rows
       },
       gather: ({ rows }) => rows.map(({ note }) => note).toSorted(),

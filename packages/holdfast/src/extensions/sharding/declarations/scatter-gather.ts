@@ -46,7 +46,7 @@ const ROWS_MAX = 10_000
  *
  * @experimental This API can change in any minor version.
  * @throws HF_DECLARATION_INVALID if an option is invalid. The query fails with HF_HANDLER_FAILED if
- *   `scatter` does not use `owned`, or returns too many rows.
+ *   a statement of `scatter` does not use `owned`, or if it returns too many rows.
  * @example
  * const Cart = z.object({ total: z.int() })
  * const carts = contract('carts', { largest: query({ input: z.object({}), output: z.array(Cart) }) })
