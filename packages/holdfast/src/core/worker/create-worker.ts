@@ -25,7 +25,12 @@ import { createRelay, type Relay } from '../events/relay/relay.ts'
 import type { Hooks } from '../runtime/handler-hooks.ts'
 import { guardListener } from '../telemetry/guard-listener.ts'
 import { localTransport } from '../events/transport/local-delivery.ts'
-import { migrate, type MigrateResult, reinitializeIfEmptied } from '../db/migrations/migrate.ts'
+import {
+  migrate,
+  type MigrateResult,
+  type SchemaCheck,
+  reinitializeIfEmptied,
+} from '../db/migrations/migrate.ts'
 import { claimSchema } from '../db/schema-owner.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { markIfTruncated, REINITIALIZED_MESSAGE } from '../db/emptied-schema.ts'
@@ -60,6 +65,8 @@ export type WorkerPlatform<R extends Runtime = Runtime> = Omit<
     readonly connections: Pick<ConnectionPool, 'usage'>
     /** The application's own migrations. @defaultValue none */
     readonly migrations?: readonly Migration[]
+    /** Judges the schema that they leave. @defaultValue any is accepted */
+    readonly checkSchema?: SchemaCheck | undefined
     /** Workers that share this object obey the overrides in all their databases. @defaultValue its own */
     readonly overrides?: WatchedOverrides
     /** @defaultValue it runs all its jobs */
@@ -152,6 +159,7 @@ export class Worker<R extends Runtime = Runtime> {
       await claimSchema(database, work.name, { jobs: work.jobs })
       const migrated = await migrate(database, this.#platform.migrations ?? [], {
         features: this.#selectTables(),
+        checkSchema: this.#platform.checkSchema,
         onReinitialized: () => createLogger(this.runtime).warn(REINITIALIZED_MESSAGE),
         isSchemaDefault: work.db.schemaName === undefined,
         subject: shard === '' ? work.name : `${work.name}/${shard}`,

@@ -75,6 +75,9 @@ export interface MigrationStatus {
   readonly newer: readonly MigrationStep[]
 }
 
+/** Returns the error for a schema with which the service must not run. */
+export type SchemaCheck = (tx: Transaction) => Promise<HoldfastError | undefined>
+
 /** Configures `migrate`. */
 export interface MigrateOptions {
   /**
@@ -94,6 +97,11 @@ export interface MigrateOptions {
    * server.
    */
   readonly subject?: string
+  /**
+   * Refuses further schemas in the same way. A new database has no earlier release to protect, and a long history may
+   * not run in one transaction, so there it judges only the result of all files.
+   */
+  readonly checkSchema?: SchemaCheck | undefined
   /** True if nobody has chosen the service's schema, so that its tables must not hide others. */
   readonly isSchemaDefault?: boolean
   /** Called if the schema was emptied, and this call has reinitialized it. */
@@ -147,6 +155,10 @@ export async function migrate(
   }
   const isChecked = subject !== undefined && database.isServer === true
   const isDistributed = database.prepareCluster !== undefined
+  const checkSchema = isChecked ? options.checkSchema : undefined
+  const isUpgrade =
+    checkSchema !== undefined &&
+    (await withLock(async (tx) => (await readApplied(tx)).has('service')))
   const applyUntilAtomic = async (
     tx: Transaction,
     first?: string,
@@ -154,7 +166,8 @@ export async function migrate(
     const next = await applyNext(tx, { ...options, available, existing, steps })
     if (typeof next === 'function') return [next]
     if (next.kind === 'adopted' && audit !== undefined) tx.beforeCommit(audit)
-    const refusal = isChecked ? await findNonAtomicWrites(tx, subject, isDistributed) : undefined
+    let refusal = isChecked ? await findNonAtomicWrites(tx, subject, isDistributed) : undefined
+    if (isUpgrade || next.kind === 'newer') refusal ??= await checkSchema?.(tx)
     if (refusal === undefined) return [next]
     if (next.kind !== 'newer')
       return [next, ...(await applyUntilAtomic(tx, first ?? next.files[0]))]
