@@ -47,6 +47,8 @@ const database = distributed(
       select create_distributed_table('effect', 'tenant');
       select create_distributed_table('receipt', 'id');
       grant select, insert, update on payment, effect, receipt to bank_tenant;
+      comment on table effect is 'holdfast:shared';
+      comment on table receipt is 'holdfast:shared';
       alter table payment enable row level security;
       create policy tenant on payment using (tenant = current_setting('holdfast.tenant', true))`),
   }),

@@ -2,9 +2,19 @@
  * Tests the recipe in `docs/services/multi-tenancy.md` on PostgreSQL, with real ports and tokens.
  */
 import assert from 'node:assert/strict'
+import { mkdtempDisposableSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { serve } from 'holdfast/services'
+import {
+  contract,
+  serve,
+  service as declareService,
+  sql,
+  system as declareSystem,
+} from 'holdfast/services'
+import { z } from 'zod'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
 import {
@@ -16,7 +26,6 @@ import { openDatabase } from '../../packages/holdfast/src/core/db/create-databas
 import { redrive } from '../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
 import { newTrace } from '../../packages/holdfast/src/core/telemetry/trace-context.ts'
 import { runInContext } from '../../packages/holdfast/src/core/telemetry/context.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
 import {
   nodeClock,
   nodeRandom,
@@ -177,23 +186,50 @@ test('unsafe-tenant-role-prevents-start: a service does not start if a cached pl
   await assert.rejects(verifyTenancy(notes, database), /wrapped\(\) is IMMUTABLE/)
 })
 
-test('tenant-leaks-are-only-reported: startup and doctor report a view that shows the rows of all tenants', async (t) => {
+test('tenant-leaks-prevent-start: startup and doctor refuse a view that shows the rows of all tenants', async (t) => {
   const { database, environment } = await start(t)
   await database.query('create view all_notes as select * from note')
   await database.query('grant select on all_notes to notes_tenant')
-  const errors: unknown[] = []
-  const onTelemetry = (event: TelemetryEvent): void => {
-    if (event.type === 'error' && event.operation === 'tenancy') errors.push(event.error)
-  }
 
-  await (await serve(notesSystem(), { environment, onTelemetry })).drain()
+  await assert.rejects(serve(notesSystem(), { environment }), /view all_notes reads note/)
   const results = await diagnose(notesSystem(), environment, {})
 
-  assert.equal(errors.length, 1)
-  assert.match(String(errors[0]), /view all_notes reads note/)
   const checks = results.filter(({ check }) => check === 'tenancy')
   assert.deepEqual(checks.map(({ subject, status }) => `${subject} ${status}`).toSorted(), [
     'audit pass',
     'notes fail',
   ])
+})
+
+test('leaking-migrations-roll-back: a table without a policy commits only together with its repair', async () => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), 'tenancy-'))
+  const environment = { PORT: '0', DATABASE_URL: await freshPostgresUrl() }
+  const principal = z.object({ id: z.string(), tenant: z.string() })
+  const deploy = async (...files: readonly string[]): Promise<void> => {
+    using migrations = mkdtempDisposableSync(join(folder.path, 'release-'))
+    for (const [index, text] of files.entries())
+      writeFileSync(join(migrations.path, `000${index + 1}_step.sql`), text)
+    const drafts = declareService(
+      contract('drafts', {}, { principal }),
+      sql({ migrations: migrations.path }),
+      { tenancy: { role: 'drafts_tenant' }, handlers: {} },
+    )
+    await (await serve(declareSystem('shop', { services: [drafts] }), { environment })).drain()
+  }
+  const role = `
+    do $$ begin create role drafts_tenant; exception when duplicate_object or unique_violation then null; end $$;
+    grant drafts_tenant to current_user;`
+  const leak = 'create table draft (tenant text); grant select on draft to drafts_tenant'
+  const repair = `
+    alter table draft enable row level security;
+    create policy tenant on draft using (tenant = current_setting('holdfast.tenant'));`
+  await deploy(role)
+
+  await assert.rejects(
+    deploy(role, leak),
+    /table draft does not enable.*0002_step.sql on were rolled back/,
+  )
+
+  await deploy(role)
+  await deploy(role, leak, repair)
 })

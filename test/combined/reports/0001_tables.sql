@@ -20,3 +20,4 @@ begin
 end $$;
 
 grant insert on round to combined_tenant;
+comment on table round is 'holdfast:shared';

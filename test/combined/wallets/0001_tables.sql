@@ -27,6 +27,7 @@ begin
 end $$;
 
 grant select, insert, update on slot to combined_tenant;
+comment on table slot is 'holdfast:shared';
 
 create function all_deposits() returns setof deposit
 language sql security definer set search_path from current

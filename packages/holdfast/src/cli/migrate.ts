@@ -8,6 +8,7 @@ import {
   migrationsFor,
   serviceMigrationStatus,
 } from '../services/host/migrations.ts'
+import { schemaCheckOf } from '../services/auth/tenancy.ts'
 import type { Service } from '../services/model/service.ts'
 import type { System } from '../services/model/system.ts'
 import { WORKER } from '../core/model/worker-name.ts'
@@ -81,6 +82,7 @@ export async function migrateAll(folder: string, options: Options): Promise<void
           baseline,
           audit,
           features,
+          checkSchema: schemaCheckOf(service),
           onReinitialized: () =>
             void process.stderr.write(`${service.name}: ${REINITIALIZED_MESSAGE}\n`),
           isSchemaDefault: service.db.schemaName === undefined,

@@ -14,10 +14,12 @@
  *     or if a cached plan could contain one tenant.
  *   tenantless-entry-points-are-declared: A statement runs without a tenant only for an entry point that is in
  *     `withoutTenant`.
- *   tenant-leaks-are-only-reported: Any other way to other tenants' rows is reported, but does not stop the service: a
- *     migration that opens one would also keep the previous release from starting.
+ *   tenant-leaks-prevent-start: A service does not start if its tenant role has another way to other tenants' rows.
+ *   leaking-migrations-roll-back: An upgrade that would open such a way is rolled back, so that the previous release
+ *     can still start.
  */
 import type { Database, Transaction } from '../../core/db/database.ts'
+import type { SchemaCheck } from '../../core/db/migrations/migrate.ts'
 import { isRollbackToSavepoint } from '../../core/db/transaction.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { entryPointOf } from '../model/tenancy.ts'
@@ -25,7 +27,12 @@ import type { Principal } from '../../core/model/principal.ts'
 import type { HandlerExecutor, RowMode, Rows } from '../../core/model/executor.ts'
 import type { Service } from '../model/service.ts'
 import { currentContext } from '../../core/telemetry/context.ts'
-import { inspectTenantAccess, TENANT_LEAK_FIX, type TenantAccess } from './tenant-leaks.ts'
+import {
+  type Catalog,
+  inspectTenantAccess,
+  TENANT_LEAK_FIX,
+  type TenantAccess,
+} from './tenant-leaks.ts'
 import { ENTER_TENANT_SQL, LEAVE_TENANT } from '../../core/transaction/tenant-statements.ts'
 import type { ServiceContext } from '../context/service-context.ts'
 
@@ -120,42 +127,69 @@ export interface TenancyReport extends TenantAccess {
 export const TENANT_ROLE_FIX =
   'Set up the role and the policies in a migration, as docs/services/multi-tenancy.md describes.'
 
-/** Checks the tenant role, and everything that it can read. @throws HF_DB_* (effect none) */
-export async function inspectTenancy(database: Database, role: string): Promise<TenancyReport> {
-  const [row] = (await database.query<RoleRow>(INSPECT_ROLE, [role])).rows
+/** An error names this many leaks, because a log line has a limited length. */
+const LEAKS_NAMED_MAX = 10
+
+/** Checks the tenant role, and everything that it can use. @throws HF_DB_* (effect none) */
+export async function inspectTenancy(catalog: Catalog, role: string): Promise<TenancyReport> {
+  const [row] = (await catalog.query<RoleRow>(INSPECT_ROLE, [role])).rows
   const problem = describeRoleProblem(row)
   if (row === undefined || row.isExempt) return { problem, leaks: [], shared: [] }
-  return { problem, ...(await inspectTenantAccess(database, role)) }
+  return { problem, ...(await inspectTenantAccess(catalog, role)) }
 }
 
 /**
- * Checks that row-level security applies to the tenant role (unsafe-tenant-role-prevents-start). Returns one error to
- * report for each other way to the rows of all tenants (tenant-leaks-are-only-reported), because a log line has a
- * limited length.
+ * Checks that row-level security applies to the tenant role (unsafe-tenant-role-prevents-start), and that the role has
+ * no other way to the rows of all tenants (tenant-leaks-prevent-start).
  *
  * @throws HF_CONFIG_INVALID
  */
-export async function verifyTenancy(
-  { name, tenancy }: Service,
-  database: Database,
-): Promise<readonly HoldfastError[]> {
-  if (tenancy === undefined) return []
-  const { problem, leaks } = await inspectTenancy(database, tenancy.role)
-  const subject = `service '${name}': the tenant role '${tenancy.role}'`
-  if (problem !== undefined) {
-    const detail = [`${subject} ${problem}`, ...leaks].join('; ')
-    throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix: TENANT_ROLE_FIX })
+export async function verifyTenancy({ name, tenancy }: Service, database: Database): Promise<void> {
+  if (tenancy === undefined) return
+  const refusal = toRefusal(name, tenancy.role, await inspectTenancy(database, tenancy.role))
+  if (refusal !== undefined) throw refusal
+}
+
+/**
+ * Returns the check with which a service's migrations commit (leaking-migrations-roll-back). It judges only the schema,
+ * because another user can run the migrations, and a later file can create the role.
+ */
+export function schemaCheckOf({ name, tenancy }: Service): SchemaCheck | undefined {
+  if (tenancy === undefined) return undefined
+  return async (tx) => {
+    const [row] = (await tx.query<RoleRow>(INSPECT_ROLE, [tenancy.role])).rows
+    if (row === undefined || row.isExempt) return undefined
+    const { leaks } = await inspectTenantAccess(tx, tenancy.role)
+    return toRefusal(name, tenancy.role, { problem: describeSchemaProblem(row), leaks })
   }
-  return leaks.map((leak) => {
-    const detail = `${subject} can reach other tenants' rows: ${leak}`
-    return new HoldfastError('HF_CONFIG_INVALID', { detail, fix: TENANT_LEAK_FIX })
-  })
+}
+
+function toRefusal(
+  service: string,
+  role: string,
+  { problem, leaks }: Pick<TenancyReport, 'problem' | 'leaks'>,
+): HoldfastError | undefined {
+  const subject = `service '${service}': the tenant role '${role}'`
+  const named = leaks.slice(0, LEAKS_NAMED_MAX)
+  if (named.length < leaks.length)
+    named.push(`and ${leaks.length - named.length} more, which \`holdfast doctor\` lists`)
+  if (problem !== undefined) {
+    const detail = [`${subject} ${problem}`, ...named].join('; ')
+    return new HoldfastError('HF_CONFIG_INVALID', { detail, fix: TENANT_ROLE_FIX })
+  }
+  if (leaks.length === 0) return undefined
+  const detail = `${subject} can reach other tenants' rows: ${named.join('; ')}`
+  return new HoldfastError('HF_CONFIG_INVALID', { detail, fix: TENANT_LEAK_FIX })
 }
 
 function describeRoleProblem(role: RoleRow | undefined): string | undefined {
   if (role === undefined) return 'does not exist'
   if (role.isExempt) return 'is a superuser or has BYPASSRLS'
   if (!role.isGranted) return "is not granted to the service's database user"
+  return describeSchemaProblem(role)
+}
+
+function describeSchemaProblem(role: RoleRow): string | undefined {
   if (role.owned !== null) return `owns the table ${role.owned}, so its policies do not apply`
   if (role.frozen !== null)
     return `could get another tenant's rows from a cached plan, because ${role.frozen} is IMMUTABLE (run ALTER FUNCTION ${role.frozen} STABLE)`

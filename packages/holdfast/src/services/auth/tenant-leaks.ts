@@ -2,15 +2,20 @@
  * Finds the objects of a database through which the tenant role can reach other tenants' rows.
  *
  * The catalog does not say which rows belong to tenants. A table counts as holding them if it has
- * row-level security, has a column that names a tenant or that a policy reads, or is Holdfast's own.
- * So do its partitions, its parents and the tables with a foreign key to it.
+ * row-level security, can be written by the tenant role, has a column that names a tenant or that a policy reads, or
+ * is Holdfast's own. So do its partitions, its parents and the tables with a foreign key to it.
  *
  * Invariants:
  *   opaque-objects-are-reported: An object that cannot be analyzed, such as a function or a foreign table, is reported.
+ *     The functions of an extension are not, because the application can neither change nor mark them.
  *   only-comments-mark-intended-objects: Only a comment in the database marks an object as intended. The mark then
  *     arrives with the migration that creates the object, and also applies to the previous release.
  */
-import type { Database } from '../../core/db/database.ts'
+import type { Executor } from '../../core/db/connection.ts'
+import type { Transaction } from '../../core/db/database.ts'
+
+/** A database, or the transaction of a migration. */
+export type Catalog = Executor & Pick<Transaction, 'queryAll'>
 
 /** The result of `inspectTenantAccess`. */
 export interface TenantAccess {
@@ -22,14 +27,16 @@ export interface TenantAccess {
 
 /** How to remove a leak. */
 export const TENANT_LEAK_FIX =
-  "Revoke the role's privilege, enable row-level security with a policy on holdfast.tenant, or create the view with (security_invoker = true). If the access is intended, put 'holdfast:shared' in the object's comment (docs/services/multi-tenancy.md)."
+  "In a migration, revoke the role's privilege, enable row-level security with a policy on holdfast.tenant, or " +
+  "create the view with (security_invoker = true). If the access is intended, put 'holdfast:shared' in the " +
+  "object's comment, as in: comment on table country is 'holdfast:shared' (docs/services/multi-tenancy.md)."
 
 /** The query's estimated cost is high enough for JIT, which would take seconds to compile it. */
 const WITHOUT_JIT = { text: `select set_config('jit', 'off', true)`, params: [], isSetting: true }
 
 /** Reads the catalog and changes nothing. The role must exist. @throws HF_DB_* (effect none) */
-export async function inspectTenantAccess(database: Database, role: string): Promise<TenantAccess> {
-  const [, result] = await database.queryAll([WITHOUT_JIT, { text: INSPECT, params: [role] }])
+export async function inspectTenantAccess(catalog: Catalog, role: string): Promise<TenantAccess> {
+  const [, result] = await catalog.queryAll([WITHOUT_JIT, { text: INSPECT, params: [role] }])
   // The query determines the row type.
   const rows = (result?.rows ?? []) as readonly { text: string; isLeak: boolean }[]
   return {
@@ -48,6 +55,9 @@ const RELATION = `
     coalesce((select option_value::boolean from pg_options_to_table(reloptions)
       where option_name = 'security_invoker'), false) as is_invoker,
     has_any_column_privilege((select oid from tenant), c.oid, 'select') as is_readable,
+    has_any_column_privilege((select oid from tenant), c.oid, 'insert, update')
+      or has_table_privilege((select oid from tenant), c.oid, 'delete') as is_writable,
+    exists (select from of_extension where classid = 'pg_class'::regclass and objid = c.oid) as is_from_extension,
     ${isUnmarked('c.oid', 'pg_class')} as is_unmarked,
     case when relispartition then 'partition ' when relkind = 'v' then 'view '
       when relkind = 'm' then 'materialized view ' when relkind = 'f' then 'foreign table '
@@ -55,9 +65,13 @@ const RELATION = `
   from pg_class c join pg_namespace n on n.oid = relnamespace
   where relkind in ('r', 'p', 'v', 'm', 'f') and nspname !~ '^(pg_|information_schema$)'`
 
-/** A policy checks the tenant itself, through a function, or through another protected table. */
+/** The objects that belong to an extension. */
+const OF_EXTENSION = `select classid, objid from pg_depend where deptype = 'e'`
+
+/** A policy checks the tenant in each of its conditions, through a function, or through another protected table. */
 const POLICY = `
-  select p.*, pg_get_expr(polqual, polrelid) ~* 'holdfast[.]tenant|^false$'
+  select p.*, coalesce(pg_get_expr(polqual, polrelid), 'false') ~* 'holdfast[.]tenant|^false$'
+      and coalesce(pg_get_expr(polwithcheck, polrelid), 'false') ~* 'holdfast[.]tenant|^false$'
     or not ${isUnmarked('p.oid', 'pg_policy')}
     or exists (select from pg_depend d
       left join pg_proc f on refclassid = 'pg_proc'::regclass and f.oid = refobjid
@@ -65,12 +79,14 @@ const POLICY = `
       where classid = 'pg_policy'::regclass and objid = p.oid
         and (c.relrowsecurity and c.oid <> polrelid
           or pg_get_functiondef(case when prokind = 'f' then f.oid end) ~* 'holdfast[.]tenant')) as checks_tenant
-  from pg_policy p where polqual is not null`
+  from pg_policy p
+  where polqual is not null or polwithcheck is not null and (polpermissive or polcmd = 'a')`
 
 /** The relations that hold tenants' rows. */
 const HELD = `
   select oid from relation r
-  where relkind <> 'v' and (relrowsecurity or relkind = 'f' or is_framework or exists (
+  where relkind <> 'v' and (relrowsecurity or relkind = 'f' or is_framework
+    or is_writable and is_unmarked and not is_from_extension or exists (
     select from pg_attribute where attrelid = r.oid and (attname ~* 'tenant' or attname in (
       select a.attname from pg_depend join policy on policy.oid = objid and checks_tenant
         join pg_attribute a on (a.attrelid, a.attnum) = (refobjid, refobjsubid)
@@ -117,7 +133,7 @@ const REACHED = `
     case when relkind = 'm' then null when is_invoker and ev_type = '1' then t.oid else relowner end as actor
   from reference join relation r on r.oid = source, tenant t
   where case when ev_type = '1' then is_unmarked else ${isUnmarked('rule', 'pg_rewrite')} end
-    and case ev_type when '1' then is_readable
+    and case ev_type when '1' then is_readable or is_writable
       when '2' then has_any_column_privilege(t.oid, r.oid, 'update')
       when '3' then has_any_column_privilege(t.oid, r.oid, 'insert')
       else has_table_privilege(t.oid, r.oid, 'delete') end
@@ -127,13 +143,47 @@ const REACHED = `
   from reached join relation r on r.oid = reached.target and is_unmarked
     join reference on source = r.oid and ev_type = '1', tenant t`
 
+/** The application's unmarked functions. */
+const ROUTINE = `
+  select p.oid, proowner, pronamespace,
+    prorettype in ('trigger'::regtype, 'event_trigger'::regtype) as is_trigger,
+    prosecdef and exists (select from exposed
+      where actor = proowner and has_any_column_privilege(actor, exposed.relation, 'select')) as is_privileged
+  from pg_proc p join pg_namespace n on n.oid = pronamespace
+  where (prosecdef or prorettype = 'trigger'::regtype)
+    and nspname !~ '^(pg_|hf(_|$))'
+    and ${isUnmarked('p.oid', 'pg_proc')}
+    and not exists (select from of_extension where classid = 'pg_proc'::regclass and objid = p.oid)`
+
+/**
+ * The triggers that the role can fire, and that run as another role. Before PostgreSQL 18, a deferred trigger runs as
+ * the role that commits, which is the service's own.
+ */
+const PRIVILEGED_TRIGGERS = `
+  select format('function %s runs as %s in the trigger %I on %s', f.oid::regprocedure,
+    case when is_privileged then proowner::regrole::text else 'the role that commits' end, tgname, name), true
+  from pg_trigger join relation r on r.oid = tgrelid join routine f on f.oid = tgfoid
+  where is_writable
+    and tgenabled <> 'D'
+    and (is_privileged or tgdeferrable and current_setting('server_version_num')::int < 180000)`
+
+/** Row-level security does not apply to TRUNCATE. An owner's table is reported for that reason instead. */
+const TRUNCATABLE = `
+  select name || ' can be truncated, which deletes the rows of every tenant', true
+  from relation r, tenant t
+  where relrowsecurity
+    and is_unmarked
+    and has_table_privilege(t.oid, r.oid, 'truncate')
+    and not pg_has_role(t.oid, relowner, 'usage')`
+
 const INSPECT = `
-  with recursive tenant as (select oid from pg_roles where rolname = $1),
+  with recursive tenant as (select oid from pg_roles where rolname = $1), of_extension as (${OF_EXTENSION}),
     relation as (${RELATION}), policy as (${POLICY}), held as (${HELD}),
     exposed as (select * from (${EXPOSED}) as pairs where reason is not null),
-    reference as (${REFERENCE}), reached as (${REACHED})
+    reference as (${REFERENCE}), reached as (${REACHED}), routine as (${ROUTINE})
   select name || ' ' || reason as text, true as "isLeak"
-  from exposed join relation r on r.oid = exposed.relation and is_readable join tenant t on t.oid = actor
+  from exposed join relation r on r.oid = exposed.relation join tenant t on t.oid = actor
+  where is_readable or is_writable
   union
   select format('%s reads %s as %s', entry, string_agg(distinct target::regclass::text, ', '),
     string_agg(distinct actor::regrole::text, ', ')), true
@@ -145,13 +195,12 @@ const INSPECT = `
     or target not in (select oid from relation))
   union
   select format('function %s is security definer, and runs as %s', p.oid::regprocedure, proowner::regrole), true
-  from pg_proc p join pg_namespace n on n.oid = pronamespace, tenant t
-  where prosecdef and nspname !~ '^(pg_|hf(_|$))' and ${isUnmarked('p.oid', 'pg_proc')}
-    and prorettype not in ('trigger'::regtype, 'event_trigger'::regtype)
+  from routine p, tenant t
+  where is_privileged and not is_trigger
     and has_function_privilege(t.oid, p.oid, 'execute')
-    and (has_schema_privilege(t.oid, n.oid, 'usage') or p.oid in (select target from reached))
-    and exists (select from exposed
-      where actor = proowner and has_any_column_privilege(actor, exposed.relation, 'select'))
+    and (has_schema_privilege(t.oid, pronamespace, 'usage') or p.oid in (select target from reached))
+  union ${PRIVILEGED_TRIGGERS}
+  union ${TRUNCATABLE}
   union
   select oid::regclass::text, false from relation
   where is_readable and relkind in ('r', 'p') and oid not in (select oid from held)

@@ -6,7 +6,6 @@ import type { Extension } from '../../core/worker/extension.ts'
 import { distributionOf } from '../context/distribution.ts'
 import { verifyLinearizable } from '../server/linearizable.ts'
 import { confineToTenant, verifyTenancy } from '../auth/tenancy.ts'
-import { reportError } from '../../core/telemetry/report-error.ts'
 import { verifyKeyScopes } from '../server/verify-key-scopes.ts'
 import { purgeQuotas } from '../../core/db/rate-limit-store.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -29,8 +28,7 @@ export function ownExtension(
           await verifyDurability(context)
         },
         async afterMigrations() {
-          for (const leak of await verifyTenancy(service, database))
-            reportError(context, 'tenancy', leak)
+          await verifyTenancy(service, database)
           if (distribution !== undefined) await distribution.verifyTenantRole(service, database)
         },
         async beforeStart() {

@@ -21,6 +21,7 @@ import { WatchedOverrides } from '../../core/operate/overrides/watcher.ts'
 import { backgroundCalls, createServiceCallFactory } from '../context/service-calls.ts'
 import { createBroker } from './publishing.ts'
 import { httpPush } from './http-push.ts'
+import { schemaCheckOf } from '../auth/tenancy.ts'
 import { ownExtension } from './service-checks.ts'
 import { guardListener } from '../../core/telemetry/guard-listener.ts'
 import { createWorker, type WorkerPlatform } from '../../core/worker/create-worker.ts'
@@ -117,6 +118,7 @@ function copyOptions(options: HostOptions) {
     system,
     world,
     migrations,
+    checkSchema: schemaCheckOf(service),
     resolve,
     ...(onUnreachable && { unreachable: onUnreachable }),
     credentials,
