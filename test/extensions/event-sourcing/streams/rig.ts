@@ -44,6 +44,8 @@ export interface Release {
   readonly stream?: Stream
   readonly isolation?: string
   readonly hasTenancy?: boolean
+  /** Added to the owner's `tenancy.withoutTenant`. */
+  readonly withoutTenant?: readonly string[]
   readonly hasFollowerTenancy?: boolean
   /** The owner then stores events for it, whether or not it runs. */
   readonly follower?: Follower<SqlExecutor>
@@ -121,8 +123,8 @@ export class StreamRig implements AsyncDisposable {
       access: 'audit',
       onTelemetry: (each) => void this.telemetry.push(each),
     })
-    await host.start()
     this.#hosts.set(name, host)
+    await host.start()
     if (this.#listening.has(name)) return
     this.#listening.add(name)
     await this.#world.network.listen({ host: name, port: 1 }, async (request) =>
@@ -132,7 +134,8 @@ export class StreamRig implements AsyncDisposable {
     )
   }
 
-  #declareOwner({ contract = bank, stream = account, isolation, hasTenancy }: Release): Service {
+  #declareOwner(release: Release): Service {
+    const { contract = bank, stream = account, isolation, hasTenancy, withoutTenant = [] } = release
     // The runtime also accepts 'repeatable read', which the type does not offer.
     const level = (isolation ?? 'read committed') as TransactionIsolation
     // A function is registered either for `run` or for `ask`.
@@ -144,7 +147,7 @@ export class StreamRig implements AsyncDisposable {
       {
         streams: [stream],
         ...(hasTenancy === true
-          ? { tenancy: { role: 'stream_tenant', withoutTenant: ['history'] } }
+          ? { tenancy: { role: 'stream_tenant', withoutTenant: ['history', ...withoutTenant] } }
           : {}),
         handlers: {
           run: async (context) =>

@@ -267,6 +267,24 @@ for (const engine of engines) {
     })
   })
 
+  test(`${engine.name}: tenantless-streams-are-listed, tenants-streams-need-tenancy: tenancy hides no stream`, async () => {
+    await using rig = await StreamRig.open(engine)
+    const append = (sender = {}) =>
+      rig.run(({ streams }) => streams.append(account, 'a', deposit('a'), ANY), sender)
+    await append()
+
+    await assert.rejects(rig.deploy('bank', { hasTenancy: true }), /'account' without a tenant/)
+    await rig.deploy('bank', { hasTenancy: true, withoutTenant: ['run', 'stream:account'] })
+    assert.deepEqual(await append(), { version: 2 })
+
+    for (const table of ['stream', 'stream_event'])
+      await rig.column('bank', `update hf.${table} set tenant = 'acme'`)
+    await rig.deploy('bank', { hasTenancy: true, withoutTenant: ['run'] })
+    assert.deepEqual(await append({ tenant: 'acme' }), { version: 3 })
+    await assert.rejects(append(), { code: 'HF_STREAM_INVALID' })
+    await assert.rejects(rig.deploy('bank', {}), /that belong to tenants/)
+  })
+
   test(`${engine.name}: tenants with the same stream ID do not see or change each other's events`, async () => {
     await using rig = await StreamRig.open(engine, { hasTenancy: true, follower: createFollower() })
     const [acme, globex] = [{ tenant: 'acme' }, { tenant: 'globex' }]

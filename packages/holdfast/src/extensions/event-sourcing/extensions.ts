@@ -17,6 +17,7 @@ import { PROJECTION_OPERATIONS } from './projections/admin-operations.ts'
 import { ProjectionGuard } from './projections/guard.ts'
 import { FOLLOWER_DUE_WORK, PROJECTION_DUE_WORK } from './simulator-sql.ts'
 import { bindStreamReader, bindStreamWriter } from './streams/access.ts'
+import { assertNoHiddenStreams } from './streams/hidden-streams.ts'
 import { reportSavepoints } from './streams/savepoints.ts'
 import { STREAM_MIGRATIONS } from './streams/tables.ts'
 import { STREAM_OPERATIONS } from './streams/admin-operations.ts'
@@ -58,6 +59,7 @@ export const streamsExtension: ServiceExtension = {
   operations: STREAM_OPERATIONS,
   attach: (context) => ({
     hooks: context.service.streams.length === 0 ? noStreamHooks(context) : STREAM_HOOKS,
+    afterMigrations: () => assertNoHiddenStreams(context),
     measure: (timeoutMs) => measureStreams(context.database, context.service, timeoutMs),
   }),
 }

@@ -56,6 +56,7 @@ export interface Tenancy<C extends Contract = Contract> {
    * The entry points that may run statements without a tenant, and then see no tenant's rows: a
    * command or query (`'signUp'`), a subscription (`'billing.invoiced'`), `'schedule:NAME'`,
    * `'leader:NAME'`, `'job:NAME'` or `'workflow:NAME'`. Anywhere else, such a statement throws HF_HANDLER_FAILED.
+   * They can append only to the streams that are listed as `'stream:NAME'`.
    *
    * @defaultValue none
    */
@@ -67,13 +68,14 @@ export interface ServiceTenancy extends Pick<Tenancy, 'role' | 'withoutTenant'> 
   readonly webhooks?: object
 }
 
-/** The entry points of a service, apart from the operations of its contract. */
+/** What `withoutTenant` can name, apart from the operations of the contract. */
 export interface BackgroundWork {
   readonly subscriptions?: readonly {
     readonly event: { readonly contract: string; readonly name: string }
   }[]
   readonly schedules?: readonly { readonly name: string }[]
   readonly leaders?: readonly { readonly name: string }[]
+  readonly streams?: readonly { readonly name: string }[]
   readonly jobs?: readonly { readonly name: string }[]
   readonly workflows?: readonly { readonly name: string }[]
 }
@@ -94,7 +96,14 @@ export function findTenantProblems(
   contract: Contract,
   { webhooks = {}, withoutTenant = [] }: ServiceTenancy,
   authorize: Readonly<Record<string, unknown>>,
-  { subscriptions = [], schedules = [], leaders = [], workflows = [], jobs = [] }: BackgroundWork,
+  {
+    subscriptions = [],
+    schedules = [],
+    leaders = [],
+    workflows = [],
+    jobs = [],
+    streams = [],
+  }: BackgroundWork,
 ): readonly string[] {
   const list: unknown = withoutTenant
   if (!Array.isArray(list)) return ['tenancy.withoutTenant must be an array of names']
@@ -112,6 +121,7 @@ export function findTenantProblems(
     ...recurring,
     ...jobs.map(({ name }) => `job:${name}`),
     ...workflows.map(({ name }) => `workflow:${name}`),
+    ...streams.map(({ name }) => `stream:${name}`),
   ]
   const derived = new Map<string, unknown>(Object.entries(webhooks))
   const isUnlisted = (name: string): boolean => !withoutTenant.includes(name)

@@ -34,6 +34,7 @@ import type { Folded } from './fold.ts'
 import { type CheckedEvent, checkEvent, type UncheckedEvent } from './new-event.ts'
 import { formatPosition, orderingKeyOf } from './position.ts'
 import { Reader } from './reader.ts'
+import { assertMayAppend } from './hidden-streams.ts'
 import { foldAndCheck, hasStaleSnapshots } from './snapshot-check.ts'
 import { snapshotStatement } from './snapshot.ts'
 import {
@@ -104,6 +105,7 @@ export class Writer {
     options: { readonly expectedVersion?: unknown } = {},
   ): Promise<{ readonly version: number }> {
     const key = keyOf(this.#context, stream, id)
+    assertMayAppend(this.#context.service, key)
     checkOptions(stream, options, ['expectedVersion'])
     const expected =
       options.expectedVersion === 'any'
