@@ -12,6 +12,7 @@ import {
 import type { TransactionIsolation } from '../../../../packages/holdfast/src/core/model/executor.ts'
 import type { Follower, Stream } from 'holdfast/event-sourcing'
 import { encodePrincipal } from '../../../../packages/holdfast/src/core/runtime/principal.ts'
+import { readWorkerSettings } from '../../../../packages/holdfast/src/core/worker/worker-config.ts'
 import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
 import type { ServiceHost } from '../../../../packages/holdfast/src/services/host/host.ts'
 import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
@@ -40,6 +41,8 @@ type Query = QueryContext<Bank['ask'], SqlExecutor>
 
 /** What the services declare. */
 export interface Release {
+  /** The value of HOLDFAST_RELEASE, or `null` if it is not set. @defaultValue 'v1' */
+  readonly name?: string | null
   readonly contract?: Bank
   readonly stream?: Stream
   readonly isolation?: string
@@ -121,6 +124,10 @@ export class StreamRig implements AsyncDisposable {
       migrations: [{ number: 1, name: 'tables', sql: TABLES[name] }],
       resolve: (target) => `http://${target}:1`,
       access: 'audit',
+      worker: readWorkerSettings(
+        {},
+        release.name === null ? {} : { HOLDFAST_RELEASE: release.name ?? 'v1' },
+      ),
       onTelemetry: (each) => void this.telemetry.push(each),
     })
     this.#hosts.set(name, host)

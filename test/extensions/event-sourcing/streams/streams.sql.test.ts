@@ -181,7 +181,25 @@ for (const engine of engines) {
     await assert.rejects(load(first), { code: 'HF_STREAM_UNREADABLE' })
   })
 
-  test(`${engine.name}: after a change to a helper of evolve, snapshots are reported and no longer used`, async () => {
+  test(`${engine.name}: snapshots-match-their-code: a release uses no snapshot of another one, with or without names`, async () => {
+    for (const [first, second] of [
+      ['v1', 'v2'],
+      [null, null],
+    ] as const) {
+      const [before, after] = [withFactor(1), withFactor(2)]
+      await using rig = await StreamRig.open(engine, { stream: before, name: first })
+      await rig.run(({ streams }) => streams.append(before, 'a', deposits('a', 6), ANY))
+
+      await rig.deploy('bank', { stream: after, name: second })
+
+      assert.equal((await rig.run(({ streams }) => streams.load(after, 'a'))).state.cents, 12)
+      const stored = `select state::jsonb ->> 'cents' from hf.stream_snapshot`
+      assert.deepEqual(await rig.column('bank', stored), ['12'])
+      assert.ok(!rig.telemetry.some(({ type }) => type === 'error'))
+    }
+  })
+
+  test(`${engine.name}: after a change to a helper of evolve under the same release name, snapshots are reported and no longer used`, async () => {
     const [before, after] = [withFactor(1), withFactor(2)]
     await using rig = await StreamRig.open(engine, { stream: before })
     for (const id of ['a', 'b'])

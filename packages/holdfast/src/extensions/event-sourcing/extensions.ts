@@ -19,6 +19,7 @@ import { FOLLOWER_DUE_WORK, PROJECTION_DUE_WORK } from './simulator-sql.ts'
 import { bindStreamReader, bindStreamWriter } from './streams/access.ts'
 import { assertNoHiddenStreams } from './streams/hidden-streams.ts'
 import { reportSavepoints } from './streams/savepoints.ts'
+import { reportUnsharedSnapshots } from './streams/snapshot.ts'
 import { STREAM_MIGRATIONS } from './streams/tables.ts'
 import { STREAM_OPERATIONS } from './streams/admin-operations.ts'
 import { Writer as StreamTransactionWriter } from './streams/writer.ts'
@@ -59,7 +60,10 @@ export const streamsExtension: ServiceExtension = {
   operations: STREAM_OPERATIONS,
   attach: (context) => ({
     hooks: context.service.streams.length === 0 ? noStreamHooks(context) : STREAM_HOOKS,
-    afterMigrations: () => assertNoHiddenStreams(context),
+    async afterMigrations() {
+      await assertNoHiddenStreams(context)
+      reportUnsharedSnapshots(context)
+    },
     measure: (timeoutMs) => measureStreams(context.database, context.service, timeoutMs),
   }),
 }

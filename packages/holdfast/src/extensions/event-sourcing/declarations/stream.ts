@@ -47,9 +47,8 @@ export interface SnapshotOptions<State> {
   /** The number of events between two snapshots, 1 to 1,000,000. @defaultValue 100 */
   readonly every?: number
   /**
-   * Snapshots are ignored once this number, the initial state, an event's version, or the source
-   * text of `evolve`, `initial` or an upcaster changes. Increase it after any other change to the
-   * result of `evolve`, such as in a function that it calls or in a schema's default.
+   * Snapshots are ignored once this number changes. Those of another HOLDFAST_RELEASE, or of
+   * another process if that variable is not set, are always ignored.
    *
    * @defaultValue 1
    */

@@ -5,7 +5,7 @@ import { assert } from '../../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { Stream } from '../declarations/stream.ts'
 import type { StreamState } from '../declarations/stream-client.ts'
-import { decodeSnapshot, fingerprintOf } from './snapshot.ts'
+import { decodeSnapshot } from './snapshot.ts'
 import { type PageRow, readPage, type StreamTransaction, VERSION_MAX } from './store.ts'
 import { decodeEvent, type StreamKey } from './stored-event.ts'
 
@@ -15,8 +15,8 @@ export interface FoldOptions {
   readonly upTo?: number | undefined
   /** @defaultValue false */
   readonly shouldLock?: boolean
-  /** @defaultValue false */
-  readonly shouldIgnoreSnapshot?: boolean
+  /** The fingerprint of the snapshots that may be used. @defaultValue none is used */
+  readonly fingerprint?: string | undefined
 }
 
 /** A state, and the number of events that had to be read for it. */
@@ -28,14 +28,12 @@ export interface Folded extends StreamState<unknown> {
 export async function fold(
   tx: StreamTransaction,
   key: StreamKey,
-  { upTo = VERSION_MAX, shouldLock = false, shouldIgnoreSnapshot = false }: FoldOptions,
+  { upTo = VERSION_MAX, shouldLock = false, fingerprint }: FoldOptions,
 ): Promise<Folded> {
   const { stream } = key
-  const fingerprint = shouldIgnoreSnapshot ? undefined : fingerprintOf(stream)
   const first = await readPage(tx, key, { upTo, fingerprint, shouldLock })
   const restored = first.snapshot && (await decodeSnapshot(stream, first.snapshot.state))
-  if (first.snapshot !== undefined && restored === undefined)
-    return fold(tx, key, { upTo, shouldIgnoreSnapshot: true })
+  if (first.snapshot !== undefined && restored === undefined) return fold(tx, key, { upTo })
   const start = first.snapshot?.version ?? 0
   const end = Math.min(upTo, first.currentVersion)
   let state = await applyAll(stream, restored ? restored.state : stream.initial(), first.rows)

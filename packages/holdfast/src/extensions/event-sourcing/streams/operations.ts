@@ -8,6 +8,7 @@ import type { Transaction } from '../../../core/db/database.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { Service } from '../../../services/model/service.ts'
 import type { Stream } from '../declarations/stream.ts'
+import { fingerprintOf } from './snapshot.ts'
 import { fold } from './fold.ts'
 import { placeStream } from './placement.ts'
 import { readPage } from './store.ts'
@@ -91,15 +92,16 @@ export async function showEvents(
 
 /** Returns the state at a version, or the current one, and checks the snapshot against it. */
 export async function showState(
-  context: Context,
+  context: Context & Pick<ServiceContext, 'world' | 'settings'>,
   address: StreamAddress,
   upTo: number | undefined,
 ): Promise<StreamStateView> {
   const key = toKey(context.service, address)
   return read(context, key, async (tx) => {
-    const { state, version } = await fold(tx, key, { upTo, shouldIgnoreSnapshot: true })
+    const { state, version } = await fold(tx, key, { upTo })
+    const fingerprint = fingerprintOf(context, key.stream)
     const cached =
-      key.stream.snapshot === undefined ? { state } : await fold(tx, key, { upTo: version })
+      fingerprint === undefined ? { state } : await fold(tx, key, { upTo: version, fingerprint })
     const matchesSnapshot = isSameData(cached.state, state)
     return { version, state: inspect(state, { depth: 8 }), matchesSnapshot }
   })

@@ -14,7 +14,7 @@ import type { PlacedKey } from '../../../core/runtime/placement.ts'
 /** The part of a service's context that decides which streams an operation may use. */
 export type StreamScope = Pick<
   ServiceContext,
-  'service' | 'work' | 'database' | 'shards' | 'bucket' | 'world' | 'onTelemetry'
+  'service' | 'work' | 'database' | 'shards' | 'bucket' | 'world' | 'settings' | 'onTelemetry'
 >
 
 /** Returns the shard key and the bucket of a stream. @throws HF_SHARD_KEY_INVALID (effect none) */

@@ -1,5 +1,6 @@
 /**
- * Compares a sample of the snapshots with their events, because a fingerprint misses a change to a helper of `evolve`.
+ * Compares a sample of the snapshots with their events, because a release's name can be used again for other code,
+ * and `evolve` can depend on more than its arguments.
  *
  * After a difference, the process neither reads nor writes snapshots of that stream type. If it replaced them,
  * the sample of the next process could consist of correct ones, while others are still stale.
@@ -11,6 +12,7 @@ import type { Stream } from '../declarations/stream.ts'
 import { reportError } from '../../../core/telemetry/report-error.ts'
 import { fold, type Folded, type FoldOptions } from './fold.ts'
 import type { StreamScope } from './placement.ts'
+import { fingerprintOf } from './snapshot.ts'
 import { keyParams, readPage, type StreamTransaction } from './store.ts'
 import type { StreamKey } from './stored-event.ts'
 
@@ -33,8 +35,8 @@ export async function foldAndCheck(
   options: FoldOptions,
 ): Promise<Folded> {
   const { stream } = key
-  const shouldIgnoreSnapshot = hasStaleSnapshots(scope, stream)
-  const cached = await fold(tx, key, { ...options, shouldIgnoreSnapshot })
+  const fingerprint = hasStaleSnapshots(scope, stream) ? undefined : fingerprintOf(scope, stream)
+  const cached = await fold(tx, key, { ...options, fingerprint })
   if (cached.eventsRead === cached.version || cached.version > SAMPLE.events) return cached
   const byStream = samples.get(scope.world) ?? new Map<Stream, Set<string> | 'stale'>()
   const checked = byStream.get(stream) ?? new Set()
@@ -43,7 +45,7 @@ export async function foldAndCheck(
   samples.set(scope.world, byStream.set(stream, checked.add(name)))
   let whole: Folded
   try {
-    whole = await fold(tx, key, { upTo: cached.version, shouldIgnoreSnapshot: true })
+    whole = await fold(tx, key, { upTo: cached.version })
   } catch (error) {
     // The snapshot may be all that keeps the stream readable.
     if (findDatabaseError(error) !== undefined) throw error
@@ -57,7 +59,7 @@ export async function foldAndCheck(
     byStream.set(stream, 'stale')
     const detail = `a snapshot of a stream '${stream.name}' differs from its events, so this process no longer uses snapshots for such streams`
     const fix =
-      'Increase `snapshot.version`, and check that `evolve` depends only on its arguments.'
+      'Give each release its own HOLDFAST_RELEASE, and check that `evolve` depends only on its arguments.'
     const error = new HoldfastError('HF_STREAM_INVALID', { detail, fix })
     reportError(scope, `snapshot ${stream.name}`, error)
   }

@@ -241,7 +241,7 @@ export class Writer {
 
   async #snapshot(key: StreamKey, folded: Folded): Promise<void> {
     if (hasStaleSnapshots(this.#context, key.stream)) return
-    const result = await snapshotStatement(key, folded)
+    const result = await snapshotStatement(this.#context, key, folded)
     if (result instanceof HoldfastError) this.#reportNoSnapshot(key, result)
     else await this.#tx.frameworkQueryAll([result])
   }
