@@ -713,13 +713,20 @@ test('TLS and SCRAM work with the documented ACLs, on topics that were created i
   assert.deepEqual(await shop.seen(2), { a: [1], b: [1] })
 })
 
-test('a second deployment with the same name is refused by the group, and takes no partitions', async () => {
+test('prefix-belongs-to-one-database: a second deployment with the same name is refused, and takes no partitions', async () => {
   await using shop = await deploy('twins', 2)
   await using twin = await Deployment.create('twins', cluster.url)
   await write(shop, 'a', [1])
-  await shop.start('ledger')
+  await shop.start('orders,ledger')
   await shop.seen(1)
 
+  for (const name of ['orders', 'ledger'])
+    await assert.rejects(twin.start(name), /another database uses the prefix 'holdfast-twins'/)
+  // Without the record, the group still refuses a consumer while the first one is running.
+  const listRecords = async (): Promise<string[]> =>
+    (await admin.listTopics()).filter((name) => name.startsWith('holdfast-twins.ledger.database_'))
+  await admin.deleteTopics({ topics: await listRecords() })
+  await eventually(async () => (await listRecords()).length === 0, 'the record is deleted')
   const refused = await twin.start('ledger')
 
   await twin.waitForError(/HF_BROKER_MISCONFIGURED.*twins\.in/)

@@ -108,6 +108,25 @@ test('lossy-redis-is-refused: a server without an append-only file is rejected, 
   await running.drain()
 })
 
+test('prefix-belongs-to-one-database: another database starts only after the record has been deleted', async () => {
+  const [first, second] = [await freshPostgresUrl(), await freshPostgresUrl()]
+  const start = async (DATABASE_URL: string): Promise<void> => {
+    const environment = { PORT: '0', DATABASE_URL, HOLDFAST_SERVICES: 'ledger' }
+    const broker = redis({ url: server?.url ?? '', prefix: 'twins' })
+    await (await serve(accessSystem(), { environment, broker })).drain()
+  }
+  await start(first)
+
+  await assert.rejects(start(second), {
+    code: 'HF_BROKER_MISCONFIGURED',
+    fix: /DEL twins:ledger:database/,
+  })
+
+  await start(first)
+  await server?.command('DEL', 'twins:ledger:database')
+  await start(second)
+})
+
 test('lossy-redis-is-refused: a server that evicts data is rejected, even if data loss is accepted', async (context) => {
   const cache = await RedisServer.start([
     '--maxmemory',

@@ -13,6 +13,7 @@ import type {
   Queues,
   ReceivedMessage,
 } from '../../../packages/holdfast/src/extensions/brokers/queues.ts'
+import { prefixOwnerOf } from '../../../packages/holdfast/src/extensions/brokers/prefix-owner.ts'
 import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
 import { MemoryBroker } from '../../support/memory-queues.ts'
 import type { VirtualTime } from './virtual-time.ts'
@@ -56,7 +57,7 @@ export function pulled(
       })
       return {
         guarantees: (real ?? queues).guarantees,
-        open: async (edges) => real && time.track(real.open(edges)),
+        open: async (edges) => real && time.track(real.open(edges, prefixOwnerOf(realContext))),
         close: async () => {},
         async put(...args) {
           if (real) await time.track(real.put(...args))
@@ -115,7 +116,7 @@ export function read(
       }
       return {
         guarantees: real.guarantees,
-        open: (edges) => time.track(real.open(edges)),
+        open: (edges) => time.track(real.open(edges, prefixOwnerOf(realContext))),
         close: async () => {},
         async put(...args) {
           await time.track(real.put(...args))

@@ -18,6 +18,7 @@ import type { Broker } from '../../core/events/transport/broker.ts'
 import { BrokerReader } from './broker-reader.ts'
 import { consumeQueue } from './consumer-loop.ts'
 import { deliverLocally } from '../../core/events/transport/local-delivery.ts'
+import { prefixOwnerOf } from './prefix-owner.ts'
 import type { BrokerMessage, Queues } from './queues.ts'
 
 /** Creates a service's broker on top of these queues. */
@@ -59,7 +60,7 @@ export function createQueuedBroker(context: ServiceContext, queues: Queues): Bro
     receiver: {
       async start(handle) {
         inbox = handle
-        await queues.open(edges)
+        await queues.open(edges, prefixOwnerOf(context))
         if (!servesRequests(role)) return
         reader.start()
         loops =

@@ -16,6 +16,7 @@ import type { BrokerGuarantees } from '../../core/model/broker-guarantees.ts'
 import type { EventEdge } from '../../core/model/event-edge.ts'
 import type { Partition } from '../../core/transaction/outbox/partition.ts'
 import type { RelayProblem } from '../../core/events/delivery/health.ts'
+import type { PrefixOwner } from './prefix-owner.ts'
 
 /** One entry in a queue, containing a single event or a batch of events. */
 export interface BrokerMessage {
@@ -76,11 +77,11 @@ export type Queues = PulledQueues | ReadQueues
 interface QueuesBase {
   readonly guarantees: BrokerGuarantees
   /**
-   * Connects, and creates or verifies the queues of these edges.
+   * Connects, and creates or verifies the queues of these edges, which must belong to `owner`.
    *
    * @throws HF_BROKER_UNAVAILABLE, HF_BROKER_MISCONFIGURED (effect none)
    */
-  open(edges: readonly EventEdge[]): Promise<void>
+  open(edges: readonly EventEdge[], owner: PrefixOwner): Promise<void>
   /**
    * Appends a message to a queue.
    *

@@ -7,7 +7,7 @@
  */
 import { defaultBrokerPrefix } from '../brokers/broker-prefix.ts'
 import type { System } from '../../services/model/system.ts'
-import { edgePrefix } from './names.ts'
+import { edgePrefix, ownerKey } from './names.ts'
 
 /** Removes the user's earlier permissions, but not its passwords. */
 const BASE_RULES = 'clearselectors resetkeys resetchannels -@all +ping +info +select'
@@ -32,6 +32,7 @@ export function generateRedisPermissions(
   ])
   const commands = [...users].map((user) => [
     `ACL SETUSER ${user} ${BASE_RULES}`,
+    `(~${ownerKey(prefix, user)} +get +set)`,
     ...edges
       .filter(({ source }) => source === user)
       .map(({ name }) => selector(name, PRODUCER_COMMANDS)),

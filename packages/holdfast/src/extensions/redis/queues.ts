@@ -19,6 +19,8 @@ import type { EventEdge } from '../../core/model/event-edge.ts'
 import { sleep } from '../../core/base/world/wait.ts'
 import { uuid } from '../../core/base/world/random.ts'
 import type { World } from '../../core/base/world/world.ts'
+import type { PrefixOwner } from '../brokers/prefix-owner.ts'
+import { claimPrefix } from './claim-prefix.ts'
 import { type RedisReply, RedisConnection, replyToString } from './connection.ts'
 import { DEDUPE_MS, MESSAGE_BYTES_MAX, REDIS_STREAMS } from './guarantees.ts'
 import { edgePrefix } from './names.ts'
@@ -64,7 +66,7 @@ export class RedisQueues implements PulledQueues {
     this.#subscriber = new RedisConnection(url)
   }
 
-  async open(edges: readonly EventEdge[]): Promise<void> {
+  async open(edges: readonly EventEdge[], owner: PrefixOwner): Promise<void> {
     const info = await this.#fetchInfo()
     const needsPersistence = edges.length > 0 && this.#settings.acceptDataLoss !== true
     const problem = findConfigProblem(info, needsPersistence)
@@ -75,6 +77,7 @@ export class RedisQueues implements PulledQueues {
         effect: 'none',
       })
     }
+    if (edges.length > 0) await claimPrefix(this.#commands, this.#settings.prefix, owner)
   }
 
   /** Returns the output of the INFO command. */

@@ -13,6 +13,8 @@ import type { BrokerGuarantees } from '../../../core/model/broker-guarantees.ts'
 import { reportError } from '../../../core/telemetry/report-error.ts'
 import type { KafkaSettings } from './client.ts'
 import { kafkaGuarantees } from './guarantees.ts'
+import { prefixOwnerOf } from '../../brokers/prefix-owner.ts'
+import { PrefixClaim } from './prefix-claim.ts'
 import { type OutgoingRecord, toEdgeRecord, toPublishedRecord } from './records.ts'
 import { TopicConsumer } from './topic-consumer.ts'
 import { TopicWriter } from './topic-writer.ts'
@@ -24,6 +26,7 @@ export class KafkaQueues {
   readonly #context: ServiceContext
   readonly #settings: KafkaSettings
   readonly #prefix: string
+  readonly #claim: PrefixClaim
   readonly #writers = new Map<string, TopicWriter>()
   readonly #consumers: TopicConsumer[] = []
   /** For each edge, the write that still accepts records. */
@@ -34,6 +37,7 @@ export class KafkaQueues {
     this.#context = context
     this.#settings = settings
     this.#prefix = prefix
+    this.#claim = new PrefixClaim(prefixOwnerOf(context), prefix, settings.replicas)
   }
 
   /** Commands do not need Kafka, so neither an outage nor another program's topic prevents the start. */
@@ -100,11 +104,11 @@ export class KafkaQueues {
   #add(topic: Topic): { prepare(): Promise<unknown> } {
     const [context, settings] = [this.#context, this.#settings]
     if (topic.access === 'write') {
-      const writer = new TopicWriter(context, settings, topic)
+      const writer = new TopicWriter(context, settings, topic, this.#claim)
       this.#writers.set(topic.name, writer)
       return writer
     }
-    const consumer = new TopicConsumer({ context, settings, topic })
+    const consumer = new TopicConsumer({ context, settings, topic }, this.#claim)
     this.#consumers.push(consumer)
     return consumer
   }

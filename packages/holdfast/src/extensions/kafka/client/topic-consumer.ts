@@ -22,6 +22,7 @@ import {
   type ReaderOptions,
   STORED_STATE_TTL_MS,
 } from './partition-reader.ts'
+import type { PrefixClaim } from './prefix-claim.ts'
 import { ReadLoop } from './read-loop.ts'
 import { createAdmin, ensureTopic } from './topic-admin.ts'
 
@@ -37,6 +38,7 @@ const REFRESH_MS = 3_000
 /** One instance's share of a topic. */
 export class TopicConsumer {
   readonly #options: ReaderOptions
+  readonly #claim: PrefixClaim
   readonly #admin: KafkaClient<Admin>
   readonly #member: KafkaClient<Consumer>
   readonly #log: PartitionLog
@@ -53,13 +55,14 @@ export class TopicConsumer {
   /** The number of partitions when the member joined, or 0 if it has to join. */
   #joinedWith = 0
 
-  constructor(options: Omit<ReaderOptions, 'positions' | 'consume'>) {
+  constructor(options: Omit<ReaderOptions, 'positions' | 'consume'>, claim: PrefixClaim) {
     const { context, settings, topic } = options
     this.#options = {
       ...options,
       positions: new TopicPositions(context.database, topic),
       consume: gather(context.world.timers, (portions) => this.#consume(portions)),
     }
+    this.#claim = claim
     this.#admin = createAdmin(settings, topic)
     this.#member = new KafkaClient(settings, topic.name, (base) => this.#createMember(base))
     this.#log = new PartitionLog(settings, topic.name)
@@ -69,6 +72,7 @@ export class TopicConsumer {
   /** Makes sure that the topic exists and that each partition has a position. @throws HF_BROKER_*, HF_DB_* */
   async prepare(): Promise<void> {
     const { topic, settings, positions } = this.#options
+    if (topic.kind === 'events') await this.#admin.run(async (admin) => this.#claim.verify(admin))
     const found = await this.#admin.run(async (admin) =>
       ensureTopic(admin, topic, settings.replicas),
     )

@@ -17,6 +17,7 @@ import { HoldfastError, isHoldfastError } from '../../../core/base/errors/error.
 import type { ServiceContext } from '../../../services/context/service-context.ts'
 import { TopicPositions } from '../positions.ts'
 import { isRejectedRecord, KafkaClient, type KafkaSettings } from './client.ts'
+import type { PrefixClaim } from './prefix-claim.ts'
 import type { OutgoingRecord } from './records.ts'
 import { createAdmin, ensureTopic, readConfigs } from './topic-admin.ts'
 import { findUnsafeSettings, type Topic } from './topics.ts'
@@ -27,14 +28,16 @@ const CHECK_INTERVAL_MS = 30_000
 export class TopicWriter {
   readonly #context: ServiceContext
   readonly #topic: Topic
+  readonly #claim: PrefixClaim
   readonly #replicas: number
   readonly #admin: KafkaClient<Admin>
   readonly #producer: KafkaClient<Producer>
   #checked: { readonly untilMs: number; readonly partitions: Promise<number> } | undefined
 
-  constructor(context: ServiceContext, settings: KafkaSettings, topic: Topic) {
+  constructor(context: ServiceContext, settings: KafkaSettings, topic: Topic, claim: PrefixClaim) {
     this.#context = context
     this.#topic = topic
+    this.#claim = claim
     this.#replicas = settings.replicas
     this.#admin = createAdmin(settings, topic)
     this.#producer = new KafkaClient(settings, topic.name, (options) => new Producer(options))
@@ -82,6 +85,7 @@ export class TopicWriter {
 
   async #check(): Promise<number> {
     const topic = this.#topic
+    if (topic.kind === 'events') await this.#admin.run(async (admin) => this.#claim.verify(admin))
     const state = await this.#admin.run(async (admin) => ({
       partitions: (await ensureTopic(admin, topic, this.#replicas)).partitions,
       configs: await readConfigs(admin, topic),
