@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { Buffer } from 'node:buffer'
 import { after, beforeEach, describe, test } from 'node:test'
+import { isHoldfastError } from 'holdfast'
 import { serve } from 'holdfast/services'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
 import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
@@ -107,6 +108,23 @@ describe('leases on etcd', () => {
       tokens.every((token, index) => token > (tokens[index - 1] ?? 0n)),
       String(tokens),
     )
+  })
+
+  test('etcd-name-belongs-to-one-database: another database competes only after the record has been deleted', async () => {
+    const [first, second] = [await freshPostgresUrl(), await freshPostgresUrl()]
+    await using owner = await startCandidate({ database: first, etcd })
+    await owner.term(1)
+    await owner.stop()
+
+    const refusal = await startCandidate({ database: second, etcd }).catch(
+      (error: unknown) => error,
+    )
+
+    assert.ok(isHoldfastError(refusal, 'HF_CONFIG_INVALID'))
+    const [, path = ''] = /etcdctl del '(.+)'/.exec(refusal.fix) ?? []
+    await cluster.call('kv/deleterange', { key: Buffer.from(path).toString('base64') })
+    await using successor = await startCandidate({ database: second, etcd })
+    await successor.term(1)
   })
 
   test('serve takes the endpoints and the prefix from the environment', async () => {

@@ -53,7 +53,8 @@ export interface Campaign {
  * `fence(tx, lease)`. Holdfast's tables are created in the schema `hf` if they are missing.
  *
  * @experimental This API can change in any minor version.
- * @throws HF_DECLARATION_INVALID or HF_CONFIG_INVALID if an argument is invalid.
+ * @throws HF_DECLARATION_INVALID or HF_CONFIG_INVALID if an argument is invalid, or another database uses the name in
+ *   etcd.
  * @throws HF_DB_*, HF_MIGRATION_* if the tables cannot be checked or created.
  * @example
  * const reports = await campaign('reports', { database: pool }, async ({ lease, signal }) => {
@@ -80,12 +81,6 @@ export async function campaign(
   const close = async (): Promise<void> => {
     await Promise.all([database.close(), network.close()])
   }
-  try {
-    await migrate(database, [], { features: [{ ...leadersExtension, isUsed: true }] })
-  } catch (error) {
-    await close()
-    throw error
-  }
   const election = new Election({
     name,
     world,
@@ -97,6 +92,13 @@ export async function campaign(
     onChange: () => {},
     onError,
   })
+  try {
+    await migrate(database, [], { features: [{ ...leadersExtension, isUsed: true }] })
+    await election.verify()
+  } catch (error) {
+    await close()
+    throw error
+  }
   election.start()
   let stopping: Promise<void> | undefined
   return { stop: () => (stopping ??= election.stop().then(close)) }

@@ -20,7 +20,12 @@ import { uuid } from '../../core/base/world/random.ts'
 import type { World } from '../../core/base/world/world.ts'
 import { HeldLeases, type LeaseChange } from '../../core/db/leases/held-leases.ts'
 import { leaseNameOf } from '../../core/db/leases/fence.ts'
-import { type LeaderStore, leaderStores, type LeaderStoreOptions } from './leader-store.ts'
+import {
+  type LeaderStore,
+  leaderStores,
+  type LeaderStoreOptions,
+  verifyLeaseName,
+} from './leader-store.ts'
 
 /** One period of leadership. */
 export interface Term {
@@ -70,6 +75,11 @@ export class Election {
     this.#options = options
     this.#createStore = leaderStores({ ...options, onRestore })
     this.#leaseName = leaseNameOf(options.name)
+  }
+
+  /** Call it before `start`. @throws HF_CONFIG_INVALID if another deployment has this name in etcd. */
+  verify(): Promise<void> {
+    return verifyLeaseName(this.#options, this.#leaseName)
   }
 
   start(): void {

@@ -8,8 +8,11 @@
  *     its data.
  *   stores-respect-each-other: While instances with different stores run side by side, neither kind takes over an
  *     unexpired lease of the other.
+ *   etcd-name-belongs-to-one-database: A process competes in etcd only for a name that records its own database.
  */
+import { isHoldfastError } from '../../core/base/errors/error.ts'
 import type { Database } from '../../core/db/database.ts'
+import { readDatabaseIdentity } from '../../core/db/database-identity.ts'
 import type { World } from '../../core/base/world/world.ts'
 import {
   createLeaseStore,
@@ -37,7 +40,12 @@ export interface LeaderStore extends LeaseStore {
   readonly holder: string
 }
 
+type ClaimOptions = Omit<LeaderStoreOptions, 'onRestore'>
+
 const ETCD_HOLDER_PREFIX = 'etcd:'
+
+/** The timeout of a request to etcd grows with the TTL, but an etcd that hangs must not delay the start for minutes. */
+const VERIFY_TTL_MS_MAX = 10_000
 
 /** Returns a function that creates the store for a holder ID. Each store handles one name. */
 export function leaderStores(options: LeaderStoreOptions): (id: string) => LeaderStore {
@@ -45,11 +53,12 @@ export function leaderStores(options: LeaderStoreOptions): (id: string) => Leade
   const { clock } = world
   const timeoutMs = ttlMs / RENEWALS_PER_TTL
   const epoch = new TokenEpoch(database, timeoutMs, onRestore)
-  const openExternal = externalLeases?.({ world, ttlMs, scope })
+  const external = externalLeases?.({ world, ttlMs, scope })
+  let isClaimed = false
   return (id) => {
-    const holder = openExternal === undefined ? id : `${ETCD_HOLDER_PREFIX}${id}`
+    const holder = external === undefined ? id : `${ETCD_HOLDER_PREFIX}${id}`
     const rows = createLeaseStore({ database, clock, holder, ttlMs, timeoutMs })
-    const keys = openExternal?.(holder)
+    const keys = external?.storeFor(holder)
     const record = async ({ name, token }: Lease): Promise<boolean> => {
       const params = [name, String(token), holder, ttlMs]
       const run = async (text: string): Promise<boolean> =>
@@ -59,6 +68,8 @@ export function leaderStores(options: LeaderStoreOptions): (id: string) => Leade
     const acquire = async (name: string): Promise<readonly Lease[]> => {
       const state = await epoch.check(name)
       if (keys === undefined) return rows.acquire([name], state.tokenBase)
+      if (!isClaimed) await claimName(options, name)
+      isClaimed = true
       if (state.holder?.startsWith(ETCD_HOLDER_PREFIX) === false) return []
       const tokenBase = state.token > state.tokenBase ? state.token : state.tokenBase
       const [lease] = await keys.acquire([name], tokenBase)
@@ -80,6 +91,26 @@ export function leaderStores(options: LeaderStoreOptions): (id: string) => Leade
       },
     }
   }
+}
+
+/**
+ * Refuses the start if the name belongs to another database (etcd-name-belongs-to-one-database). If etcd is down, the
+ * process starts, and its election checks the name later.
+ *
+ * @throws HF_CONFIG_INVALID, HF_DB_* (effect none)
+ */
+export async function verifyLeaseName(options: ClaimOptions, name: string): Promise<void> {
+  try {
+    await claimName({ ...options, ttlMs: Math.min(options.ttlMs, VERIFY_TTL_MS_MAX) }, name)
+  } catch (error) {
+    if (!isHoldfastError(error, 'HF_LEASE_STORE_UNAVAILABLE')) throw error
+  }
+}
+
+async function claimName(options: ClaimOptions, name: string): Promise<void> {
+  const { world, database, ttlMs, externalLeases, scope } = options
+  if (externalLeases === undefined) return
+  await externalLeases({ world, ttlMs, scope }).claim(name, await readDatabaseIdentity(database))
 }
 
 // This is separate from ADOPT, which would wait for fenced transactions even if the token stays.

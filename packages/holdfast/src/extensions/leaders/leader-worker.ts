@@ -26,7 +26,11 @@ export function createLeaderWorker(
   calls: CallFactory,
   leaders: readonly Leader[],
 ): BackgroundWorker {
-  return combineWorkers(leaders.map((leader) => createWorker(serviceContext, calls, leader)))
+  const workers = leaders.map((leader) => createWorker(serviceContext, calls, leader))
+  return {
+    ...combineWorkers(workers),
+    verify: async () => void (await Promise.all(workers.map(async (each) => each.verify?.()))),
+  }
 }
 
 function createWorker(
@@ -50,6 +54,7 @@ function createWorker(
       reportError(serviceContext, `${service.name}.election:${leader.name}`, error),
   })
   return {
+    verify: () => election.verify(),
     start: () => election.start(),
     async stop() {
       await election.stop()

@@ -204,11 +204,15 @@ const RELEASE = `
   where lease.name = mine.name and lease.token = mine.token and lease.holder = $3`
 
 /**
- * A system other than the database that grants the leases of leaders. It is opened once per leader,
- * and then returns a store for each holder. `scope` has the parts of a key before the lease's name.
+ * A system other than the database that grants the leases of leaders. It is opened once per leader.
+ * `scope` has the parts of a key before the lease's name.
  */
 export type ExternalLeases = (options: {
   readonly world: World
   readonly ttlMs: number
   readonly scope: readonly string[]
-}) => (holder: string) => LeaseStore
+}) => {
+  /** Records which database a name belongs to. @throws HF_CONFIG_INVALID if it belongs to another one. */
+  claim(name: string, databaseIdentity: string): Promise<void>
+  storeFor(holder: string): LeaseStore
+}

@@ -4,7 +4,8 @@
  *
  * Each name has two keys. `<name>/holder` is attached to an etcd lease and disappears with it.
  * `<name>/token` holds the last token and is never deleted. One transaction writes both, provided
- * that there is no holder and the token has not changed since it was read.
+ * that there is no holder and the token has not changed since it was read. A third key, `<name>/database`, records
+ * the database that the name belongs to.
  *
  * Rejected: the revision as the token. It cannot be compared with the tokens of another store, and
  * it starts again when the cluster is rebuilt.
@@ -139,6 +140,26 @@ function decode(base64: unknown): string | undefined {
   return typeof base64 === 'string' ? Buffer.from(base64, 'base64').toString() : undefined
 }
 
+/** A restore from a dump changes a database's identity, and looks like a copy for staging, so it needs an operator. */
+async function claimKey(client: EtcdClient, path: string, identity: string): Promise<void> {
+  const key = encode(path)
+  const response = await client.call('kv/txn', {
+    compare: [{ key, target: 'CREATE', create_revision: 0 }],
+    success: [{ request_put: { key, value: encode(identity) } }],
+    failure: [{ request_range: { key } }],
+  })
+  const recorded = decode(fieldOf(response, 'responses', 0, 'response_range', 'kvs', 0, 'value'))
+  if (recorded === undefined || recorded === identity) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail:
+      `the etcd key ${path} belongs to a deployment with another database, ` +
+      'so only one of the two would have a leader',
+    fix:
+      'Give this deployment its own HOLDFAST_ETCD_PREFIX or `prefix`. If this database replaces the other one, ' +
+      `as after a restore or a move, stop the old instances, and run \`etcdctl del '${path}'\`.`,
+  })
+}
+
 /** A renewal has time to try a second endpoint if the first one hangs. */
 const TIMEOUT_RATIO = 0.2
 
@@ -147,6 +168,9 @@ export function etcdLeases({ endpoints, prefix = 'holdfast' }: EtcdOptions): Ext
   return ({ world, ttlMs, scope }) => {
     const client = new EtcdClient(world, endpoints, ttlMs * TIMEOUT_RATIO)
     const shared = { client, clock: world.clock, prefix: [prefix, ...scope].join('/'), ttlMs }
-    return (holder) => new EtcdLeaseStore({ ...shared, holder })
+    return {
+      claim: (name, identity) => claimKey(client, `${shared.prefix}/${name}/database`, identity),
+      storeFor: (holder) => new EtcdLeaseStore({ ...shared, holder }),
+    }
   }
 }
