@@ -774,8 +774,8 @@ test('other keys and topics are handled while handlers hang', async () => {
   await using resources = new AsyncDisposableStack()
   const payload = z.object({ key: z.string(), n: z.int() })
   const other = contract('other', {
-    hooks: topic('hooks', { payload }),
-    payments: topic('payments', { payload }),
+    hooks: topic('hooks', { payload, messageId: 'position' }),
+    payments: topic('payments', { payload, messageId: 'position' }),
   })
   for (const name of ['hooks', 'payments']) await createTopic(name)
   const shop = resources.use(await Deployment.create('hanging', cluster.url))

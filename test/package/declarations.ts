@@ -63,7 +63,7 @@ export const externalStock = external(stock)
 export const everything = system('shop', { services: [shop], external: [externalStock] })
 
 export const undo = compensation('add')
-export const invoiced = topic('billing.invoices', { payload: Item })
+export const invoiced = topic('billing.invoices', { payload: Item, messageId: 'ce_id' })
 export const support = declareClient('support', { uses: [toStock] })
 export const settings = configuration('shop', z.object({ FEE: z.string() }))
 export const mailer = dependency('mailer', () => ({ from: 'shop' }))

@@ -24,7 +24,9 @@ test('a declaration that could not work is rejected', () => {
   const routed = contract('a', { b: command({ input: z.object({}), http: { route: 'POST /b' } }) })
   assert.throws(() => foreignService(routed, { language }), /serves no public routes/)
   assert.throws(() => foreignService(legacy, { language: '<b>' }), /`language`/)
-  const feed = contract('feed', { line: topic('lines', { payload: z.string() }) })
+  const feed = contract('feed', {
+    line: topic('lines', { payload: z.string(), messageId: 'ce_id' }),
+  })
   assert.throws(
     () => foreignService(legacy, { language, subscribesTo: [feed.line] }),
     /Kafka topics itself/,

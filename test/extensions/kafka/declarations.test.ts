@@ -20,13 +20,16 @@ import { declareShop } from '../../support/kafka-shop/system.ts'
 
 const { shop, orders, billing } = declareShop('shop')
 const payload = z.unknown()
+const messageId = 'position'
 const time = '2027-01-01T00:00:00Z'
 
 test('options that cannot apply are rejected', () => {
   const db = sql({ migrations: new URL('file:///unused/') })
-  const own = service(contract('own', { read: topic('a', { payload }) }), db, { handlers: {} })
+  const own = service(contract('own', { read: topic('a', { payload, messageId }) }), db, {
+    handlers: {},
+  })
 
-  assert.throws(() => topic('a b', { payload }), /not a valid topic name/)
+  assert.throws(() => topic('a b', { payload, messageId }), /not a valid topic name/)
   assert.throws(() => event({ payload, publishTo: '__consumer_offsets' }), /not a valid topic name/)
   assert.throws(
     () => subscribe(orders.placed, () => {}, { startFrom: 'latest' }),
@@ -37,6 +40,20 @@ test('options that cannot apply are rejected', () => {
     /Remove `transport`/,
   )
   assert.throws(() => system('own', { services: [own] }), /only an external service/)
+})
+
+test("a topic needs a message ID, and 'ce_id' refuses a message without that header", async () => {
+  const { read } = contract('other', { read: topic('a', { payload, messageId: 'ce_id' }) })
+  const decode = async (headers: Map<string, Buffer>): Promise<unknown> => {
+    const message = { key: null, value: null, headers }
+    const { body } = writeTopicEnvelope(read, message, { target: 'own', position: '0', time })
+    return decodeTopicEnvelope(readEnvelope(body), read)
+  }
+
+  // @ts-expect-error The option is required.
+  assert.throws(() => topic('a', { payload }), /needs a `messageId`/)
+  await assert.rejects(decode(new Map()), { code: 'HF_MESSAGE_INVALID' })
+  await decode(new Map([['ce_id', Buffer.from('1')]]))
 })
 
 test('a service with topics does not start without Kafka', async () => {
@@ -76,7 +93,7 @@ test('a URL selects TLS and SCRAM, and an invalid one is rejected without its pa
 
 test('any-message-yields-an-envelope: any bytes yield an envelope that PostgreSQL can store, and reach the decoder unchanged', async () => {
   const { raw } = contract('other', {
-    raw: topic('raw', { payload, decode: (message) => () => message }),
+    raw: topic('raw', { payload, messageId, decode: (message) => () => message }),
   })
   const text = fc.oneof(
     fc.string({ unit: 'binary-ascii' }),
@@ -145,7 +162,10 @@ test('the map has the consumed and the published topic', () => {
 })
 
 test('equal keys of two topics do not block each other, and a message without a key has no order', () => {
-  const { a, b } = contract('other', { a: topic('a', { payload }), b: topic('b', { payload }) })
+  const { a, b } = contract('other', {
+    a: topic('a', { payload, messageId }),
+    b: topic('b', { payload, messageId }),
+  })
   const keyOf = (declared: typeof a | typeof b, key: Buffer | null): string =>
     writeTopicEnvelope(
       declared,

@@ -22,7 +22,7 @@ export type Step = z.infer<typeof Step>
 
 /** What a test can vary. */
 export interface ShopOptions {
-  readonly topic?: Omit<Parameters<typeof topic<typeof Step>>[1], 'payload'>
+  readonly topic?: Partial<Omit<Parameters<typeof topic<typeof Step>>[1], 'payload'>>
   readonly subscription?: SubscriptionOptions
   /** True if `ledger` consumes the topic that `orders` publishes on. */
   readonly isLooped?: boolean
@@ -49,6 +49,7 @@ export function declareShop(name: string, options: ShopOptions = {}) {
   const billing = contract(options.contractName ?? 'billing', {
     invoiced: topic(`${name}.${options.isLooped ? 'out' : 'in'}`, {
       payload: Step,
+      messageId: 'position',
       ...options.topic,
     }),
   })

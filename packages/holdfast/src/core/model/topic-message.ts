@@ -16,7 +16,7 @@ export interface TopicMessage {
 export interface TopicSource {
   readonly name: string
   readonly decode: ((message: TopicMessage) => unknown) | undefined
-  readonly messageId: ((payload: never, message: TopicMessage) => string) | undefined
+  readonly messageId: ((payload: never, message: TopicMessage) => string) | 'ce_id' | 'position'
 }
 
 /** @throws HF_DECLARATION_INVALID unless an application may use the name for a topic. */

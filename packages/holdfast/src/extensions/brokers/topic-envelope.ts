@@ -115,10 +115,11 @@ export async function decodeTopicEnvelope(
     throw invalid(
       `${message.value === null ? 'a tombstone: ' : ''}${describeIssues(result.issues)}`,
     )
-  if (messageId === undefined) {
+  if (typeof messageId !== 'function') {
     const [source = '', id] = ['ce_source', 'ce_id'].map((name) =>
       message.headers.get(name)?.toString('latin1'),
     )
+    if (!id && messageId === 'ce_id') throw invalid('the message has no header ce_id')
     return {
       envelope: id ? { ...envelope, id: toEventId(declared, ['ce', source, id]) } : envelope,
       event: result.value,

@@ -3,6 +3,7 @@
  * the checks for those on which it publishes.
  */
 import type { Contract } from '../../../calls/model/contract.ts'
+import { HoldfastError } from '../../../core/base/errors/error.ts'
 import { event, type Event, type NamedOperation } from '../../../core/model/event.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../../core/model/options.ts'
 import type { OutputOf, Schema } from '../../../core/model/schema.ts'
@@ -18,7 +19,10 @@ import type { Work } from '../../../core/runtime/work.ts'
  * @throws HF_DECLARATION_INVALID if Kafka does not allow the name, or an option is invalid.
  * @example
  * const billing = contract('billing', {
- *   invoiced: topic('billing.invoices', { payload: z.object({ invoiceId: z.string() }) }),
+ *   invoiced: topic('billing.invoices', {
+ *     payload: z.object({ invoiceId: z.string() }),
+ *     messageId: (invoice) => invoice.invoiceId,
+ *   }),
  * })
  */
 export function topic<P extends Schema>(
@@ -37,17 +41,29 @@ export function topic<P extends Schema>(
      * Returns a non-empty ID, so that a message that was written twice within seven days takes
      * effect once. It must identify the message, and not the entity that the message is about.
      *
-     * @defaultValue the headers `ce_source` and `ce_id`, or else the message's position in the topic
+     * With `'ce_id'`, the ID consists of the CloudEvents headers `ce_source` and `ce_id`. `'position'` also accepts a
+     * message without them, which takes effect twice if it was written twice.
      */
-    readonly messageId?: (payload: OutputOf<P>, message: TopicMessage) => string
+    readonly messageId:
+      | ((payload: OutputOf<P>, message: TopicMessage) => string)
+      | 'ce_id'
+      | 'position'
   },
 ): Event<P> {
   const where = `topic '${name}'`
   assertTopicName('topic', name)
   assertKnownOptions(where, options, ['payload', 'decode', 'messageId'])
   const { payload, decode, messageId } = options
-  if ([decode, messageId].some((each) => each !== undefined && typeof each !== 'function'))
-    throw invalidDeclaration(where, '`decode` and `messageId` must be functions')
+  if (decode !== undefined && typeof decode !== 'function')
+    throw invalidDeclaration(where, '`decode` must be a function')
+  if (typeof messageId !== 'function' && !['ce_id', 'position'].includes(messageId)) {
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `${where}: it needs a \`messageId\`, or a message that was written twice would take effect twice`,
+      fix:
+        "Set `messageId` to a function that returns a message's ID, or to 'ce_id' for CloudEvents. " +
+        "If the messages have no ID, accept the duplicates with 'position'.",
+    })
+  }
   return { ...event({ payload }), topic: { name, decode, messageId } }
 }
 
