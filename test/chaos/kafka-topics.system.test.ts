@@ -531,6 +531,28 @@ test('an idle partition notices a rewound position, and a new messageId repeats 
   assert.deepEqual(await shop.seen(3), { a: [1, 2, 3] })
 })
 
+test('stalled-messages-expire: a message is not handled again after its inbox row has expired', async () => {
+  await using shop = await deploy('stalled', 2)
+  await write(shop, 'a', [1])
+  await shop.start('ledger')
+  await shop.seen(1)
+  await shop.stop()
+  // The consumer has crashed before it stored its position, and has not read for eight days.
+  await shop.ledger.query(`
+    update hf.kafka_position
+    set next_offset = 0, leader_epoch = -1, confirmed_offset = 0, confirmed_at = now() - interval '8 days';
+    delete from hf.inbox`)
+
+  await shop.start('ledger')
+
+  const expired = "hf.waiting_event where status = 'parked' and error ~ 'HF_EVENT_EXPIRED'"
+  await eventually(async () => (await shop.count(expired)) === 1, 'it is a dead letter')
+  const stalled = "hf.kafka_position where confirmed_at < now() - interval '1 day'"
+  await eventually(async () => (await shop.count(stalled)) === 0, 'idle partitions are confirmed')
+  await write(shop, 'b', [1], 1)
+  assert.deepEqual(await shop.seen(2), { a: [1], b: [1] })
+})
+
 test('a topic cannot be consumed under a new name', async () => {
   await using shop = await deploy('renamed')
   await shop.start('ledger')

@@ -8,7 +8,7 @@
  *   any-message-yields-an-envelope: Any message yields a valid envelope that PostgreSQL can store, whatever its bytes
  *     are.
  *   topic-messages-set-no-metadata: A message cannot set a principal, a clock or a version. Its age counts from when it
- *     was read.
+ *     may first have been read.
  */
 import { isUtf8 } from 'node:buffer'
 import { hash } from 'node:crypto'

@@ -38,6 +38,8 @@ export interface StoredPosition extends Position {
   /** Messages before this offset are older than a subscription that has not consumed any yet. Otherwise -1. */
   readonly maySkipTo: bigint
   readonly acceptedPartitions: number
+  /** When the position was last stored, or `null` if that is unknown. */
+  readonly confirmedAtMs: number | null
 }
 
 /** Each partition has its own reader, and together they must leave connections for requests. */
@@ -101,8 +103,10 @@ export class TopicPositions {
   ): Promise<void> {
     await this.recordPartitionCount(offsets.length)
     await this.#query(
-      `insert into hf.kafka_position (edge, topic, partition, topic_id, next_offset, may_skip_to)
-       select $1, $2, ordinal - 1, $3, case when is_new then start else 0 end, case when is_new then last else -1 end
+      `insert into hf.kafka_position (
+         edge, topic, partition, topic_id, next_offset, may_skip_to, confirmed_offset, confirmed_at)
+       select $1, $2, ordinal - 1, $3, case when is_new then start else 0 end, case when is_new then last else -1 end,
+         case when is_new then start else 0 end, now()
        from unnest($4::bigint[], $5::bigint[]) with ordinality as given(start, last, ordinal),
          (select not exists (select from hf.kafka_position where ${OF_TOPIC}) as is_new) as subscription
        where start is not null on conflict do nothing`,
@@ -117,7 +121,8 @@ export class TopicPositions {
     >(
       `select partition, topic_id as "topicId", next_offset::text as offset, leader_epoch as epoch,
          problem is not null as "isStopped", is_loss_accepted as "isLossAccepted",
-         may_skip_to::text as "maySkipTo", accepted_partitions as "acceptedPartitions"
+         may_skip_to::text as "maySkipTo", accepted_partitions as "acceptedPartitions",
+         case when confirmed_offset = next_offset then date_part('epoch', confirmed_at) * 1000 end as "confirmedAtMs"
        from hf.kafka_position join hf.kafka_topic using (edge, topic) where ${OF_TOPIC} and partition = $3`,
       [partition],
     )
@@ -143,7 +148,8 @@ export class TopicPositions {
   async move(moves: readonly Move[]): Promise<ReadonlySet<number>> {
     const rows = await this.#query<{ partition: number }>(
       `update hf.kafka_position set topic_id = to_topic_id, next_offset = to_offset, leader_epoch = to_epoch,
-         problem = null, is_lost = false, is_loss_accepted = false, may_skip_to = -1
+         problem = null, is_lost = false, is_loss_accepted = false, may_skip_to = -1,
+         confirmed_offset = to_offset, confirmed_at = now()
        from ${MOVES} where ${IS_AT_START} returning partition`,
       [toJson(moves)],
     )

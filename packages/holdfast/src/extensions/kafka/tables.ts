@@ -42,5 +42,14 @@ comment on column hf.kafka_position.may_skip_to      is 'Until the first move: t
 comment on column hf.kafka_position.is_loss_accepted is 'True if an operator has allowed the consumer to continue after missing messages';
 `
 
+const CONFIRMED_POSITIONS = `
+alter table hf.kafka_position add column confirmed_at timestamptz, add column confirmed_offset bigint;
+comment on column hf.kafka_position.confirmed_at     is 'No message from confirmed_offset on was handled before this time';
+comment on column hf.kafka_position.confirmed_offset is 'Differs from next_offset if a version without confirmed_at has moved the position';
+`
+
 /** See `Feature.migrations` for the rules. */
-export const KAFKA_MIGRATIONS: readonly Migration[] = [{ number: 1, name: 'kafka', sql: INITIAL }]
+export const KAFKA_MIGRATIONS: readonly Migration[] = [
+  { number: 1, name: 'kafka', sql: INITIAL },
+  { number: 2, name: 'confirmed_positions', sql: CONFIRMED_POSITIONS },
+]

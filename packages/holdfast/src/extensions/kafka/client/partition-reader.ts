@@ -15,9 +15,12 @@
  *   reader-holds-one-fetch: A reader holds the records of one fetch, however large the lag is.
  *   delivery-starts-at-stored-position: Records are delivered only from the stored position. Otherwise they would
  *     overtake those whose commits the database has lost.
+ *   stalled-messages-expire: A message can have been handled without its position moving. Once its inbox row may have
+ *     been deleted, the first records after that position become dead letters. An idle reader confirms its position.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import { toDate } from '../../../core/base/world/timestamp.ts'
+import { DELIVERABLE_MS } from '../../../core/events/envelope/retention.ts'
 import type { BrokerMessage } from '../../brokers/queues.ts'
 import type { RelayProblem } from '../../../core/events/delivery/health.ts'
 import type { ServiceContext } from '../../../services/context/service-context.ts'
@@ -48,6 +51,8 @@ export interface Portion extends Move {
 /** A decompressed fetch can be much larger than this, and is then delivered in parts. */
 const DELIVERY_BYTES_MAX = 1_048_576
 
+const CONFIRM_INTERVAL_MS = 3_600_000
+
 /** How long what was stored is assumed to be there. A failover can lose it while a partition is idle. */
 export const STORED_STATE_TTL_MS = 15_000
 
@@ -77,7 +82,14 @@ export class PartitionReader {
       // After a failure, the position is read again.
       known = undefined
       const next = await this.#readOnce(from, signal)
-      known = next && { ...from, ...next, isStopped: false, isLossAccepted: false, maySkipTo: -1n }
+      known = next && {
+        ...from,
+        ...next,
+        isStopped: false,
+        isLossAccepted: false,
+        maySkipTo: -1n,
+        confirmedAtMs: options.context.world.clock.wallMs(),
+      }
     })
   }
 
@@ -95,9 +107,14 @@ export class PartitionReader {
     const fetched = await this.#log.fetch(from)
     if (fetched.kind === 'lost') return this.#passLoss(from, fetched.next, fetched.reason)
     await this.#assertKeysHaveNotMoved(from, fetched.records)
-    let at: Position | undefined = from.isStopped ? await this.#move(from, from) : from
     const { topic, context } = this.#options
-    const time = toDate(context.world.clock.wallMs()).toISOString()
+    const nowMs = context.world.clock.wallMs()
+    const stalledMs = nowMs - (from.confirmedAtMs ?? nowMs)
+    const isUnconfirmed = from.confirmedAtMs === null || stalledMs > CONFIRM_INTERVAL_MS
+    const shouldStore = from.isStopped || (isUnconfirmed && fetched.records.length === 0)
+    let at: Position | undefined = shouldStore ? await this.#move(from, from) : from
+    // The consumer refuses a message by its time (stalled-messages-expire).
+    const time = toDate(stalledMs > DELIVERABLE_MS ? nowMs - stalledMs : nowMs).toISOString()
     let messages: ReturnType<typeof toMessage>[] = []
     let bytes = 0
     for (const record of fetched.records) {
