@@ -6,7 +6,9 @@ import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { after, before, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
+import { isHoldfastError } from 'holdfast'
 import { serve } from 'holdfast/services'
+import { Client } from 'pg'
 import type { ReceivedMessage } from '../../packages/holdfast/src/extensions/brokers/queues.ts'
 import {
   nodeClock,
@@ -125,6 +127,22 @@ test('prefix-belongs-to-one-database: another database starts only after the rec
   await start(first)
   await server?.command('DEL', 'twins:ledger:database')
   await start(second)
+})
+
+test('edges-keep-their-broker: a service starts without its broker only after the step that the error gives', async () => {
+  const url = await freshPostgresUrl()
+  const environment = { PORT: '0', DATABASE_URL: url, HOLDFAST_SERVICES: 'ledger' }
+  const broker = redis({ url: server?.url ?? '', prefix: 'removed' })
+  await (await serve(accessSystem(), { environment, broker })).drain()
+
+  const refusal = await serve(accessSystem(), { environment }).catch((error: unknown) => error)
+
+  assert.ok(isHoldfastError(refusal, 'HF_CONFIG_INVALID'))
+  assert.match(refusal.detail, /no longer uses Redis/)
+  const client = new Client(url)
+  await client.connect()
+  await client.query(refusal.fix.slice(refusal.fix.indexOf('delete'))).finally(() => client.end())
+  await (await serve(accessSystem(), { environment })).drain()
 })
 
 test('lossy-redis-is-refused: a server that evicts data is rejected, even if data loss is accepted', async (context) => {

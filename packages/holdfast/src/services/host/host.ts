@@ -27,6 +27,7 @@ import type { Health, Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'
 import type { ServiceDatabases } from './service-databases.ts'
 import type { ServiceTarget } from './service-extension.ts'
+import { startBroker } from './broker-record.ts'
 import { createServiceWorkers, type HostParts } from './service-workers.ts'
 import { ServiceInspector } from '../metrics/service-inspector.ts'
 import type { EventReceiver } from '../server/types.ts'
@@ -167,7 +168,7 @@ export function createServiceHost(options: HostOptions, parts: HostParts): Servi
       // Initialize the HTTP client now, so that the first call does not spend part of its deadline
       // on that.
       if (options.service.uses.length > 0) await world.network.prepare?.()
-      await broker.receiver?.start(rpcServer.handle)
+      await startBroker(serviceContext, broker, rpcServer.handle)
       databases.start()
       enterPhase('ready', describeMigrations(migrated))
     },
