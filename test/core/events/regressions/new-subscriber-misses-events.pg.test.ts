@@ -3,6 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { connectSystem } from 'holdfast/services'
+import { Pool } from 'pg'
 import {
   activateSubscriptions,
   declaredRoutes,
@@ -17,7 +19,7 @@ import { pglite } from '../../../support/databases.ts'
 import { eventDatabase, manualWorld, createTestContext } from '../../../support/event-world.ts'
 import { findOrphanedWork } from '../../../../packages/holdfast/src/core/queue/orphans.ts'
 import { eventually } from '../../../support/eventually.ts'
-import { Deployment, release } from '../../../support/releases.ts'
+import { Deployment, orders, release } from '../../../support/releases.ts'
 
 const none = release()
 const placed = release('placed')
@@ -45,6 +47,30 @@ describe('a new subscriber', { concurrency: 4 }, () => {
     await shop.drained()
 
     assert.deepEqual(await shop.seen(), [0, 1, 2, 3, 4, 5])
+  })
+
+  test('receives the events of an older connectSystem', async () => {
+    await using shop = await Deployment.create()
+    await shop.start('orders', none)
+    await using resources = new AsyncDisposableStack()
+    const pool = resources.adopt(new Pool({ connectionString: shop.urls.orders }), (each) =>
+      each.end(),
+    )
+    const client = resources.adopt(connectSystem(none, { pool }), (each) => each.close())
+    const tx = resources.adopt(await pool.connect(), (each) => each.release())
+    const emit = async (n: number): Promise<void> => {
+      await tx.query('begin')
+      await client.in(tx).emit(orders.placed, { key: 'k', n })
+      await tx.query('commit')
+    }
+    await emit(-1)
+
+    await shop.start('ledger', placed)
+    await shop.start('orders', placed)
+    await emit(1)
+    await shop.drained()
+
+    assert.deepEqual(await shop.seen(), [1])
   })
 
   test('receives several events of one transaction, and delayed ones, from the old release', async () => {
