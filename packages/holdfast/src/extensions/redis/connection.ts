@@ -110,6 +110,8 @@ function createRedisClient(url: URL) {
     url: url.href,
     RESP: 2,
     disableOfflineQueue: true,
+    // The generated permissions do not allow CLIENT SETINFO, which Redis 7.2 and later would log as a denial.
+    disableClientInfo: true,
     pingInterval: PING_INTERVAL_MS,
     socket: {
       connectTimeout: REQUEST_MS_MAX,
