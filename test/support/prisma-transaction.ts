@@ -1,5 +1,5 @@
 /** Stands in for an interactive transaction of Prisma, on a `pg` connection. */
-import type { JobWriter } from 'holdfast'
+import type { Holdfast, JobWriter } from 'holdfast'
 import { Client, escapeIdentifier } from 'pg'
 import { asPrismaTransaction, holdfast } from './holdfast.ts'
 
@@ -8,6 +8,7 @@ export async function withPrismaJobs(
   url: string,
   work: (jobs: JobWriter) => Promise<unknown>,
   schema?: string,
+  producer: Holdfast = holdfast,
 ): Promise<void> {
   const client = new Client({ connectionString: url })
   await client.connect()
@@ -15,7 +16,7 @@ export async function withPrismaJobs(
     await client.query('begin')
     if (schema !== undefined)
       await client.query(`set local search_path = ${escapeIdentifier(schema)}`)
-    await work(holdfast.in(asPrismaTransaction(client)).jobs)
+    await work(producer.in(asPrismaTransaction(client)).jobs)
     await client.query('commit')
   } finally {
     await client.end()

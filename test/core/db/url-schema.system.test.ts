@@ -1,7 +1,9 @@
 /** Prisma's `?schema=` in a database URL (`core/db/postgres/url-schema.ts`). */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { connect } from 'holdfast'
 import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { claimSchema } from '../../../packages/holdfast/src/core/db/schema-owner.ts'
 import { runCli } from '../../support/command-line.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { greet, startGreeter } from '../../support/greeter/jobs.ts'
@@ -26,8 +28,16 @@ async function createDatabase(...schemas: readonly string[]): Promise<string> {
   return url
 }
 
+/** Enqueues with a client that has no database of its own. */
 const enqueue = (url: string, name: string, schema?: string) =>
   withPrismaJobs(url, (jobs) => jobs.enqueue(greet, name), schema)
+
+/** Enqueues with a client that has the URL, on a connection with the default search path. */
+async function enqueueWithUrl(url: string, name: string): Promise<void> {
+  const client = connect({ environment: { DATABASE_URL: url } })
+  await withPrismaJobs(url, (jobs) => jobs.enqueue(greet, name), undefined, client)
+  await client.close()
+}
 
 const waitForNames = (url: string, schema: string, names: string) =>
   waitForRow(
@@ -46,17 +56,18 @@ describe('producers and the worker agree, and `tx` finds the tables', { concurre
           await using pooler = isPooled ? await startPgBouncer([direct], 'transaction') : undefined
           const plain = pooler?.through(direct) ?? direct
           const url = `${plain}?schema=${encodeURIComponent(schema)}&${OTHER_PARAMETERS}`
-          // Version 0.2 connected as if the URL had no schema, and recorded none.
+          // Version 0.2 connected as if the URL had no schema, and version 0.3 has then recorded it.
           const earlier = wasIgnored ? plain : url
           await (await startGreeter(earlier)).drain()
-          if (wasIgnored) await queryOnce(direct, `update hf.owner set jobs = '{greet}'`)
-          await enqueue(url, 'adapter')
+          if (wasIgnored)
+            await queryOnce(direct, `update hf.owner set jobs = '{greet,?schema=${schema}}'`)
+          await enqueueWithUrl(url, 'adapter')
           await enqueue(url, 'engine', schema)
 
           await using _ = await startGreeter(url)
 
           await waitForNames(direct, schema, 'adapter engine')
-          if (schema !== 'public') await assert.rejects(startGreeter(plain), /schema/)
+          if (schema !== 'public' && wasIgnored) await assert.rejects(startGreeter(plain), /schema/)
           assert.deepEqual(await queryOnce(plain, 'show search_path'), [
             { search_path: '"$user", public' },
           ])
@@ -71,8 +82,7 @@ test('two schemas of one database have separate work, also for the commands', as
   await using _ = await startGreeter(`${url}?schema=a`)
   await assert.rejects(enqueue(url, 'early', 'b'), /never started/)
   await using b = await startGreeter(`${url}?schema=b`)
-  await assert.rejects(enqueue(url, 'ambiguous'), /several schemas/)
-  await assert.rejects(startGreeter(url), { fix: /\?schema=a/ })
+  await assert.rejects(enqueue(url, 'unnamed'), /never started/)
 
   await enqueue(url, 'ada', 'a')
   await enqueue(url, 'bob', 'b')
@@ -91,22 +101,23 @@ test('two schemas of one database have separate work, also for the commands', as
   }
 })
 
-test("a second schema does not take over the first one's work, and the error's fix separates them", async () => {
+test("a schema is refused beside tables of version 0.2, and the error's fix separates them", async () => {
   const url = await createDatabase('test')
   await (await startGreeter(url)).drain()
+  await queryOnce(url, `update hf.owner set jobs = '{greet}'`)
   await enqueue(url, 'real', 'public')
 
   await assert.rejects(startGreeter(`${url}?schema=test`), {
-    code: 'HF_DB_SHARED',
-    fix: /create schema hf_test/,
+    code: 'HF_CONFIG_INVALID',
+    fix: /update hf.owner.*create schema hf_test/,
   })
   await queryOnce(url, 'create schema hf_test')
   await using _ = await startGreeter(`${url}?schema=test`)
   await enqueue(url, 'fake', 'test')
   await enqueue(url, 'also real', 'public')
-  await assert.rejects(enqueue(`${url}?schema=test`, 'from a driver adapter'), /several schemas/)
+  await enqueueWithUrl(`${url}?schema=test`, 'adapter')
 
-  await waitForNames(url, 'test', 'fake')
+  await waitForNames(url, 'test', 'adapter fake')
 })
 
 test("a service with its own schema keeps it, and finds the URL's schema next", async () => {
@@ -118,4 +129,19 @@ test("a service with its own schema keeps it, and finds the URL's schema next", 
   )
 
   assert.deepEqual(rows, [{ path: '{orders,App,public}', job: 'hf_orders.job' }])
+})
+
+test("a service's own schema serves only the `?schema=` with which it has started", async () => {
+  const url = await createDatabase('pr42')
+  const claim = async (query: string, schemaName: string): Promise<void> => {
+    await using database = open(connectPostgres({ url: url + query, schemaName }))
+    await claimSchema(database, schemaName)
+  }
+
+  await claim('', 'orders')
+  await claim('?schema=public', 'orders')
+  await claim('?schema=pr42', 'ledger')
+
+  await assert.rejects(claim('?schema=pr42', 'orders'), { code: 'HF_DB_SHARED' })
+  await assert.rejects(claim('', 'ledger'), { code: 'HF_DB_SHARED' })
 })

@@ -11,12 +11,13 @@
 import type { Database, Transaction } from '../core/db/database.ts'
 import { defineWork, type Work } from '../core/runtime/work.ts'
 import { HoldfastError } from '../core/base/errors/error.ts'
+import { DEFAULT_SCHEMA, URL_SCHEMA_SETTING } from '../core/db/framework-schema.ts'
 import {
-  DEFAULT_SCHEMA,
-  OWNED_SCHEMAS_SQL,
-  readOwners,
+  isSameEnvironment,
+  otherUrlSchemaError,
+  readRelatedOwners,
   URL_SCHEMA_ENTRY,
-} from '../core/db/framework-schema.ts'
+} from '../core/db/owner-records.ts'
 import { scheduleJobName } from '../core/model/schedules/schedule-job.ts'
 import { type Job, WORKFLOW_JOB_PREFIX } from '../core/model/jobs/job.ts'
 import type { StoredLimits } from '../core/jobs/stored-limits.ts'
@@ -68,12 +69,14 @@ export function assertNeedsNoCode(operation: string, parameters: object): void {
     throw needsCodeError('an override of anything but a job, a workflow or a schedule')
 }
 
+const SELECT_URL_SCHEMA = `select nullif(current_setting('${URL_SCHEMA_SETTING}', true), '') as schema`
+
 async function readWorkers(tx: Transaction, worker: Work): Promise<Work[]> {
-  const { rows } = await tx.query<{ name: string }>(OWNED_SCHEMAS_SQL)
-  const all = await readOwners(
-    tx,
-    rows.map(({ name }) => name),
-  )
+  const [url] = (await tx.query<{ schema: string | null }>(SELECT_URL_SCHEMA)).rows
+  const related = await readRelatedOwners(tx, tx.schema)
+  const all = related.filter((each) => isSameEnvironment(each, url?.schema ?? undefined))
+  const foreign = related.find((each) => each.schema === tx.schema && !all.includes(each))
+  if (foreign !== undefined) throw otherUrlSchemaError(foreign, url?.schema ?? undefined)
   // The URL's own search path selects one service. Otherwise each has the schema that it has declared.
   const owners = all.filter(
     ({ schema, service }) =>

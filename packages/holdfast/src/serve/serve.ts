@@ -69,7 +69,7 @@ export async function serveWith(
   )
   return {
     ...running,
-    ...createHostedClient(applicationOf(system), (name) => findWorker(workers, name)),
+    ...createHostedClient(applicationOf(system), options, (name) => findWorker(workers, name)),
   }
 }
 

@@ -112,11 +112,6 @@ describe('an emptied schema', { concurrency: 4 }, () => {
 
   test('a worker and a service start on a copy with several schemas', async () => {
     const url = await load(`${THREE_SCHEMAS}; ${GREETED}`)
-    // Nothing says yet which of the three schemas has the job.
-    await assert.rejects(
-      withPrismaJobs(url, (jobs) => jobs.enqueue(greet, 'ada')),
-      /never started/,
-    )
 
     await using worker = await startGreeter(url)
     await worker.jobs.enqueue(greet, 'ada')

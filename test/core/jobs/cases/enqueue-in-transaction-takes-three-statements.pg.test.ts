@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { drizzle } from 'drizzle-orm/node-postgres'
-import type { SqlExecutor } from 'holdfast'
+import { connect, type SqlExecutor } from 'holdfast'
 import { Kysely, PostgresDialect } from 'kysely'
 import { Pool } from 'pg'
 import postgres from 'postgres'
@@ -17,6 +17,7 @@ const enqueue = (tx: object) => holdfast.in(tx).jobs.enqueue(mail, 1)
 for (const query of ['', '?schema=app'])
   test(`after its first use, every client adds work in one statement ${query}`, async (t) => {
     await using rig = await openProducers(query)
+    const producer = connect({ environment: { DATABASE_URL: rig.url + query } })
     const client = await rig.connect()
     const pool = rig.stack.adopt(new Pool({ connectionString: rig.url }), (each) => each.end())
     const sql = rig.stack.adopt(postgres(rig.url), (each) => each.end())
@@ -33,6 +34,8 @@ for (const query of ['', '?schema=app'])
       drizzle: (work: Work) => orm.transaction((tx) => work(toExecutor(tx))),
       postgres: (work: Work) => sql.begin((tx) => work(toExecutor(tx))),
     }
+    // The first use of each kind of work also checks its tables.
+    await clients.pg((tx) => producer.in(tx).workflows.get(trial, 'none'))
     for (const [name, transact] of Object.entries(clients)) {
       const assertOne = (work: Work) =>
         transact(async (tx) => {
@@ -40,23 +43,22 @@ for (const query of ['', '?schema=app'])
           await work(tx)
           assert.equal(mock.callCount(), 1, name)
         })
-      await transact((tx) => holdfast.in(tx).jobs.enqueue(mail, 0))
-      await assertOne((tx) => holdfast.in(tx).jobs.enqueue(mail, 1))
-      await assertOne((tx) => holdfast.in(tx).workflows.start(trial, name))
+      await transact((tx) => producer.in(tx).jobs.enqueue(mail, 0))
+      await assertOne((tx) => producer.in(tx).jobs.enqueue(mail, 1))
+      await assertOne((tx) => producer.in(tx).workflows.start(trial, name))
       for (const each of [mail, latest, sweep])
-        await assertOne((tx) => holdfast.in(tx).jobs.enqueue(each, 1, { uniqueKey: 'k' }))
+        await assertOne((tx) => producer.in(tx).jobs.enqueue(each, 1, { uniqueKey: 'k' }))
     }
     assert.equal((await client.query(`table ${query ? 'hf_app' : 'hf'}.job`)).rowCount, 5 * 3 + 3)
   })
 
-test('a remembered schema is not used once there is a second one', async () => {
+test('a remembered schema is not used once the search path has changed', async () => {
   await using rig = await openProducers()
   const client = await rig.connect()
   const tx = autocommit(client)
-  await client.query('set search_path = app')
   await holdfast.in(tx).jobs.enqueue(mail, 1)
-  await client.query('create schema app; create schema hf_app')
-  await (await startOn(`${rig.url}?schema=app&options=-csearch_path=app`)).drain()
+  await client.query('set search_path = app')
+  await (await startOn(`${rig.url}?schema=app`)).drain()
   await holdfast.in(tx).jobs.enqueue(mail, 2)
   assert.deepEqual((await client.query('select input from hf.job')).rows, [{ input: 1 }])
   assert.deepEqual((await client.query('select input from hf_app.job')).rows, [{ input: 2 }])

@@ -108,6 +108,12 @@ export async function readPool(pool: PoolSettings): Promise<DatabaseAddress> {
   }
 }
 
+/** True if the pool runs a function for each new connection, which can change its settings. */
+export function hasHooks(pool: Pool): boolean {
+  const { onConnect }: PoolConfig = pool.options
+  return onConnect !== undefined || pool.listenerCount('connect') > 0
+}
+
 /** These decide which tables a statement finds, who it acts as, and what a date means. */
 const SESSION_SETTINGS = `select name, current_setting(name) as value from unnest(array['search_path', 'role', 'TimeZone']) as name`
 
@@ -115,9 +121,9 @@ const SESSION_SETTINGS = `select name, current_setting(name) as value from unnes
  * Returns the startup options of a pool's connections. Its hooks can change their settings, so one is asked for those.
  */
 async function readOptions(pool: Pool): Promise<string | undefined> {
-  const { connectionString = '', options, onConnect }: PoolConfig = pool.options
+  const { connectionString = '', options }: PoolConfig = pool.options
   const given = new URLSearchParams(connectionString.split('?')[1]).get('options') ?? options
-  if (onConnect === undefined && pool.listenerCount('connect') === 0) return given
+  if (!hasHooks(pool)) return given
   // Every connection of the pool itself may be in a transaction that waits for this call. The password is not
   // enumerable.
   const config = { ...pool.options, password: pool.options.password }

@@ -33,6 +33,8 @@ export interface Backend {
   readonly application: Application | undefined
   /** The subscriptions of workers in other processes. */
   readonly subscriptions?: WorkerDeclarations['subscriptions']
+  /** Directs the statements in the application's transaction to the client's tables. @defaultValue its search path */
+  readonly place?: (executor: Executor) => Executor
   /** Runs the function in a transaction, and commits. */
   readonly transact: Transact
   /** For functions that write with one statement. @defaultValue `transact` */

@@ -148,9 +148,11 @@ export interface HoldfastTransaction {
   readonly cancelKey: (key: string | number | bigint) => Promise<boolean>
 }
 
+const unplaced = (executor: Executor): Executor => executor
+
 /** Builds a client. */
 export function createHoldfast(backend: Backend): Holdfast {
-  const { application, transact, autocommit = transact, prepare } = backend
+  const { application, transact, autocommit = transact, prepare, place = unplaced } = backend
   const outboxes = new Outboxes(backend)
   const cleanup = new KeyCleanup()
   const committing =
@@ -192,10 +194,10 @@ export function createHoldfast(backend: Backend): Holdfast {
       watch: watch.workflows,
     }),
     emit: outboxes.emitWith(committing(transact)),
-    respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined))),
+    respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined)), place),
     in(transaction, options = {}) {
       assertKnownOptions('holdfast.in', options, [], ['principal'])
-      const executor = toExecutor(transaction)
+      const executor = place(toExecutor(transaction))
       const run: Run = async (subject, work) => {
         const preparing = prepare?.(subject, executor)
         return work(preparing === undefined ? executor : await preparing, (event) =>

@@ -17,13 +17,14 @@ import {
 import type { ConnectionPool, Executor } from '../db/connection.ts'
 import type { Database } from '../db/database.ts'
 import { outsideTransaction } from '../db/transaction-context.ts'
-import { registerClient } from '../db/framework-schema.ts'
+import { SchemaLookup, withOrigin } from '../db/schema-lookup.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import { WORKER } from '../model/worker-name.ts'
 import type { Application, WorkerDeclarations } from '../runtime/work.ts'
 import { guardListener } from '../telemetry/guard-listener.ts'
 import type { TelemetryListener } from '../telemetry/events.ts'
 import { type DatabaseSource, locateDatabase, type PoolSettings } from './application-pool.ts'
+import { ConfiguredSchema, TEST_SCHEMA } from './configured-schema.ts'
 import { DatabaseCalls } from './database-calls.ts'
 import type { Subject, Transact } from './client-backend.ts'
 import { createHoldfast, type Holdfast } from './client.ts'
@@ -111,11 +112,12 @@ export function connectApplication(
   const tables = new ProducerTables((work) =>
     outsideTransaction(() => own.use(({ database }) => work(database))),
   )
+  const lookup = new SchemaLookup(new ConfiguredSchema(application, options))
+  const testLookup = new SchemaLookup({ config: () => TEST_SCHEMA })
   /** The tables may be in the schema of a service, so they are looked up as for the application's transactions. */
-  const unplaced = (executor: Executor): Executor => {
-    const result: Executor = { query: (text, params) => executor.query(text, params) }
-    registerClient(result, own)
-    return result
+  const placeOwn = (executor: Executor): Executor => {
+    const unplaced: Executor = { query: (text, params) => executor.query(text, params) }
+    return lookup.place(withOrigin(unplaced, { client: own }))
   }
   const use = <T>(
     subject: Subject,
@@ -123,7 +125,7 @@ export function connectApplication(
   ): Promise<T> => {
     own.assertOpen()
     return own.use(async ({ calls, database }) => {
-      await tables.prepareOwn(subject, calls.autocommit)
+      await tables.prepareOwn(subject, placeOwn(calls.autocommit))
       return work(calls, database)
     })
   }
@@ -135,11 +137,12 @@ export function connectApplication(
   const holdfast = createHoldfast({
     application,
     subscriptions: options.subscriptions,
+    place: (executor) => (inTest() === undefined ? lookup : testLookup).place(executor),
     transact: (subject, work) =>
       inTest()?.(subject, work) ??
-      use(subject, (calls) => calls.transact((executor) => work(unplaced(executor)))),
+      use(subject, (calls) => calls.transact((executor) => work(placeOwn(executor)))),
     autocommit: (subject, work) =>
-      inTest()?.(subject, work) ?? use(subject, (calls) => work(unplaced(calls.autocommit))),
+      inTest()?.(subject, work) ?? use(subject, (calls) => work(placeOwn(calls.autocommit))),
     async awaitCommits(subject, transaction) {
       if (inTest() !== undefined) return
       if (transaction !== undefined && !(await tables.hasCitus(transaction))) return
@@ -147,7 +150,7 @@ export function connectApplication(
       if (transaction !== undefined && !own.isAvailable) return awaitCommitsOf(subject, transaction)
       await own.use(async ({ database, calls }) => {
         if (database.awaitCommits !== undefined)
-          await awaitCommitsOf(subject, unplaced(calls.autocommit))
+          await awaitCommitsOf(subject, placeOwn(calls.autocommit))
       })
     },
     withDatabase: (work) =>

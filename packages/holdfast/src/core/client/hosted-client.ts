@@ -1,11 +1,13 @@
 /**
  * The client of a process that runs a worker or services. It uses their pools.
  */
+import { SchemaLookup } from '../db/schema-lookup.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { WatchedOverrides } from '../operate/overrides/watcher.ts'
 import type { Application } from '../runtime/work.ts'
 import { createHoldfast, type Holdfast, serviceOfSubject } from './client.ts'
 import type { Subject } from './client-backend.ts'
+import { ConfiguredSchema, type SchemaOptions } from './configured-schema.ts'
 import { DatabaseCalls } from './database-calls.ts'
 
 /** A worker of this process, as its client sees it. */
@@ -17,10 +19,12 @@ export interface HostedWorker {
 /**
  * Returns the client for the running workers. It leaves about half of each pool to the work that they run.
  *
+ * @param source - The options with which the workers have started.
  * @param find - Returns the worker with a name, or without one the worker whose database `respondOnce` uses.
  */
 export function createHostedClient(
   application: Application,
+  source: SchemaOptions,
   find: (name: string | undefined) => HostedWorker,
 ): Holdfast {
   const workerOf = (subject: Subject): HostedWorker => find(serviceOfSubject(application, subject))
@@ -34,8 +38,10 @@ export function createHostedClient(
     callsByWorker.set(worker, calls)
     return calls
   }
+  const lookup = new SchemaLookup(new ConfiguredSchema(application, source))
   return createHoldfast({
     application,
+    place: (executor) => lookup.place(executor),
     transact: (subject, work) => callsOf(subject).transact(work),
     autocommit: (subject, work) => work(callsOf(subject).autocommit),
     awaitCommits: (subject) => workerOf(subject).runtime.database.awaitCommits?.(),

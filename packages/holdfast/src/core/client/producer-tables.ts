@@ -6,8 +6,7 @@
  * Invariants:
  *   client-migrates-like-a-worker: A client migrates as a worker does, under the same locks, but records no worker and
  *     no release.
- *   client-creates-only-first-tables: It creates tables only in a database that has none, and never changes those in a
- *     service's own schema.
+ *   client-migrates-only-its-schema: It creates and changes tables only in the schema of its own connections.
  *   transaction-migration-wait-is-bounded: A transaction of the application waits for a migration for at most
  *     `WAIT_MS`, because a concurrent index build may be waiting for that transaction.
  *   only-successful-checks-are-remembered: Only success is remembered.
@@ -17,7 +16,6 @@
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { nodeClock, nodeTimers } from '../base/world/node.ts'
-import { claimSchema } from '../db/schema-owner.ts'
 import { compareFramework, type FeatureTables } from '../db/migrations/framework-migrations.ts'
 import type { Database } from '../db/database.ts'
 import type { Executor } from '../db/connection.ts'
@@ -26,7 +24,9 @@ import {
   findNonAtomicWrites,
   mayHaveNonAtomicWrites,
 } from '../db/atomic-commit.ts'
-import { findSchema, qualify, USABLE_SCHEMAS_SQL } from '../db/framework-schema.ts'
+import { FIRST_SCHEMA_SQL, qualify } from '../db/framework-schema.ts'
+import { type Candidate, twoEnvironmentsError } from '../db/schema-choice.ts'
+import { findSchema, locateSchema } from '../db/schema-lookup.ts'
 import { migrate } from '../db/migrations/migrate.ts'
 import { readApplied } from '../db/migrations/migration-table.ts'
 import { recoverFromRestore } from '../db/restore.ts'
@@ -57,6 +57,8 @@ const IS_READABLE = `select 1 as found where has_table_privilege('hf.migration',
 const MAY_READ_RESTORE = `select 1 as found where has_table_privilege('hf.restore', 'select')`
 
 const IS_COPY = `select 1 as found from hf.restore where ${IS_COPY_SQL}`
+
+const SELECT_FIRST_SCHEMA = `select ${FIRST_SCHEMA_SQL} as name`
 
 /** The tables that a client has migrated. */
 interface Migrated {
@@ -159,36 +161,40 @@ export class ProducerTables {
     executor: Executor,
     wait: (migrating: Promise<Migrated | undefined>) => Promise<Migrated | undefined>,
   ): Promise<Migrated | undefined> {
-    // The probe is another executor, because a lookup is remembered for each.
-    const probe: Executor = { query: (text, params) => executor.query(text, params) }
-    const running = this.#migrating.get(kindOf(job))
+    const found = await locateSchema(executor)
+    const running = this.#migrating.get(migrationKeyOf(job, found))
     if (running !== undefined) return wait(running)
-    const schema = await findExistingSchema(probe, job)
     const isCurrent =
-      schema !== undefined &&
-      (await isMigrated(inSchema(probe, schema), job)) &&
-      (!(await this.hasCitus(probe)) || (await commitsInTwoPhases(probe)))
-    if (isCurrent && (await isUncheckedCopy(inSchema(probe, schema))))
+      found.isUsable &&
+      (await isMigrated(inSchema(executor, found.schema), job)) &&
+      (!(await this.hasCitus(executor)) || (await commitsInTwoPhases(executor)))
+    if (isCurrent && (await isUncheckedCopy(inSchema(executor, found.schema))))
       await withinWait(this.#withDatabase(checkCopy)).catch(() => undefined)
     if (isCurrent) return undefined
-    return wait(this.#migrating.get(kindOf(job)) ?? this.#migrate(job, schema))
+    return wait(this.#migrating.get(migrationKeyOf(job, found)) ?? this.#migrate(job, found))
   }
 
-  #migrate(job: Subject['job'], found: string | undefined): Promise<Migrated | undefined> {
-    const kind = kindOf(job)
+  #migrate(job: Subject['job'], found: Candidate): Promise<Migrated | undefined> {
+    const key = migrationKeyOf(job, found)
     const migrating = this.#withDatabase(async (database) => {
       const schema = await database.transaction({ timeoutMs: 30_000 }, async (tx) => tx.schema)
-      const { rows } = await database.query<{ name: string }>(USABLE_SCHEMAS_SQL)
-      const existing = found === undefined ? rows.map(({ name }) => name) : [found]
-      if (existing.length > 0 && !existing.includes(schema)) return undefined
-      // With the name on record, a service cannot start in another schema and leave the work behind.
-      await claimSchema(database, WORKER, { jobs: job?.name ? [job] : [] })
+      if (schema !== found.schema) {
+        if (found.isUsable) return undefined
+        const { rows } = await database.query<{ name: string | null }>(SELECT_FIRST_SCHEMA)
+        throw twoEnvironmentsError(found.name, rows[0]?.name ?? 'public')
+      }
+      if (database.isServer === true) {
+        // A client whose tables are current does not load this module.
+        const { claimSchema } = await import('../db/schema-owner.ts')
+        // With the name on record, a service cannot start in another schema and leave the work behind.
+        await claimSchema(database, WORKER, { jobs: job?.name ? [job] : [], isClient: true })
+      }
       await migrate(database, [], { features: tablesFor(job) })
       if (await isUncheckedCopy(database)) await checkCopy(database).catch(() => undefined)
       this.#migratedMs = nodeClock.monotonicMs()
       return { schema, id: await identify(database) }
-    }).finally(() => this.#migrating.delete(kind))
-    this.#migrating.set(kind, migrating)
+    }).finally(() => this.#migrating.delete(key))
+    this.#migrating.set(key, migrating)
     return migrating
   }
 }
@@ -197,18 +203,13 @@ function kindOf(job: Subject['job']): string {
   return job === undefined ? 'core' : job.workflow === undefined ? 'jobs' : 'workflows'
 }
 
+function migrationKeyOf(job: Subject['job'], { schema }: Candidate): string {
+  return `${kindOf(job)} ${schema}`
+}
+
 function tablesFor(job: Subject['job']): readonly FeatureTables[] {
   if (job === undefined) return selectTables(WORK_TABLES, [])
   return selectTables(WORK_TABLES, [job.workflow === undefined ? JOB_TABLES : WORKFLOW_TABLES])
-}
-
-/** Returns `undefined` if the database has no schema of Holdfast (client-creates-only-first-tables). */
-async function findExistingSchema(
-  executor: Executor,
-  job: Subject['job'],
-): Promise<string | undefined> {
-  if ((await executor.query(USABLE_SCHEMAS_SQL, [])).rows.length === 0) return undefined
-  return findSchema(executor, job && { service: undefined, job: job.name })
 }
 
 /** A role that may not read the record of migrations could not apply any. */
@@ -251,8 +252,8 @@ async function withinWait<T>(migrating: Promise<T>): Promise<T> {
 }
 
 /** On Citus, waits until the workers have finished all earlier commits, unless the subject's service is not distributed. */
-export async function awaitCommitsOf({ service, job }: Subject, executor: Executor): Promise<void> {
-  const tables = inSchema(executor, await findSchema(executor, { service, job: job?.name ?? '' }))
+export async function awaitCommitsOf({ service }: Subject, executor: Executor): Promise<void> {
+  const tables = inSchema(executor, await findSchema(executor, service))
   const { rows } = await tables.query(
     `select 1 as found where to_regproc('hf.await_commits') is not null`,
     [],

@@ -10,14 +10,15 @@
  */
 import type { Rows } from '../model/executor.ts'
 import type { Executor } from './connection.ts'
-import {
-  DEFAULT_SCHEMA,
-  findSchema,
-  forgetSchema,
-  qualify,
-  recallSchema,
-  type WantedTables,
-} from './framework-schema.ts'
+import { DEFAULT_SCHEMA, qualify } from './framework-schema.ts'
+import { findSchema, forgetSchema, recallSchema } from './schema-lookup.ts'
+
+/** Says whose tables a call needs. Without a `service`, those are the client's own. */
+export interface WantedTables {
+  readonly service: string | undefined
+  /** The name of the job whose workers are notified. */
+  readonly job?: string
+}
 
 /**
  * The SQL condition that a `Producer` replaces. With any other executor, it is true. Its statement must be safe to
@@ -43,7 +44,7 @@ export class Producer implements Executor {
 
   async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
     if (text.includes(PRODUCER_CONDITION)) return this.#write(text, params, this.#wanted.job ?? '')
-    this.#schema ??= await findSchema(this.#executor, this.#wanted)
+    this.#schema ??= await findSchema(this.#executor, this.#wanted.service)
     return this.#executor.query(qualify(text, this.#schema), params)
   }
 
@@ -61,11 +62,14 @@ export class Producer implements Executor {
       return this.#executor.query(qualify(replaced, schema), [...params, ...more])
     }
     const notify = `hf.notify_at_commit('${this.#channel}', $${params.length + 1}::text)`
-    const recalled = this.#schema ? undefined : recallSchema(this.#executor, this.#wanted)
+    const recalled = this.#schema ? undefined : recallSchema(this.#executor, this.#wanted.service)
     if (recalled !== undefined) {
       const { schema, searchPath } = recalled
       const condition = `case
-        when current_setting('search_path') = $${params.length + 2}::text and hf.is_only_schema() then ${notify}
+        when current_setting('search_path') = $${params.length + 2}::text
+          -- This table has a row unless the schema is emptied.
+          and pg_relation_size('hf.restore') > 0
+        then ${notify}
       end`
       const result = await run(schema, condition, payload, searchPath).catch((error: unknown) => {
         // The schema may have been dropped.
@@ -77,7 +81,7 @@ export class Producer implements Executor {
         return result
       }
     }
-    this.#schema ??= await findSchema(this.#executor, this.#wanted)
+    this.#schema ??= await findSchema(this.#executor, this.#wanted.service)
     return run(this.#schema, notify, payload)
   }
 }

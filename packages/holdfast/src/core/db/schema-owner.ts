@@ -11,6 +11,10 @@
  *     that it grows into. That service cannot leave the worker's jobs behind in another schema.
  *   different-schemas-never-share-tables: URLs with different values of `?schema=` belong to different applications,
  *     and never share the tables.
+ *   named-schemas-are-independent: A schema that the application's configuration names is created whatever other
+ *     schemas exist, and they are created whatever it contains. A search path of the role can get lost, and the clients
+ *     of version 0.4 used tables that their URL did not name. So if the configuration names no schema, new tables are
+ *     refused beside tables of those two kinds.
  */
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import type { Database, Transaction } from './database.ts'
@@ -19,40 +23,49 @@ import { WORKER } from '../model/worker-name.ts'
 import {
   DEFAULT_SCHEMA,
   FIRST_SCHEMA_SQL,
-  OWNED_SCHEMAS_SQL,
+  firstOnPathSql,
   qualify,
-  readOwners,
-  SERVICE_SCHEMA_SQL,
-  URL_SCHEMA_ENTRY,
   URL_SCHEMA_SETTING,
-  urlEntryOf,
 } from './framework-schema.ts'
+import {
+  isSameEnvironment,
+  otherUrlSchemaError,
+  readRelatedOwners,
+  type SchemaOwner,
+  SEPARATE_COLUMN,
+  URL_SCHEMA_ENTRY,
+  urlSchemaOf,
+} from './owner-records.ts'
+import { hasTablesOf } from './schema-choice.ts'
 
 interface SchemaState {
   readonly role: string
   readonly serviceSchema: string | null
+  readonly quotedSchema: string | null
   readonly lacksServiceSchema: boolean
   readonly exists: boolean
   readonly canUse: boolean
   readonly canCreate: boolean
   readonly hasOwner: boolean
-  /** The URL's `?schema=`, with that prefix. */
-  readonly urlEntry: string | null
-  /** The schema of Holdfast's tables that the search path stands for. */
-  readonly pathSchema: string
-}
-
-interface Owner {
-  readonly service: string
-  readonly schema: string | null
-  readonly jobs: readonly string[]
-  readonly isOnPath: boolean
+  /** The URL's `?schema=`. */
+  readonly urlSchema: string | null
+  /** True if the application has set the search path, which otherwise comes from the role or the server. */
+  readonly hasOwnPath: boolean
+  /** The schemas of the search path that exist. It is null if none does. */
+  readonly path: readonly string[] | null
 }
 
 interface Session {
   readonly role: string
   readonly path: string
   readonly schema: string
+}
+
+interface ClaimOptions {
+  readonly dryRun?: boolean
+  readonly jobs?: readonly { readonly name: string }[]
+  /** True if the caller only adds work, which something else must run. */
+  readonly isClient?: boolean
 }
 
 const SHARING_FIX = 'Give each its own schema or database.'
@@ -63,7 +76,7 @@ function describeOwner(name: string): string {
 
 /**
  * Verifies that Holdfast's tables belong to `service`, and records that if they have no owner yet. It also records
- * the names of its `jobs`, by which an application's own transaction finds the tables.
+ * the names of its `jobs`, for the commands that have no code.
  * It does nothing in an embedded database, which no other service can open. With `dryRun`, it
  * records nothing.
  *
@@ -74,17 +87,14 @@ function describeOwner(name: string): string {
 export async function claimSchema(
   database: Database,
   service: string,
-  {
-    dryRun = false,
-    jobs = [],
-  }: { readonly dryRun?: boolean; readonly jobs?: readonly { readonly name: string }[] } = {},
+  { dryRun = false, jobs = [], isClient = false }: ClaimOptions = {},
 ): Promise<void> {
   if (database.isServer !== true) return
   await database.transaction({ timeoutMs: 30_000, lockTimeoutMs: 30_000 }, async (tx) => {
     await tx.query(LOCK)
     const [state] = (await tx.query<SchemaState>(SELECT_STATE, [tx.schema])).rows
     if (state === undefined) return
-    let owner: Owner | undefined
+    let owner: SchemaOwner | undefined
     try {
       assertPrivileges(service, tx.schema, state)
       if (state.hasOwner) owner = await verifyOwner(tx, service, state)
@@ -95,17 +105,13 @@ export async function claimSchema(
       throw error
     }
     if (owner?.service !== service)
-      await assertNotElsewhere(tx, service, state, isNewCopy(tx, state))
-    const added = jobs
-      .map(({ name }) => name)
-      .concat(effectiveUrlEntry(tx.schema, state) ?? [])
-      .filter((name) => !owner?.jobs.includes(name))
-    if (
-      tx.schema !== DEFAULT_SCHEMA &&
-      (service !== WORKER || state.urlEntry === null) &&
-      added.length > 0
-    )
-      await assertNotWorkers(tx, service, added)
+      await assertNotElsewhere(tx, service, state, isNewCopy(tx, service, state))
+    if (isClient) await assertNoService(tx, state)
+    const newJobs = jobs.map(({ name }) => name).filter((name) => !owner?.jobs.includes(name))
+    if (tx.schema !== DEFAULT_SCHEMA && service !== WORKER && newJobs.length > 0)
+      await assertNotWorkers(tx, service, state, newJobs)
+    const isRecorded = owner !== undefined && urlSchemaOf(owner) !== undefined
+    const added = newJobs.concat(isRecorded ? [] : urlEntriesOf(tx.schema, state))
     // Another role runs the migrations, and will record the owner.
     if (dryRun || !(state.canCreate || state.hasOwner)) return
     // The owner's row may still arrive, and this one would make its restore fail.
@@ -115,10 +121,9 @@ export async function claimSchema(
       (await inspectUnrecorded(tx))?.state === 'incomplete'
     )
       return
-    if (state.lacksServiceSchema) await tx.script(`create schema "${state.serviceSchema}"`)
+    if (state.lacksServiceSchema) await tx.script(`create schema ${state.quotedSchema}`)
     if (!state.exists) await tx.script(`create schema ${tx.schema}`)
-    if (!state.hasOwner) await assertOnOwnSchema(tx, service, state)
-    if (!state.hasOwner) await tx.script(qualify(OWNER_TABLE, tx.schema))
+    if (!state.hasOwner) await createOwnerTable(tx, service, state)
     const name = service === WORKER ? (owner?.service ?? WORKER) : service
     if (owner === undefined)
       await tx.query('insert into hf.owner values ($1, $2, $3)', [name, state.serviceSchema, added])
@@ -127,9 +132,32 @@ export async function claimSchema(
   })
 }
 
-/** A second copy of a service is set up by creating Holdfast's schema for it. Anything else may be a renamed schema. */
-function isNewCopy({ schema }: Transaction, state: SchemaState | undefined): boolean {
-  return schema !== DEFAULT_SCHEMA && state?.exists === true && state.canCreate && !state.hasOwner
+async function createOwnerTable(
+  tx: Transaction,
+  service: string,
+  state: SchemaState,
+): Promise<void> {
+  await assertOnOwnSchema(tx, service, state)
+  await tx.script(qualify(OWNER_TABLE, tx.schema))
+  if (tx.schema !== DEFAULT_SCHEMA && isNamed(tx, service, state))
+    await tx.script(qualify(MARK_SEPARATE, tx.schema))
+}
+
+/** An operator confirms a second copy by creating Holdfast's schema for it. Anything else may be a renamed schema. */
+function isNewCopy({ schema }: Transaction, service: string, state: SchemaState): boolean {
+  const mayBeCopy = service === WORKER || schema !== DEFAULT_SCHEMA
+  return mayBeCopy && state.exists && state.canCreate && !state.hasOwner
+}
+
+/** True if the application's configuration names the schema (named-schemas-are-independent). */
+function isNamed({ schema }: Transaction, service: string, state: SchemaState): boolean {
+  if (state.urlSchema !== null) return state.urlSchema === state.serviceSchema
+  // A service's own declaration also sets the search path.
+  return service === WORKER && state.hasOwnPath && schema !== DEFAULT_SCHEMA
+}
+
+function isOnPath({ serviceSchema }: SchemaOwner, { path }: SchemaState): boolean {
+  return serviceSchema === null || path === null || path.includes(serviceSchema)
 }
 
 /**
@@ -141,7 +169,8 @@ export async function verifySearchPath(database: Database, service: string): Pro
   if (database.isServer !== true) return
   await database.transaction({ timeoutMs: 10_000, readOnly: true }, async (tx) => {
     const [state] = (await tx.query<SchemaState>(SELECT_STATE, [tx.schema])).rows
-    await assertNotElsewhere(tx, service, state, isNewCopy(tx, state))
+    if (state !== undefined)
+      await assertNotElsewhere(tx, service, state, isNewCopy(tx, service, state))
   })
 }
 
@@ -187,85 +216,46 @@ async function verifyOwner(
   tx: Transaction,
   service: string,
   state: SchemaState,
-): Promise<Owner | undefined> {
-  const [owner] = (await tx.query<Owner>(SELECT_OWNER)).rows
+): Promise<SchemaOwner | undefined> {
+  const [owner] = (await tx.query<SchemaOwner>(SELECT_OWNER, [tx.schema])).rows
   if (owner === undefined) return undefined
-  assertSameUrlSchema(tx.schema, owner, state)
+  const urlSchema = state.urlSchema ?? undefined
+  if (!isSameEnvironment(owner, urlSchema)) throw otherUrlSchemaError(owner, urlSchema)
   if (owner.service !== service && owner.service !== WORKER && service !== WORKER) {
     throw new HoldfastError('HF_DB_SHARED', {
       detail: `the services '${owner.service}' and '${service}' share a database and the schema ${tx.schema}`,
       fix: `${SHARING_FIX} If the service was renamed, run: update ${tx.schema}.owner set service = '${service}'`,
     })
   }
-  if (owner.isOnPath) return owner
+  if (isOnPath(owner, state)) return owner
   throw new HoldfastError('HF_DB_SHARED', {
     detail:
       `the schema ${tx.schema} belongs to a copy of ${describeOwner(service)} ` +
-      `whose tables are in the schema ${owner.schema}, which is not in this connection's search_path`,
+      `whose tables are in the schema ${owner.serviceSchema}, which is not in this connection's search_path`,
     fix:
       `${SHARING_FIX} If the tables were moved, run: ` +
       `update ${tx.schema}.owner set service_schema = '${state.serviceSchema}'`,
   })
 }
 
-/**
- * Returns the entry for the URL's `?schema=`. As in Prisma, a URL without the parameter means `public`. Only
- * an owner that version 0.2 has written then has no entry.
- */
-function effectiveUrlEntry(schema: string, { urlEntry }: SchemaState): string | null {
-  return urlEntry ?? (schema === DEFAULT_SCHEMA ? `${URL_SCHEMA_ENTRY}public` : null)
-}
-
-/** See `different-schemas-never-share-tables`. */
-function assertSameUrlSchema(schema: string, owner: Owner, state: SchemaState): void {
-  const { pathSchema, role } = state
-  const urlEntry = effectiveUrlEntry(schema, state)
-  const recorded = urlEntryOf(owner)
-  if (urlEntry === null || recorded === undefined || recorded === urlEntry) return
-  const separate =
-    pathSchema === schema
-      ? 'give it its own database'
-      : 'add `options=-csearch_path=<schema>` to the URLs of both, ' +
-        `and run: create schema ${pathSchema} authorization ${role}`
-  throw new HoldfastError('HF_DB_SHARED', {
-    detail:
-      `the schema ${schema} has the work of a database URL with ${recorded}, ` +
-      `but this URL has ${state.urlEntry ?? 'none'}. A URL without that parameter means public`,
-    fix:
-      'All processes of one application need the same parameter. ' +
-      `If this is another application or environment, ${separate}. ` +
-      `If the tables were moved, run: update ${schema}.owner set jobs = array_remove(jobs, '${recorded}')`,
-  })
-}
-
-/**
- * True if another owner belongs to a different application (different-schemas-never-share-tables). If that owner has no
- * `?schema=`, an operator separates the two by creating Holdfast's schema for this one.
- */
-function isOtherApplication(
-  schema: string,
-  other: Owner,
-  { urlEntry, exists }: SchemaState,
-): boolean {
-  if (urlEntry === null) return false
-  const recorded = urlEntryOf(other)
-  return recorded === undefined ? exists && schema !== DEFAULT_SCHEMA : recorded !== urlEntry
+/** Returns the entry for the URL's `?schema=`. Only an owner of `hf` that version 0.2 has written has none. */
+function urlEntriesOf(schema: string, { urlSchema }: SchemaState): readonly string[] {
+  const name = urlSchema ?? (schema === DEFAULT_SCHEMA ? 'public' : undefined)
+  return name === undefined ? [] : [URL_SCHEMA_ENTRY + name]
 }
 
 /** See `worker-shares-its-service-tables`. */
 async function assertNotWorkers(
   tx: Transaction,
   service: string,
+  state: SchemaState,
   jobs: readonly string[],
 ): Promise<void> {
-  const { rows } = await tx.query<{ name: string }>(OWNED_SCHEMAS_SQL)
-  const owners = await readOwners(
-    tx,
-    rows.some(({ name }) => name === DEFAULT_SCHEMA) ? [DEFAULT_SCHEMA] : [],
+  const worker = (await readRelatedOwners(tx, tx.schema)).find(
+    (each) => each.schema === DEFAULT_SCHEMA && each.service === WORKER,
   )
-  const job = jobs.find((name) =>
-    owners.some((each) => each.service === WORKER && each.jobs.includes(name)),
-  )
+  if (worker === undefined || !isSameEnvironment(worker, state.urlSchema ?? undefined)) return
+  const job = jobs.find((name) => worker.jobs.includes(name))
   if (job === undefined) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail:
@@ -278,6 +268,47 @@ async function assertNotWorkers(
   })
 }
 
+/** Refuses new tables for a named schema whose work is in older ones (recorded-tables-stay-in-place). */
+function assertNotRecorded(
+  tx: Transaction,
+  others: readonly SchemaOwner[],
+  { serviceSchema, urlSchema, exists }: SchemaState,
+): void {
+  const found = others.find((each) => hasTablesOf(each, serviceSchema ?? 'public'))
+  if (found !== undefined)
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail:
+        `the work of ?schema=${serviceSchema} is in the schema ${found.schema}, ` +
+        `and ${tx.schema} would leave it behind`,
+      fix: `Put \`?schema=${serviceSchema}\` in the URL. If an empty schema ${tx.schema} exists, drop it.`,
+    })
+  const original = others.find(({ schema }) => schema === DEFAULT_SCHEMA)
+  if (urlSchema === null || exists || original === undefined) return
+  if (urlSchemaOf(original) !== undefined) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail:
+      'the schema hf is from version 0.2, which ignored `?schema=`, so it may have the work of this URL',
+    fix:
+      `If it does, run: update hf.owner set jobs = array_append(jobs, '${URL_SCHEMA_ENTRY}${urlSchema}'). ` +
+      `If this is another environment, run: create schema ${tx.schema}`,
+  })
+}
+
+/** Refuses a client whose work a service would never see, because that has a schema of its own. */
+async function assertNoService(tx: Transaction, state: SchemaState): Promise<void> {
+  if (tx.schema !== DEFAULT_SCHEMA || state.exists) return
+  const found = (await readRelatedOwners(tx, tx.schema)).find(
+    (each) => each.service !== WORKER && isSameEnvironment(each),
+  )
+  if (found === undefined) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail:
+      'a worker has never started in the schema hf, ' +
+      `and service '${found.service}' has its work in ${found.schema}`,
+    fix: "For a service's work, create the client with `connectSystem`. Otherwise start the worker first.",
+  })
+}
+
 /**
  * Refuses a service whose tables are in another schema. A service that lost its search path would otherwise
  * start again with empty tables. A copy must not see the original's.
@@ -285,32 +316,36 @@ async function assertNotWorkers(
 async function assertNotElsewhere(
   tx: Transaction,
   service: string,
-  state: SchemaState | undefined,
+  state: SchemaState,
   mayBeCopy = false,
 ): Promise<void> {
-  const { rows } = await tx.query<{ name: string }>(OWNED_SCHEMAS_SQL)
-  let found: { readonly name: string; readonly schema: string } | undefined
-  for (const { name } of rows) {
-    // The quotes keep the transaction from replacing `hf` with its own schema.
-    const text = qualify(SELECT_OWNER, name).replace(' hf.', ' "hf".')
-    const [owner] = (await tx.query<Owner>(text)).rows
-    if (owner?.service !== service) continue
-    if (name === tx.schema) return
-    if (state !== undefined && isOtherApplication(tx.schema, owner, state)) continue
-    if (!mayBeCopy || owner.isOnPath) found ??= { name, schema: owner.schema ?? 'public' }
-  }
+  const owners = await readRelatedOwners(tx, tx.schema)
+  const own = owners.find(({ schema }) => schema === tx.schema)
+  if (own?.service === service) return
+  if (isNamed(tx, service, state))
+    return own === undefined ? assertNotRecorded(tx, owners, state) : undefined
+  const found = owners.find(
+    (each) =>
+      each.service === service &&
+      (state.urlSchema === null || isSameEnvironment(each, state.urlSchema)) &&
+      (!mayBeCopy || (service !== WORKER && isOnPath(each, state))),
+  )
   if (found === undefined) return
-  const [session] = (await tx.query<Session>(SELECT_SESSION, [found.schema])).rows
+  const name = urlSchemaOf(found) ?? found.serviceSchema ?? 'public'
+  const serviceSchema = found.serviceSchema ?? 'public'
+  const [session] = (await tx.query<Session>(SELECT_SESSION, [serviceSchema])).rows
   const { role, path, schema } = session ?? {}
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail:
-      `${describeOwner(service)} has its tables in the schemas ${found.schema} and ${found.name}, ` +
-      `but this connection's search_path does not begin with ${found.schema} (it is: ${path})`,
+      `${describeOwner(service)} has its tables in the schemas ${serviceSchema} and ${found.schema}, ` +
+      `but this connection's search_path does not begin with ${serviceSchema} (it is: ${path})`,
     fix:
-      `If other processes have \`?schema=${found.schema}\` in their URL, add it to this one. ` +
       (service === WORKER
-        ? 'Otherwise, '
-        : `With DATABASE_URL, add \`schemaName: '${found.schema}'\` to the service's database. With its own URL, `) +
+        ? `To use those tables, add \`?schema=${name}\` to this URL. ` +
+          `To start another environment, add \`?schema=${state.serviceSchema ?? 'public'}\`. ` +
+          'If the role has lost its search path, '
+        : `If other processes have \`?schema=${name}\` in their URL, add it to this one. ` +
+          `With DATABASE_URL, add \`schemaName: '${serviceSchema}'\` to the service's database. With its own URL, `) +
       `run: alter role ${role} set search_path = ${schema}; ` +
       'do the same for its other roles, and make a pooler reconnect. ' +
       'A dump of a database does not contain this setting. ' +
@@ -323,20 +358,23 @@ const LOCK = `select pg_advisory_xact_lock(1752132708, hashtext('hf.owner'))`
 
 const SELECT_STATE = `
   select quote_ident(current_user) as role, ${FIRST_SCHEMA_SQL} as "serviceSchema",
+    quote_ident(${FIRST_SCHEMA_SQL}) as "quotedSchema",
     ${FIRST_SCHEMA_SQL} <> coalesce(current_schema(), '') and to_regnamespace(quote_ident(${FIRST_SCHEMA_SQL})) is null
       and has_database_privilege(current_database(), 'create') as "lacksServiceSchema",
     n.oid is not null as exists, coalesce(has_schema_privilege(n.oid, 'usage'), false) as "canUse",
     coalesce(has_schema_privilege(n.oid, 'create'),
       has_database_privilege(current_database(), 'create')) as "canCreate",
     exists (select from pg_class where relnamespace = n.oid and relname = 'owner') as "hasOwner",
-    '${URL_SCHEMA_ENTRY}' || nullif(current_setting('${URL_SCHEMA_SETTING}', true), '') as "urlEntry",
-    ${SERVICE_SCHEMA_SQL} as "pathSchema"
+    nullif(current_setting('${URL_SCHEMA_SETTING}', true), '') as "urlSchema",
+    exists (
+      select from pg_settings
+      where name = 'search_path'
+        and source in ('client', 'session')
+        and ${firstOnPathSql('setting')} <> '$user') as "hasOwnPath",
+    nullif(current_schemas(false)::text[], '{}') as path
   from (select) as one left join pg_namespace n on nspname = $1`
 
-const SELECT_OWNER = `
-  select service, service_schema as schema, jobs,
-    coalesce(service_schema = any(current_schemas(false)) or current_schema() is null, true) as "isOnPath"
-  from hf.owner`
+const SELECT_OWNER = `select $1::text as schema, service, service_schema as "serviceSchema", jobs from hf.owner`
 
 const SELECT_SESSION = `
   select quote_ident(session_user) as role, current_setting('search_path') as path,
@@ -348,3 +386,8 @@ comment on table  hf.owner                is 'The one service that may use the t
 comment on column hf.owner.service_schema is 'The schema of the service''s own tables';
 comment on column hf.owner.jobs           is \
 'The names of the jobs that its releases have declared, and the ?schema= of its URL'`
+
+const MARK_SEPARATE = `
+alter table hf.owner add column ${SEPARATE_COLUMN} boolean not null default true;
+comment on column hf.owner.${SEPARATE_COLUMN} is \
+'Exists if the configuration has named this schema, so that other environments ignore it'`

@@ -75,6 +75,9 @@ export type RespondOnce = <Target extends object, Db extends object>(
 /** Runs a function with the client's own database, once that has been checked. The client of a test has none. */
 export type WithDatabase = <T>(work: (database: Database | undefined) => Promise<T>) => Promise<T>
 
+/** Directs the statements in a transaction of the application to the client's tables. */
+type Place = (executor: Executor) => Executor
+
 type Produce = (tx: unknown) => Promise<SerializedResponse>
 
 /** A request's key. */
@@ -108,8 +111,8 @@ class Rollback extends Error {
 }
 
 /** Builds the `respondOnce` of one client. */
-export function createRespondOnce(withDatabase: WithDatabase): RespondOnce {
-  const routes = new IdempotentRoutes(withDatabase)
+export function createRespondOnce(withDatabase: WithDatabase, place: Place): RespondOnce {
+  const routes = new IdempotentRoutes(withDatabase, place)
   const respondOnce = async (
     target: object,
     options: RespondOnceOptions<object>,
@@ -157,12 +160,14 @@ export function createRespondOnce(withDatabase: WithDatabase): RespondOnce {
 /** The transactions of one client's routes. */
 class IdempotentRoutes {
   readonly #withDatabase: WithDatabase
+  readonly #place: Place
   readonly #cleanup = new KeyCleanup()
   /** The requests that share this object take turns with a key. */
   readonly #world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
-  constructor(withDatabase: WithDatabase) {
+  constructor(withDatabase: WithDatabase, place: Place) {
     this.#withDatabase = withDatabase
+    this.#place = place
   }
 
   /** Returns a response that has committed. @throws Rollback for any other outcome of the handler. */
@@ -182,7 +187,9 @@ class IdempotentRoutes {
         return this.#runOnce(db, claim, async () => refusal)
       }),
     )
-    await this.#cleanup.afterRequest((work) => this.#transact(db, ({ tx }) => work(toExecutor(tx))))
+    await this.#cleanup.afterRequest((work) =>
+      this.#transact(db, ({ tx }) => work(this.#place(toExecutor(tx)))),
+    )
     return response
   }
 
@@ -192,7 +199,7 @@ class IdempotentRoutes {
       isNew: await tryClaimKey(inbox, claim),
     })
     const stored = await this.#transact(db, ({ tx, afterCallback }) =>
-      executeOnce(toExecutor(tx), take, async () => {
+      executeOnce(this.#place(toExecutor(tx)), take, async () => {
         const { status, headers, body } = await produce(tx)
         await afterCallback()
         return { status, body: JSON.stringify({ headers, body }) }

@@ -23,7 +23,7 @@
  * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
 import { CURRENT_BUCKET, UNASSIGNED_BUCKET } from '../db/tables/buckets.ts'
-import { inFrameworkSchema } from '../db/framework-schema.ts'
+import { inFrameworkSchema } from '../db/schema-lookup.ts'
 import { Producer } from '../db/producer.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { describeIssues } from '../model/schema.ts'

@@ -3,6 +3,7 @@
  */
 import { withTimeout } from '../base/async/with-timeout.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { assertInEnvironment, readEnvironment } from '../db/client-environment.ts'
 import { hasMethods } from '../db/sql-clients/members.ts'
 import { isSqlClient } from '../db/sql-clients/open-transaction.ts'
 import type { Transaction, TransactionOptions } from '../db/database.ts'
@@ -57,9 +58,13 @@ export async function verifyClients(runtime: Runtime): Promise<void> {
   for (const { name, source } of listClients(work)) {
     if (verified.has(source())) continue
     verified.add(source())
+    const environment = await readEnvironment(runtime.database)
     // This does not wait for a cluster's workers, so that a start succeeds while one of them restarts.
     const verifying = findClient(runtime, source).then((db) =>
-      transactThrough(db, hostOf(runtime), options, (tx) => assertMayWrite(tx, table)),
+      transactThrough(db, hostOf(runtime), options, async (tx) => {
+        await assertMayWrite(tx, table)
+        if (environment !== undefined) await assertInEnvironment(tx, environment)
+      }),
     )
     await verifying.catch((cause: unknown) => {
       if (!isHoldfastError(cause)) throw cause

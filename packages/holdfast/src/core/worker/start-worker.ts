@@ -168,6 +168,7 @@ async function start(options: WorkerOptions): Promise<RunningWorker> {
   if (simulated !== undefined)
     return toRunningWorker(
       await simulated.startWorker({ ...common, options, driver: address.driver }),
+      options,
       resources,
     )
   // A process that only enqueues does not load the engines.
@@ -180,7 +181,7 @@ async function start(options: WorkerOptions): Promise<RunningWorker> {
     )
     const launched = await launchWorker(work, { ...common, ...observers.telemetry, ...database })
     observers.observe(launched)
-    return { ...toRunningWorker(launched, resources), adminOrigin: observers.adminOrigin }
+    return { ...toRunningWorker(launched, options, resources), adminOrigin: observers.adminOrigin }
   } catch (error) {
     await resources.disposeAsync()
     throw error
@@ -205,7 +206,11 @@ async function openWorkerDatabase(
   return { world, connections, database: await openApplicationDatabase(connections, world) }
 }
 
-function toRunningWorker(launched: LaunchedWorker, resources: AsyncDisposableStack): RunningWorker {
+function toRunningWorker(
+  launched: LaunchedWorker,
+  source: WorkerOptions,
+  resources: AsyncDisposableStack,
+): RunningWorker {
   const { worker } = launched
   const { work } = worker.runtime
   const drainAndClose = async (graceMs: number | undefined): Promise<void> => {
@@ -217,7 +222,7 @@ function toRunningWorker(launched: LaunchedWorker, resources: AsyncDisposableSta
   }
   let draining: Promise<void> | undefined
   return {
-    ...createHostedClient({ name: work.name, works: [work] }, () => worker),
+    ...createHostedClient({ name: work.name, works: [work] }, source, () => worker),
     inspect: () => launched.inspect(),
     settle: (options) => worker.settle(options),
     async drain(options) {

@@ -11,7 +11,7 @@
  *
  * Source: Kleppmann, How to do distributed locking (2016).
  */
-import { inFrameworkSchema } from '../framework-schema.ts'
+import { inFrameworkSchema } from '../schema-lookup.ts'
 import { STALE_TOKEN_SQLSTATE } from '../tables/leases.ts'
 import type { Statement } from '../connection.ts'
 import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../base/errors/error.ts'

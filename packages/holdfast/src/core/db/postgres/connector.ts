@@ -28,7 +28,7 @@ import {
   toLocalSettings,
 } from './session.ts'
 import { describeServer, isAmbiguous, parseUrl } from './url.ts'
-import { resolveUrlSchema, toPathElement, type UrlSchema } from './url-schema.ts'
+import { resolveUrlSchema, toPathElement, toUrlSchemaOption, type UrlSchema } from './url-schema.ts'
 import { PreparedStatements, trackingProbe } from './prepared-statements.ts'
 
 /** The timeout for a connection that no caller's deadline limits. */
@@ -199,9 +199,7 @@ export class Connector {
       ...driver,
       ...parsed,
       options:
-        schemaName === undefined
-          ? options
-          : withSchemas(options, [schemaName].concat(this.#urlSchemaName ?? [])),
+        schemaName === undefined ? options : withSchemas(options, schemaName, this.#urlSchemaName),
       user: credentials?.user ?? parsed.user,
       password: credentials?.password ?? parsed.password,
       binary: false,
@@ -241,9 +239,11 @@ export class Connector {
 }
 
 /** Puts schemas in front of the search path that the options set. The last setting of a name counts. */
-function withSchemas(options = '', schemas: readonly string[]): string {
+function withSchemas(options = '', schemaName: string, urlSchema: string | undefined): string {
   const [, path = SHARED_SCHEMAS] = /.*search_path=((?:\\.|\S)+)/s.exec(options) ?? []
-  return `${options} -c search_path=${schemas.map(toPathElement).join()},${path}`.trim()
+  const schemas = [schemaName].concat(urlSchema ?? []).map(toPathElement)
+  const recorded = urlSchema === undefined ? '' : toUrlSchemaOption(urlSchema)
+  return `${options} -c search_path=${schemas.join()},${path} ${recorded}`.trim()
 }
 
 function settingsOf(config: ClientConfig): Settings {

@@ -1,12 +1,14 @@
 /**
- * Applies Prisma's `?schema=`, which names the schema of the application's tables (ADR 0111).
+ * Applies Prisma's `?schema=`, which names the schema of the application's tables (ADR 0145).
  *
  * The schema goes in front of the search path that the connection would otherwise have. Holdfast's tables follow it,
- * unless they already exist where that other path leads, as they do after version 0.2, which ignored the parameter.
+ * unless the owner of the tables on that other path has recorded this very value (recorded-tables-stay-in-place in
+ * `../schema-choice.ts`).
  */
 import { escapeIdentifier } from 'pg'
 import { assert } from '../../base/errors/assert.ts'
 import { SERVICE_SCHEMA_SQL, URL_SCHEMA_SETTING } from '../framework-schema.ts'
+import { hasOwnerSql, readOwners, urlSchemaOf } from '../owner-records.ts'
 import type { PgConnection } from './connection.ts'
 
 /** How to connect with a URL that has the parameter. */
@@ -22,25 +24,34 @@ const SET_PATH = `
   select set_config('search_path', string_agg(quote_ident(name), ',' order by position), true) as value
   from unnest($1::name || array_remove(current_schemas(false), $1::name)) with ordinality as path(name, position)`
 
-const CHOOSE_SCHEMA = `
+const SELECT_SCHEMA = `select ${SERVICE_SCHEMA_SQL} as value`
+
+const SELECT_EARLIER_SCHEMA = `
   -- $1 is the schema that Holdfast's tables would have without the parameter.
-  select case
-    when to_regnamespace(own) is null and has_schema_privilege(to_regnamespace($1), 'usage') then $1
-    else own end as value
-  from (select ${SERVICE_SCHEMA_SQL}) as named(own)`
+  select $1::text as value
+  where to_regnamespace(${SERVICE_SCHEMA_SQL}) is null
+    and has_schema_privilege(to_regnamespace($1::text), 'usage')
+    and ${hasOwnerSql('$1::text')}`
 
 /** Inspects a connection that was opened without the parameter. It leaves no state on the server. */
 export async function resolveUrlSchema(connection: PgConnection, name: string): Promise<UrlSchema> {
   const results = await connection.runPipelined<{ value: string }>([
     { text: SET_PATH, params: [name] },
-    { text: CHOOSE_SCHEMA, params: [connection.session?.schema] },
+    { text: SELECT_SCHEMA, params: [] },
+    { text: SELECT_EARLIER_SCHEMA, params: [connection.session?.schema] },
   ])
-  const [path, schema] = results.map(({ rows }) => rows[0]?.value)
-  assert(path !== undefined && schema !== undefined, 'both statements return one row')
+  const [path, schema, earlier] = results.map(({ rows }) => rows[0]?.value)
+  assert(path !== undefined && schema !== undefined, 'the first two statements return one row')
+  const [owner] = await readOwners(connection, earlier === undefined ? [] : [earlier])
   return {
-    options: `-c search_path=${escapeOption(path)} -c ${URL_SCHEMA_SETTING}=${escapeOption(name)}`,
-    schema,
+    options: `-c search_path=${escapeOption(path)} ${toUrlSchemaOption(name)}`,
+    schema: owner !== undefined && urlSchemaOf(owner) === name ? owner.schema : schema,
   }
+}
+
+/** Returns the startup option from which the server can tell the URL's `?schema=`. */
+export function toUrlSchemaOption(name: string): string {
+  return `-c ${URL_SCHEMA_SETTING}=${escapeOption(name)}`
 }
 
 /** Returns the name of a schema as an element of the `search_path` in startup options. */

@@ -16,7 +16,7 @@ import { convertTemporal } from '../temporal-parameters.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import { devHooks } from '../../base/world/dev-hooks.ts'
 import type { Rows, SqlExecutor } from '../../model/executor.ts'
-import { registerClient } from '../framework-schema.ts'
+import { withOrigin } from '../schema-lookup.ts'
 import { assertOutsideTransaction, currentTransaction } from '../transaction-context.ts'
 import { findLibrary, LIBRARY_NAMES } from './find-library.ts'
 import { toJsonStatement } from './json-rows.ts'
@@ -55,8 +55,7 @@ export function toExecutor(tx: unknown): SqlExecutor {
     },
   }
   executors.add(executor)
-  registerClient(executor, library.sharedBy(tx))
-  return executor
+  return withOrigin(executor, { client: library.sharedBy(tx), schemaName: library.schemaOf?.(tx) })
 }
 
 /** Runs one of Holdfast's statements (row-count-means-affected-rows, library-parsers-change-no-result). */

@@ -48,6 +48,8 @@ export interface Library {
   sender(tx: unknown): Send
   /** Returns an object that the transactions of one client share, for which Holdfast's schema is remembered. */
   sharedBy(tx: unknown): object
+  /** Returns the schema for which the client is configured, if the search path does not show it. */
+  schemaOf?(tx: unknown): string | undefined
   /** Makes the client call `assertMayConnect` before it uses a connection outside a transaction. It can be repeated. */
   guard(client: unknown): void
   /** True if `guard` also accepts a transaction, because that leads to its client. */

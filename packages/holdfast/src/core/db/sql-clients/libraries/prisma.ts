@@ -33,6 +33,7 @@ import {
   missingMemberError,
   replaceMethod,
 } from '../members.ts'
+import { adapterSchemaOf } from '../prisma-schema.ts'
 import type { StatementGate } from '../statement-gate.ts'
 
 const NAME = 'Prisma'
@@ -150,6 +151,7 @@ export const prisma: Library = {
       })
   },
   sharedBy: (tx) => expectMembers(NAME, tx, SHARED)._engine,
+  schemaOf: adapterSchemaOf,
   guard: (value) => void (observe(value).isGuarded = true),
   guardsFromTransaction: true,
   transact: (client, work, limits) =>
