@@ -436,6 +436,14 @@ const INSERT_INTO = `insert into hf.outbox (edge, partition, id, key, payload, h
 const INSERT = `${INSERT_INTO} ${COLUMNS} from ${ROWS}`
 
 /**
+ * Returns the aggregates that lock a `LockSlot`. Advisory locks belong to the whole database, so the table's OID keeps
+ * its environments apart. Version 0.4 locks the slot without the OID, and the shared lock waits for that.
+ */
+const lockSlotSql = (space: string, slot: string): string => `
+  count(pg_advisory_xact_lock_shared(${space}, ${slot})) as earlier,
+  count(pg_advisory_xact_lock(${space} # 'hf.outbox'::regclass::oid::int, ${slot})) as own`
+
+/**
  * Locks the ordering keys of a batch, and then inserts it (sequence-order-is-commit-order). $11 and $12 have the two
  * halves of each `LockSlot`.
  *
@@ -443,7 +451,7 @@ const INSERT = `${INSERT_INTO} ${COLUMNS} from ${ROWS}`
  */
 const INSERT_LOCKED = `${INSERT_INTO} ${COLUMNS}
   from (
-    select count(pg_advisory_xact_lock(space, slot))
+    select ${lockSlotSql('space', 'slot')}
     from unnest($11::int[], $12::int[]) as wanted(space, slot)
   ) as held, ${ROWS} ${sqlTag('emit')}`
 
@@ -461,7 +469,7 @@ const INSERT_ONE = insertOneSql()
 
 /** Like `INSERT_ONE`, but first locks the `LockSlot` in $9 and $10, as `INSERT_LOCKED` does. */
 const INSERT_ONE_LOCKED = `${insertOneSql(`,
-    (select count(pg_advisory_xact_lock($9::int, $10::int))) as held`)} ${sqlTag('emit')}`
+    (select ${lockSlotSql('$9::int', '$10::int')}) as held`)} ${sqlTag('emit')}`
 
 function reportDropped(runtime: WriterContext, error: HoldfastError): void {
   reportError(runtime, `drop ${error.edge}`, error)
