@@ -26,7 +26,7 @@ async function countOf({ send }: Target, id: string): Promise<unknown> {
 
 /** The behaviors, by test name. */
 export const behaviors: Readonly<Record<string, (target: Target) => Promise<void>>> = {
-  'headers and cookies are input, and the response is replayed with its own': async ({
+  'headers and cookies are input, and the response is replayed with its headers': async ({
     send,
     id,
   }) => {
@@ -45,11 +45,12 @@ export const behaviors: Readonly<Record<string, (target: Target) => Promise<void
         [201, { locale: 'de', theme: 'light' }],
       )
       assert.equal(response.headers.get('location'), `/api/notes/${id}`)
-      assert.deepEqual(response.headers.getSetCookie(), [
-        `last=${id}; Max-Age=3600; Path=/; HttpOnly; Secure; SameSite=Lax`,
-        'theme=dark; Path=/; Secure; SameSite=Lax',
-      ])
     }
+    assert.deepEqual(responses[0]?.headers.getSetCookie(), [
+      `last=${id}; Max-Age=3600; Path=/; HttpOnly; Secure; SameSite=Lax`,
+      'theme=dark; Path=/; Secure; SameSite=Lax',
+    ])
+    assert.deepEqual(responses[1]?.headers.getSetCookie(), [])
     assert.equal(responses[1]?.headers.get('idempotency-replayed'), 'true')
     assert.equal(
       await fieldOf(await create({ 'x-locale': 'en' }), 'code'),

@@ -62,7 +62,7 @@ test('a handler cannot inject attributes or set the headers of the protocol', ()
     assert.throws(() => response.setCookie('a', '1', options), TypeError)
   response.setCookie('a', '1; Domain=evil\r\n')
 
-  assert.match(response.build(200).cookies?.[0] ?? '', /^a=1%3B%20Domain=evil%0D%0A; Path/)
+  assert.match(response.cookies?.[0] ?? '', /^a=1%3B%20Domain=evil%0D%0A; Path/)
   response.setHeader('x-large', 'x'.repeat(9_000))
   assert.throws(() => response.build(200), RangeError)
 })

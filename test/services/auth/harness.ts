@@ -24,6 +24,7 @@ export type Send = (
 ) => Promise<{
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
+  readonly cookies: readonly string[]
   readonly text: string
 }>
 
@@ -96,7 +97,8 @@ export async function startHarness(
       })
       const text = Buffer.from(response.body).toString()
       responses.push([response.headers, text])
-      return { status: response.status, headers: response.headers, text }
+      const { status, cookies = [] } = response
+      return { status, headers: response.headers, cookies, text }
     }
   const limits = { depth: null, maxArrayLength: null, maxStringLength: null }
   return {

@@ -89,7 +89,7 @@ const showService = service(shows, database, {
   authorize: { book: 'authenticated', list: 'anyone', relay: 'anyone', forward: 'anyone' },
   handlers: {
     book: ({ refuse, response }) => {
-      response.setCookie('waiting', 'yes')
+      response.setHeader('x-waiting', 'yes')
       return refuse.full({})
     },
     list: ({ tx, input }) =>
@@ -165,7 +165,7 @@ describe('a mounted API', () => {
 
     assert.deepEqual([first.body, replay.body, replay.status], [['full'], ['full'], 409])
     assert.equal(replay.headers.get('idempotency-replayed'), 'true')
-    assert.match(replay.headers.get('set-cookie') ?? '', /^waiting=yes/)
+    assert.equal(replay.headers.get('x-waiting'), 'yes')
   })
 
   test('cursors visit each row once, although their times are equal or a microsecond apart', async () => {

@@ -4,9 +4,9 @@
 import type { Duration } from '../../core/base/time/duration.ts'
 
 /**
- * Sets headers and cookies for clients of the public route. They are sent with the output or the
- * business error, and are stored and replayed with it. They are discarded if the handler throws,
- * and internal callers never receive them.
+ * Sets headers and cookies for clients of the public route. Headers and cleared cookies are sent with
+ * the output or the business error, and are stored and replayed with it. Everything is discarded if
+ * the handler throws or the commit fails, and internal callers receive none of it.
  *
  * An invalid name or value throws, which rolls the transaction back. Headers and cookies together
  * may have 8 KiB.
@@ -17,7 +17,10 @@ export interface HttpResponse {
    * that Holdfast writes itself, such as `Content-Type` and those of CORS, cannot be set.
    */
   readonly setHeader: (name: string, value: string) => void
-  /** Adds a `Set-Cookie` header. Characters that a cookie cannot contain are percent-encoded. */
+  /**
+   * Adds a `Set-Cookie` header. Characters that a cookie cannot contain are percent-encoded. The cookie
+   * is never stored, so a command sends it neither with a replayed response nor with a business error.
+   */
   readonly setCookie: (name: string, value: string, options?: CookieOptions) => void
   /** Deletes a cookie. `path` and `domain` must be those with which it was set. */
   readonly clearCookie: (name: string, options?: Omit<CookieOptions, 'maxAge'>) => void

@@ -46,7 +46,7 @@ import {
 import { captureContext, runWithPrincipal } from '../../core/telemetry/context.ts'
 import { createLogger } from '../../core/telemetry/logger.ts'
 import { handleRawRoute, isOnRawRoute } from './http/raw-route.ts'
-import { restrictCaching } from './http/response-head.ts'
+import { keepRemovals, restrictCaching } from './http/response-head.ts'
 import { inboxScopeOf, keyOriginOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
 import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
@@ -131,13 +131,23 @@ function isPublic({ route }: RequestContext): boolean {
 
 function toReply(
   incoming: RequestContext,
-  { status, body: text, isReplayed, streamed }: CommandResponse & Pick<EncodedResult, 'streamed'>,
+  {
+    status,
+    body: text,
+    isReplayed,
+    streamed,
+    cookies,
+  }: CommandResponse & Pick<EncodedResult, 'streamed' | 'cookies'>,
 ): Reply {
   incoming.streamed = streamed
   const { degraded } = incoming
   const stored = headOf(text)
   if (stored?.receipts !== undefined) incoming.positions.receipts.add(stored.receipts)
-  const head = isPublic(incoming) ? stored : undefined
+  // A response that 0.4 has stored can have cookies with values.
+  const head =
+    isPublic(incoming) && stored !== undefined
+      ? { ...stored, cookies: cookies ?? keepRemovals(stored.cookies) }
+      : undefined
   const response = createReply(
     head?.status ?? status,
     bodyFor(text, isPublic(incoming)),
@@ -237,11 +247,16 @@ async function commitCommand(
 ): Promise<Reply> {
   const { serviceContext } = server
   const { onBegin, onKeyWait, timeoutMs } = trackConnectionWait(server, incoming)
+  let cookies: EncodedResult['cookies']
+  const onCookies = (latest: typeof cookies): void => {
+    cookies = latest
+  }
   const response = await executeCommand(serviceContext, { claim, timeoutMs, onKeyWait }, (tx) => {
     onBegin()
-    return runCommandHandler(serviceContext, incoming, handler, { tx, prepared })
+    return runCommandHandler(serviceContext, incoming, handler, { tx, prepared, onCookies })
   })
-  return toReply(incoming, response)
+  const sendsCookies = cookies !== undefined && !response.isReplayed
+  return toReply(incoming, sendsCookies ? { ...response, cookies } : response)
 }
 
 async function handleCompensation(
@@ -325,12 +340,19 @@ function createEncoder(incoming: RequestContext): ResultEncoder {
   return new ResultEncoder(operationOf(incoming), isPublic(incoming), incoming.trace.traceId)
 }
 
+interface CommandRun {
+  readonly tx: Transaction
+  readonly prepared: unknown
+  /** Receives the cookies to send if this run commits. */
+  readonly onCookies?: (cookies: EncodedResult['cookies']) => void
+}
+
 /** Runs a command handler once, inside its transaction. */
 async function runCommandHandler(
   serviceContext: ServiceContext,
   incoming: RequestContext,
   handler: AnyHandler,
-  { tx, prepared }: { readonly tx: Transaction; readonly prepared: unknown },
+  { tx, prepared, onCookies }: CommandRun,
 ): Promise<HandlerResult> {
   const { input, key } = incoming
   const scope = openHandlerScope(serviceContext, tx)
@@ -352,6 +374,7 @@ async function runCommandHandler(
     const pending = encoder.encode(result)
     const encoded = pending instanceof Promise ? await pending : pending
     const { status, isRefused } = encoded
+    onCookies?.(encoded.cookies)
     const { events = emitted, receipts = [] } =
       serviceContext.work.receipts?.issue(serviceContext.world, emitted) ?? {}
     // A replay skips the prepare phase, so the receipts of that are stored too.

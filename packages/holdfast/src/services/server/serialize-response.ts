@@ -7,8 +7,10 @@
  *   stored-response-holds-both-forms: Holdfast callers receive the schema's input and parse it. Clients of the public
  *     route receive the parsed result. A stored response holds both forms if they differ, because either kind of client
  *     may request a replay.
- *   http-metadata-stays-public: The status, headers and cookies of the public route are stored with the body, and
- *     internal callers never receive them.
+ *   http-metadata-stays-public: The status and headers of the public route are stored with the body, and internal
+ *     callers never receive them.
+ *   cookies-need-their-own-commit: A cookie with a value may be a session. It is never stored, and a command sends it
+ *     only in the response to the request whose writes have committed.
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
@@ -34,6 +36,8 @@ export interface EncodedResult {
   readonly isRefused: boolean
   /** The result of a handler with a streamed output. `body` then has only the head, and what a command stores. */
   readonly streamed?: unknown
+  /** The cookies to send, in place of those in `body` (cookies-need-their-own-commit). */
+  readonly cookies?: readonly string[] | undefined
 }
 
 type Refuse = Readonly<Record<string, (data: unknown) => Refusal>>
@@ -75,7 +79,13 @@ export class ResultEncoder {
     if (code === undefined && operation.streaming !== undefined) {
       const stored = operation.kind === 'command' ? String(result) : ''
       const body = ['', stored, JSON.stringify(this.response.build(200))].join(SEPARATOR)
-      return { status: 200, body, isRefused: false, streamed: result }
+      return {
+        status: 200,
+        body,
+        isRefused: false,
+        streamed: result,
+        cookies: this.response.cookies,
+      }
     }
     const serialized = this.isRefusal(result)
       ? serialize(refusalSchema(operation, result), result.data, 'business error')
@@ -89,7 +99,9 @@ export class ResultEncoder {
         head,
         traceId: this.#traceId,
       })
-      return { status, body, isRefused: code !== undefined }
+      const isRefused = code !== undefined
+      const isRolledBack = isRefused && operation.kind === 'command'
+      return { status, body, isRefused, cookies: isRolledBack ? undefined : this.response.cookies }
     })
   }
 

@@ -50,12 +50,21 @@ export class ResponseHeadBuilder implements HttpResponse {
     this.#cookies = [...(this.#cookies ?? []), `${formatCookie(name, '', options)}; Max-Age=0`]
   }
 
+  /** The values of `Set-Cookie`, if there are any. */
+  get cookies(): readonly string[] | undefined {
+    return this.#cookies
+  }
+
   /** True if the handler has set nothing. */
   get isEmpty(): boolean {
     return this.#headers === undefined && this.#cookies === undefined
   }
 
-  /** @throws RangeError if the headers and cookies are too large. */
+  /**
+   * Returns the head that may be stored, which has no cookie with a value.
+   *
+   * @throws RangeError if the headers and cookies are too large.
+   */
   build(status: number): ResponseHead {
     const headers = Object.fromEntries(this.#headers ?? [])
     const cookies = this.#cookies ?? []
@@ -64,8 +73,13 @@ export class ResponseHeadBuilder implements HttpResponse {
       throw new RangeError(
         `the response headers have ${bytes} bytes. The limit is ${HEAD_BYTES_MAX}`,
       )
-    return { status, headers, cookies }
+    return { status, headers, cookies: keepRemovals(cookies) }
   }
+}
+
+/** Returns the cookies without a value, such as those of `clearCookie`. They cannot be credentials. */
+export function keepRemovals(cookies: readonly string[] = []): readonly string[] {
+  return cookies.filter((cookie) => /^[^=]+=;/.test(cookie))
 }
 
 /**
