@@ -47,6 +47,7 @@ import { captureContext, runWithPrincipal } from '../../core/telemetry/context.t
 import { createLogger } from '../../core/telemetry/logger.ts'
 import { handleRawRoute, isOnRawRoute } from './http/raw-route.ts'
 import { keepRemovals, restrictCaching } from './http/response-head.ts'
+import { findFirstKey } from './http/webhook-key.ts'
 import { inboxScopeOf, keyOriginOf } from './idempotency-scope.ts'
 import { compensate } from './compensate.ts'
 import { routeQuery, trackIndirectRead, trackWrite } from './positions.ts'
@@ -198,6 +199,8 @@ async function handleCommand(
   handler: AnyHandler,
 ): Promise<Reply> {
   const { serviceContext } = server
+  if (incoming.webhook?.digest !== undefined)
+    incoming.key = await findFirstKey(serviceContext, incoming, incoming.webhook.digest)
   const claim = await buildClaim(server, incoming)
   if (claim !== undefined && needsBinding(serviceContext, claim))
     await bindKey(serviceContext, incoming, claim)

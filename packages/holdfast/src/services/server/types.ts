@@ -133,8 +133,13 @@ export interface RequestContext {
   streamed: unknown
   /** The input before validation. Set by the `body` stage. */
   rawInput: unknown
-  /** Set by the `body` stage if the request is a webhook with a valid signature. */
-  webhook: { readonly eventId: string | undefined } | undefined
+  /**
+   * Set by the `body` stage if the request is a webhook with a valid signature. It has the digest of
+   * the body if the signature does not cover the key.
+   */
+  webhook:
+    | { readonly eventId: string | undefined; readonly digest?: string | undefined }
+    | undefined
   /** The input after validation. Set by the `input` stage. */
   input: unknown
   /** The idempotency key, or `undefined` if the operation has none. */

@@ -31,6 +31,7 @@ import { assertNotForged } from './csrf.ts'
 import { isForm, parseForm, parseQuery, type SentFields } from './form.ts'
 import { isOnRawRoute, toRequest } from './raw-route.ts'
 import { verifyWebhook } from './webhook.ts'
+import { digestIfKeyIsUnsigned } from './webhook-key.ts'
 
 /** The part of the deadline in which an upload must reach its first file. */
 const FORM_FIELDS_TIME_RATIO = 0.8
@@ -92,7 +93,7 @@ export function readRouteInput(
     if (webhook === undefined) return readBody(envelope, body)
     const verified = verifyWebhook(serviceContext, route.qualifiedName, webhook, { headers, body })
     return andThen(verified, ({ eventId }) => {
-      incoming.webhook = { eventId }
+      incoming.webhook = { eventId, digest: digestIfKeyIsUnsigned(route.operation, body) }
       return readBody(envelope, body)
     })
   })
