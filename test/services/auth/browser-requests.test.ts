@@ -81,6 +81,13 @@ test('every-credential-is-verified: guessed sessions are counted next to a valid
   assert.deepEqual(await flood(() => ({ ...bearer('ok'), cookie: 's=expired' })), [200, 200])
 })
 
+test('a command cannot have a GET route, which any website can make a browser request', () => {
+  const remove = command({ ...shape, http: { route: 'GET /remove' } })
+  const options = { authorize: { remove: 'anyone' }, handlers: { remove: () => '' } } as const
+
+  assert.throws(() => service(contract('site', { remove }), noDatabase, options), { fix: /POST/ })
+})
+
 test('a session has the value that setCookie was given', async () => {
   const { send } = await start()
   const value = 'ok,b%41 é;'

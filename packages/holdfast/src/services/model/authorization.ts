@@ -5,6 +5,7 @@
  * Invariants:
  *   one-rule-per-public-operation: Each operation with a public route has exactly one rule, and no other operation has
  *     one.
+ *   get-routes-change-nothing: No command has a GET route.
  *   shared-keys-need-request-rules: A public command whose idempotency keys are shared by all users has a rule that
  *     examines the request, because the key alone no longer separates them.
  *   tenants-never-share-keys: With `tenancy`, no idempotency key is shared by tenants, because a replay bypasses
@@ -122,7 +123,20 @@ export function resolveAuth(
     ...(tenancy === undefined ? [] : findTenantProblems(contract, tenancy, authorize, options)),
   ]
   if (problems.length > 0) throw invalidDeclaration(where, problems.join('; '))
+  assertNoCommandOnGet(where, contract)
   return auth
+}
+
+function assertNoCommandOnGet(where: string, contract: Contract): void {
+  const unsafe = Object.values(contract['~contract'].operations).find(
+    (each) => each.kind === 'command' && each.http?.route.startsWith('GET ') === true,
+  )
+  if (unsafe === undefined) return
+  throw invalidDeclaration(
+    where,
+    `the command '${unsafe.name}' has a GET route, which any website, link preview or prefetch can request`,
+    'Give it a POST route, and let a link open a page that sends the POST. If a protocol prescribes GET, as for the callback of OAuth, use `rawRoute`.',
+  )
 }
 
 function findRuleProblems(contract: Contract, auth: ServiceAuth): readonly string[] {
