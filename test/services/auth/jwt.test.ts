@@ -215,7 +215,7 @@ test('a shared secret accepts only its own algorithm, under the declared scheme'
   const statusOf = async (authorization: string): Promise<number> =>
     (await send('GET /me', { authorization })).status
   const signed = (secret: string, bits = 256, exp = world.clock.wallMs() / 1_000 + 60): string => {
-    const text = `${encode({ alg: `HS${bits}` })}.${encode({ sub: 'ada', exp })}`
+    const text = `${encode({ alg: `HS${bits}` })}.${encode({ sub: 'ada', aud: 'holdfast-dev', exp })}`
     return `${text}.${createHmac(`sha${bits}`, secret).update(text).digest('base64url')}`
   }
 
@@ -244,6 +244,23 @@ test('with a shared secret, a declared issuer and audience are checked', async (
   assert.equal(await statusOf(issuer.token({ sub: 'ada' })), 200)
   assert.equal(await statusOf(issuer.token({ sub: 'ada', iss: 'other' })), 401)
   assert.equal(await statusOf(issuer.token({ sub: 'ada', aud: 'other' })), 401)
+})
+
+test('a token that the shared secret has signed for another purpose gets a 401', async () => {
+  const options = { algorithms: ['HS256'] }
+  const { statusOf, world } = await start(options)
+  const own = service(profile, noDatabase, {
+    authenticate: jwt(options),
+    authorize: { me: 'anyone' },
+    handlers: { me: () => null },
+  })
+  const issuer = createTestIssuer({ system: { services: [own] }, clock: world.clock })
+
+  assert.equal(await statusOf(issuer.token({ sub: 'ada' })), 200)
+  assert.equal(await statusOf(issuer.token({ sub: 'ada', aud: 'password-reset' })), 401)
+  assert.equal(await statusOf(issuer.token({ sub: 'ada', aud: undefined })), 401)
+  const environment = { HOLDFAST_JWT_SECRET: 's'.repeat(32) }
+  await assert.rejects(startHarness(world, [own], { environment }), { fix: /`aud`/ })
 })
 
 test('a secret must be long, private, and the only kind of key', async () => {

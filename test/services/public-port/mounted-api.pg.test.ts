@@ -79,7 +79,7 @@ const showService = service(shows, database, {
   uses: [toStore],
   dependencies: [settings],
   authenticate: [
-    jwt({ secret: (_, use) => use(settings).SECRET }),
+    jwt({ audience: 'shows', secret: (_, use) => use(settings).SECRET }),
     apiKey({
       header: 'x-key',
       toPrincipal: ({ credential, use }) =>

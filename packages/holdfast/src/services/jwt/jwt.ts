@@ -35,8 +35,8 @@ export interface JwtOptions {
   readonly scheme?: string
   /**
    * The secret that signs the tokens, in place of `jwks`, or several during a rotation. It is used as
-   * UTF-8, and needs 32 bytes for HS256, 48 for HS384 and 64 for HS512. With a secret, `audience` and
-   * `issuer` have no defaults, and are checked only if you declare them.
+   * UTF-8, and needs 32 bytes for HS256, 48 for HS384 and 64 for HS512. With a secret, `issuer` has no
+   * default, and is checked only if you declare it.
    *
    * @defaultValue `HOLDFAST_JWT_SECRET` if `algorithms` are HS algorithms, and otherwise none
    */
@@ -91,6 +91,10 @@ const VARIABLES = {
   jwks: 'HOLDFAST_JWT_JWKS',
   secret: 'HOLDFAST_JWT_SECRET',
 } as const
+
+const AUDIENCE_FIX =
+  'Sign your tokens with an `aud` claim that nothing else with this secret uses, and pass it as `audience` or in ' +
+  'HOLDFAST_JWT_AUDIENCE. Tokens without it get a 401, so add the claim first, and wait until they have expired.'
 
 /** The allowed difference between the issuer's clock and ours. */
 const CLOCK_TOLERANCE_SECONDS = 5
@@ -170,17 +174,20 @@ function createVerifier(
   const read = <T extends string | readonly string[]>(
     name: keyof typeof VARIABLES,
     setting: Setting<T> | undefined,
+    fix?: string,
   ): T | string => {
     const variable = VARIABLES[name]
     if (setting === undefined)
-      return host.environment[variable] || throwInvalid(`${name} has no value. Set ${variable}`)
-    return readSetting(setting, host) || throwInvalid(`${name} has no value`)
+      return (
+        host.environment[variable] || throwInvalid(`${name} has no value. Set ${variable}`, fix)
+      )
+    return readSetting(setting, host) || throwInvalid(`${name} has no value`, fix)
   }
   const usesSecret = algorithms.some(isHmac)
   const { issuer, audience } = options
   const checks = {
     ...(usesSecret && issuer === undefined ? {} : { issuer: read('issuer', issuer) }),
-    ...(usesSecret && audience === undefined ? {} : { audience: read('audience', audience) }),
+    audience: read('audience', audience, usesSecret ? AUDIENCE_FIX : undefined),
     algorithms: [...algorithms],
     ...(options.typ === undefined ? {} : { typ: options.typ }),
     requiredClaims: ['exp', 'sub'],
@@ -259,6 +266,6 @@ function openKeySet(jwks: string, host: AuthenticatorHost): JWTVerifyGetKey {
   return async (...token) => keySet.find(...token)
 }
 
-function throwInvalid(problem: string): never {
-  throw new HoldfastError('HF_CONFIG_INVALID', { detail: `jwt: ${problem}` })
+function throwInvalid(problem: string, fix?: string): never {
+  throw new HoldfastError('HF_CONFIG_INVALID', { detail: `jwt: ${problem}`, fix })
 }
