@@ -342,8 +342,12 @@ describe("a route without a user, behind the application's own checks", () => {
     assert.deepEqual(served.flat(), [])
   })
 
-  const start = async (scope: Scope, unguarded: readonly string[] = []): Promise<void> => {
-    const useFactory = () => ({ system: reporting, environment: own, unguarded })
+  const start = async (
+    scope: Scope,
+    unguarded: readonly string[] = [],
+    declared = reporting,
+  ): Promise<void> => {
+    const useFactory = () => ({ system: declared, environment: own, unguarded })
     const guard = { provide: APP_GUARD, scope, useFactory: () => ({ canActivate: () => false }) }
     const imports = [HoldfastModule.forRootAsync({ useFactory })]
     const root = { module: class AppModule {}, imports, providers: [guard] }
@@ -360,6 +364,13 @@ describe("a route without a user, behind the application's own checks", () => {
     await assert.rejects(start(Scope.REQUEST), /global guards do not protect reports.read/)
     await assert.rejects(start(Scope.DEFAULT, ['reports.reed']), /`unguarded` has reports.reed/)
     await start(Scope.DEFAULT, ['reports.read'])
+  })
+
+  test('nor if a route that needs a user would skip a global guard', async () => {
+    await assert.rejects(
+      start(Scope.DEFAULT, [], shop),
+      /do not protect orders.place, orders.get\b(?!,)/,
+    )
   })
 })
 

@@ -26,9 +26,9 @@ export interface HoldfastSystemOptions extends ServeOptions {
    */
   readonly user?: UserOf<never> | undefined
   /**
-   * The operations, such as `'catalog.list'`, whose rule is `'anyone'` on purpose. Guards do not
-   * apply to them, so an application with a global guard starts only if this lists them all. Webhooks
-   * need no entry.
+   * The public operations, such as `'catalog.list'`, that are safe with their `authorize` rule alone.
+   * Guards do not apply to them, so an application with a global guard starts only if this lists them
+   * all. Webhooks need no entry.
    *
    * @defaultValue none
    */
@@ -52,7 +52,7 @@ export async function mountOnPlatform(
   // An application context has no server, and runs only subscriptions and background work.
   const adapter: AbstractHttpAdapter | undefined = host.httpAdapter ?? undefined
   const guards = config ? [...config.getGlobalGuards(), ...config.getGlobalRequestGuards()] : []
-  assertOpenOnPurpose(system, unguarded, {
+  assertUnguardedOnPurpose(system, unguarded, {
     isGuarded: adapter !== undefined && guards.length > 0,
   })
   const mounted = await mount(system, options)
@@ -75,29 +75,28 @@ export async function mountOnPlatform(
 /**
  * Implements `global-guards-are-never-bypassed` of `nestjs.ts`. A webhook is exempt, because its signature protects it.
  */
-function assertOpenOnPurpose(
+function assertUnguardedOnPurpose(
   { services }: System,
   unguarded: readonly string[] | undefined,
   { isGuarded }: { readonly isGuarded: boolean },
 ): void {
-  const open = services.flatMap(({ name, contract, authorize }) =>
+  const routed = services.flatMap(({ name, contract }) =>
     Object.values(contract['~contract'].operations)
-      .filter((each) => each.kind !== 'event' && each.http?.webhook === undefined)
-      .filter((each) => authorize[each.name] === 'anyone')
+      .filter((each) => each.kind !== 'event' && each.http !== undefined && !each.http.webhook)
       .map((each) => `${name}.${each.name}`),
   )
-  const unknown = unguarded?.filter((name) => !open.includes(name)) ?? []
+  const unknown = unguarded?.filter((name) => !routed.includes(name)) ?? []
   if (unknown.length > 0) {
     throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: `\`unguarded\` has ${unknown.join(', ')}, which is a webhook or has no rule 'anyone'`,
-      fix: `It can list: ${open.join(', ') || 'nothing'}.`,
+      detail: `\`unguarded\` has ${unknown.join(', ')}, which is a webhook or has no public route`,
+      fix: `It can list: ${routed.join(', ') || 'nothing'}.`,
     })
   }
-  const unlisted = open.filter((name) => unguarded?.includes(name) !== true)
+  const unlisted = routed.filter((name) => unguarded?.includes(name) !== true)
   if (!isGuarded || unlisted.length === 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `the application's global guards do not protect ${unlisted.join(', ')}, whose rule is 'anyone'`,
-    fix: 'Require a user in `authorize` and pass it with the option `user`. If an operation is meant to be open, list it in the option `unguarded`.',
+    detail: `the application's global guards do not protect ${unlisted.join(', ')}`,
+    fix: "Repeat the guards' checks in the option `user` or in each operation's `authorize` rule, and then list the operation in the option `unguarded`.",
   })
 }
 

@@ -6,8 +6,7 @@
  *   drain-precedes-provider-destruction: The worker or the system has drained before any provider's `onModuleDestroy`
  *     runs.
  *   request-scoped-providers-are-refused: An application that gives Holdfast a request-scoped provider does not start.
- *   global-guards-are-never-bypassed: An application with a global guard serves no route to anyone unless `unguarded`
- *     lists it.
+ *   global-guards-are-never-bypassed: An application with a global guard serves no route unless `unguarded` lists it.
  *   worker-starts-after-bootstrap: A worker starts after every provider's `onApplicationBootstrap`.
  *   client-works-in-lifecycle-hooks: Without a system, the client works in every lifecycle hook of every provider.
  */
