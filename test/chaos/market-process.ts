@@ -37,7 +37,7 @@ export type Environment = Readonly<Record<string, string | undefined>>
 export function start(args: readonly string[], environment: Environment): ChildProcess {
   return spawn(process.execPath, [...NODE_FLAGS, ...args], {
     cwd: repository,
-    env: { ...process.env, NO_COLOR: '1', ...environment },
+    env: { ...process.env, NODE_ENV: 'development', NO_COLOR: '1', ...environment },
     stdio: ['ignore', 'pipe', 'pipe'],
   })
 }

@@ -25,6 +25,6 @@ const flags = [
 ]
 const { status } = spawnSync(process.execPath, [...flags, ...selected], {
   stdio: 'inherit',
-  env: { ...process.env, TEST_CITUS_BIN: resolve(bin) },
+  env: { ...process.env, NODE_ENV: 'test', TEST_CITUS_BIN: resolve(bin) },
 })
 process.exitCode = status ?? 1

@@ -1,5 +1,5 @@
 /**
- * An embedded database has no standbys, so quorum durability is accepted on it only outside production.
+ * An embedded database has no standbys, so quorum durability is accepted on it only in development and tests.
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'
@@ -30,8 +30,9 @@ test('a service that needs a quorum starts on PGlite in development', async () =
   await running.drain()
 })
 
-test('it does not start on PGlite in production', async () => {
-  await assert.rejects(start('production'), /an embedded database has no standbys/)
+test('it does not start on PGlite in production, whatever NODE_ENV calls it', async () => {
+  for (const nodeEnv of ['production', 'staging', ''])
+    await assert.rejects(start(nodeEnv), /an embedded database has no standbys/)
 })
 
 test('an unknown durability is rejected', () => {

@@ -73,6 +73,7 @@ async function runTest(
     {
       env: {
         ...env,
+        NODE_ENV: 'test',
         TEST_ENGINES: engine,
         TEST_MUTANT: mutant && String(mutants.indexOf(mutant)),
       },

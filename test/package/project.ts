@@ -93,7 +93,7 @@ export function emptyProject({ manager = 'npm', tools }: ProjectOptions = {}): P
 /** Removes what `npm run` has added, and keeps the machine's registry settings. */
 function userEnvironment(): NodeJS.ProcessEnv {
   const added =
-    /^(INIT_CWD|NODE|NODE_TEST_CONTEXT|npm_(?!config_).*|npm_config_(local_prefix|loglevel|user_agent))$/
+    /^(INIT_CWD|NODE|NODE_ENV|NODE_TEST_CONTEXT|npm_(?!config_).*|npm_config_(local_prefix|loglevel|user_agent))$/
   const path = (process.env['PATH'] ?? '')
     .split(delimiter)
     .filter((each) => !each.includes('node_modules/.bin'))

@@ -102,6 +102,7 @@ function runProcess(
       // As under `holdfast dev`, a service without a URL gets an embedded database.
       HOLDFAST_DEV_EMBEDDED: 'true',
       ...process.env,
+      NODE_ENV: 'test',
       ...first.env,
       NODE_TEST_CONTEXT: undefined,
     },

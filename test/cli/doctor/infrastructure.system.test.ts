@@ -57,7 +57,9 @@ test('a callee needs an address, unless it runs in the same process', async () =
 })
 
 test('in production, plain text and an embedded database without a quorum fail', async () => {
-  assert.match(await check('certificate', { NODE_ENV: 'production' }), /^fail: /)
-  assert.match(await check('database', { NODE_ENV: 'production' }), /^fail: /)
-  assert.match(await check('database', {}), /^unknown: /)
+  for (const environment of [{ NODE_ENV: 'production' }, {}]) {
+    assert.match(await check('certificate', environment), /^fail: /)
+    assert.match(await check('database', environment), /^fail: /)
+  }
+  assert.match(await check('database', { NODE_ENV: 'development' }), /^unknown: /)
 })

@@ -25,6 +25,7 @@ const appUrl = primary.url.replace('postgres@', `app:${PASSWORD}@`)
 
 const environmentOf = (url: string) => ({
   HOLDFAST_SERVICES: 'vault',
+  HOLDFAST_ALLOW_PLAINTEXT: 'true',
   HOLDFAST_URL_MIRROR: 'http://mirror:4001',
   DATABASE_URL_VAULT: url,
 })

@@ -53,6 +53,7 @@ export class Deployment implements AsyncDisposable {
       HOLDFAST_INTERNAL_PORT_LEDGER: this.#address(release, 'ledger').port,
       LEDGER_URL: this.#address(release, 'ledger').origin,
       HOLDFAST_PUBLIC_TIMEOUT_MS: '30000',
+      HOLDFAST_ALLOW_PLAINTEXT: 'true',
     })
     this.#instances.push({ release, program })
     await program.waitFor(/release is ready/)

@@ -48,7 +48,7 @@ export async function startSystem(
   listenPublic: SystemOptions['listenPublic'],
 ): Promise<RunningSystem> {
   const { environment = process.env } = options
-  const nodeEnv = environment['NODE_ENV'] ?? process.env['NODE_ENV']
+  const nodeEnv = environment['NODE_ENV'] ?? process.env['NODE_ENV'] ?? ''
   const config = configOf(system, options)
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)

@@ -40,6 +40,7 @@ test('holdfast dev reports each use of the network in a transaction once, with i
   t.after(() => remote.close().closeAllConnections())
   const env = {
     ...process.env,
+    NODE_ENV: 'development',
     PORT: String(first),
     HOLDFAST_INTERNAL_PORT_REPORTS: String(first + 4),
     HOLDFAST_ACCESS: 'audit',

@@ -4,13 +4,14 @@ import { test } from 'node:test'
 import { devHooks } from 'holdfast/internal'
 import { recordValues } from './record-values.ts'
 
-test('nothing is recorded if NODE_ENV is production', () => {
+test('nothing is recorded outside development and tests', () => {
   // An earlier simulation in this process may have set hooks of its own.
   const before = { ...devHooks }
-  assert.equal(
-    recordValues({ NODE_ENV: 'production' }, () => assert.fail()),
-    undefined,
-  )
+  for (const NODE_ENV of ['production', 'staging', ''])
+    assert.equal(
+      recordValues({ NODE_ENV }, () => assert.fail()),
+      undefined,
+    )
   assert.deepEqual(devHooks, before)
 })
 

@@ -11,9 +11,9 @@ import {
 } from 'holdfast/internal'
 import { TraceValues } from '../../values/index.ts'
 
-/** Starts to record, unless `NODE_ENV` is `production`. */
+/** Starts to record, if `NODE_ENV` is `development` or `test`. */
 export function recordValues(environment: Environment, log: LogListener): TraceValues | undefined {
-  if (environment['NODE_ENV'] === 'production') return undefined
+  if (!['development', 'test'].includes(environment['NODE_ENV'] ?? '')) return undefined
   const values = new TraceValues(environment)
   devHooks.onValues = (span, observed) => {
     if (span !== undefined) values.add(span, observed)

@@ -55,6 +55,7 @@ import { checkWorkflows } from './workflows.ts'
 import { checkStandbys } from '../../extensions/quorum/commands/doctor.ts'
 import { checkTenancy } from './tenancy.ts'
 import { workOf } from '../../services/context/service-work.ts'
+import { isDevelopmentOrTest } from '../../services/config/node-env.ts'
 
 /** What the checks need to know about the deployment. */
 export interface Deployment {
@@ -135,7 +136,7 @@ async function checkService(
 /** An embedded database is not opened, because that writes to its files and locks them. */
 function judgeEmbedded({ db }: Service, { nodeEnv }: Deployment): Verdict {
   const fix = 'Set DATABASE_URL as in the deployment.'
-  return db.durability === 'quorum' && nodeEnv === 'production'
+  return db.durability === 'quorum' && !isDevelopmentOrTest(nodeEnv)
     ? fail("durability is 'quorum', but an embedded database has no standbys", fix)
     : unknown('the database is embedded, and is not inspected', fix)
 }

@@ -21,6 +21,7 @@ import { QuorumConnection } from './quorum-connection.ts'
 import { QuorumGate } from './quorum-gate.ts'
 import { INSPECT_QUORUM, type QuorumStatus } from '../../core/db/quorum-sql.ts'
 import { isWrite } from '../../core/db/database-view.ts'
+import { isDevelopmentOrTest } from '../../services/config/node-env.ts'
 
 type DatabaseWorld = Pick<World, 'clock' | 'timers' | 'random'>
 
@@ -67,7 +68,8 @@ export async function verifyDurability(
   { durability }: { readonly durability?: Durability },
   nodeEnv: string | undefined,
 ): Promise<void> {
-  if (durability === 'quorum' && database.exclusive && nodeEnv === 'production') {
+  const isProduction = nodeEnv !== undefined && !isDevelopmentOrTest(nodeEnv)
+  if (durability === 'quorum' && database.exclusive && isProduction) {
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: "durability: 'quorum' is declared, but an embedded database has no standbys",
       fix: 'Set DATABASE_URL to a PostgreSQL primary with synchronous standbys (docs/services/postgres.md).',

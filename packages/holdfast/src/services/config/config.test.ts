@@ -157,7 +157,8 @@ const delayOf = (environment: Record<string, string>) =>
 
 test('only production has a shutdown delay by default', () => {
   assert.equal(delayOf({}), 0)
-  assert.equal(delayOf({ NODE_ENV: 'production' }), 3_000)
+  for (const deployed of [{ NODE_ENV: 'production' }, { NODE_ENV: 'staging' }, { HOST: '0.0.0.0' }])
+    assert.equal(delayOf(deployed), 3_000)
   assert.equal(delayOf({ NODE_ENV: 'production', HOLDFAST_SHUTDOWN_DELAY_MS: '0' }), 0)
   assert.throws(() => delayOf({ HOLDFAST_SHUTDOWN_DELAY_MS: '5s' }), /must be an integer/)
 })

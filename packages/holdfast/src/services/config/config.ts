@@ -18,7 +18,7 @@ import { DEADLINE_MS_DEFAULT, DEADLINE_MS_MAX } from '../../core/model/limits.ts
 import { hasOutsideCallers, type System } from '../model/system.ts'
 import { isForeign, isThirdParty } from '../model/foreign-service.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import { parseAddressRange } from '../../core/http/client-address.ts'
+import { isLoopback, parseAddressRange } from '../../core/http/client-address.ts'
 import { type AdminConfig, readAdminConfig } from '../../core/worker/admin/admin-config.ts'
 import { readCredentials } from './credentials-config.ts'
 import { type EndpointConfig, parseEndpointConfig } from '../../calls/discovery/endpoint-config.ts'
@@ -40,6 +40,7 @@ import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 import { type DatabaseAddress, readDatabaseUrl } from '../../core/client/application-pool.ts'
 import { readInteger, readPoolSize, readShutdownGraceMs } from '../../core/worker/worker-config.ts'
 import { assertKnownVariables } from '../../core/runtime/known-variables.ts'
+import { isDevelopmentOrTest } from './node-env.ts'
 
 /** A validated configuration. */
 export interface Config extends ReplicaConfig {
@@ -255,9 +256,11 @@ function readServicePorts(
   return ports
 }
 
-/** Only production has a load balancer to wait for. The last public request then has its 5 seconds. */
+/** Only a deployment has a load balancer to wait for. The last public request then has its 5 seconds. */
 function readShutdownDelay(environment: Environment, problems: string[]): number {
-  const fallback = environment['NODE_ENV'] === 'production' ? 3_000 : 0
+  const { NODE_ENV: nodeEnv, HOST: host } = environment
+  const isDeployed = nodeEnv ? !isDevelopmentOrTest(nodeEnv) : !isLoopback(host || '127.0.0.1')
+  const fallback = isDeployed ? 3_000 : 0
   const limits = { fallback, min: 0, max: 300_000 }
   return readInteger(environment, 'HOLDFAST_SHUTDOWN_DELAY_MS', limits, problems)
 }

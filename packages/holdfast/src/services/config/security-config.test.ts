@@ -53,13 +53,12 @@ test('several services in one process cannot share an identity', () => {
   assert.match(read(MESH, ['a', 'b']).problems, /must select one service/)
 })
 
-test('plain text needs permission, development, or a loopback address outside production', () => {
-  for (const host of ['127.0.0.1', '::1', 'localhost']) assert.ok(starts(host), host)
-  for (const host of ['0.0.0.0', '::', '10.0.0.7', '127.example.com'])
-    assert.ok(!starts(host), host)
-  assert.ok(!starts('127.0.0.1', 'production'))
-  assert.ok(!starts('0.0.0.0', 'staging'))
-  assert.ok(starts('0.0.0.0', 'development'))
+test('plain text needs permission, development or a test, even on a loopback address', () => {
+  for (const host of ['127.0.0.1', '0.0.0.0']) {
+    for (const nodeEnv of [undefined, '', 'staging', 'production'])
+      assert.ok(!starts(host, nodeEnv), `${host} ${nodeEnv}`)
+    for (const nodeEnv of ['development', 'test']) assert.ok(starts(host, nodeEnv))
+  }
   for (const environment of [TLS, MESH, { HOLDFAST_ALLOW_PLAINTEXT: 'true' }])
     assert.ok(starts('0.0.0.0', 'production', environment))
 })

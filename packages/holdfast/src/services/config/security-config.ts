@@ -11,7 +11,8 @@ import {
   hasServicePlaceholder,
   type IdentityOptions,
 } from '../../calls/policy/service-identity.ts'
-import { isLoopback, parseAddressRange } from '../../core/http/client-address.ts'
+import { parseAddressRange } from '../../core/http/client-address.ts'
+import { isDevelopmentOrTest } from './node-env.ts'
 
 /** The headers in which a sidecar can report the caller's identity. */
 export type MeshHeader = 'x-forwarded-client-cert' | 'l5d-client-id'
@@ -126,15 +127,9 @@ function readMesh(
   return { kind: 'mesh', header, sidecar, identity, identities }
 }
 
-/** Returns true if unauthenticated callers are accepted at an address without explicit permission. */
-function allowsPlaintext(address: string, nodeEnv: string | undefined): boolean {
-  if (nodeEnv === 'development' || nodeEnv === 'test') return true
-  return nodeEnv !== 'production' && isLoopback(address)
-}
-
 /**
  * Checks that the internal ports may be opened. Without protection, this needs explicit permission,
- * a development environment, or a loopback address outside production.
+ * development or a test. A loopback address is not enough, because a proxy on the machine can reach it.
  *
  * @throws HF_CONFIG_INVALID (effect none)
  */
@@ -151,9 +146,9 @@ export function assertPortsAreProtected(
   nodeEnv: string | undefined,
 ): void {
   if (!opensInternalPorts || security.kind !== 'plaintext' || security.isAllowed) return
-  if (allowsPlaintext(internalHost, nodeEnv)) return
+  if (isDevelopmentOrTest(nodeEnv)) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `the internal ports on ${internalHost} would accept plain text from unauthenticated callers${isLoopback(internalHost) ? ', and NODE_ENV is production' : ''}`,
-    fix: 'Configure mutual TLS (HOLDFAST_TLS_*) or a service mesh (HOLDFAST_MESH_*), as docs/services/mutual-tls.md describes. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
+    detail: `the internal ports on ${internalHost} would accept plain text from unauthenticated callers`,
+    fix: 'Configure mutual TLS (HOLDFAST_TLS_*) or a service mesh (HOLDFAST_MESH_*), as docs/services/mutual-tls.md describes. On your own machine, set NODE_ENV to development or test. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
   })
 }

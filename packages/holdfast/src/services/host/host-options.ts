@@ -57,7 +57,10 @@ export interface HostOptions extends DependencySources {
   readonly shutdownGraceMs?: number | undefined
   /** The etcd cluster that grants the leases of leaders. @defaultValue the database grants them */
   readonly etcd?: EtcdOptions | undefined
-  /** With `production`, an embedded database cannot stand in for a quorum. @defaultValue `NODE_ENV` */
+  /**
+   * `NODE_ENV`, which is empty if it is not set. An embedded database can stand in for a quorum only in
+   * development, in tests, and without this option.
+   */
   readonly nodeEnv?: string | undefined
   readonly onTelemetry: TelemetryListener
   /** Receives each committed event with its payload, for tests. It must not throw. @defaultValue none */

@@ -10,6 +10,7 @@ import { createLogger } from '../../core/telemetry/logger.ts'
 import type { Message } from '../../core/events/envelope/message.ts'
 import type { Broker } from '../../core/events/transport/broker.ts'
 import type { BrokerFactory } from '../context/broker-factory.ts'
+import { isDevelopmentOrTest } from '../config/node-env.ts'
 
 type Publish = (topic: string, messages: readonly Message[], timeoutMs: number) => Promise<void>
 
@@ -61,7 +62,7 @@ export function assertTopicsHaveKafka(
   factory: BrokerFactory | undefined,
   nodeEnv: string | undefined,
 ): void {
-  if (factory?.isKafka === true || nodeEnv === 'development' || nodeEnv === 'test') return
+  if (factory?.isKafka === true || isDevelopmentOrTest(nodeEnv)) return
   const topics = listSharedTopics(service)
   if (topics.length === 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
