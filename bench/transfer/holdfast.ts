@@ -88,7 +88,13 @@ export function startProductionServer(
 ): Promise<RunningSystem> {
   const bank = contract(
     'bank',
-    { transfer: command({ ...operation, http: { route: `POST ${PATH}` } }) },
+    {
+      transfer: command({
+        ...operation,
+        idempotencyScope: 'principal',
+        http: { route: `POST ${PATH}` },
+      }),
+    },
     { principal: z.object({ id: z.string(), tenant: z.string() }) },
   )
   const bankService = service(bank, sql({ migrations: MIGRATIONS }), {

@@ -22,6 +22,7 @@ export const bank = contract('bank', {
     output: z.object({ id: z.string() }),
     refuses: { insufficientFunds: z.object({ source: account }) },
     idempotencyKey: (transfer) => transfer.id,
+    idempotencyScope: 'service',
     http: { route: 'POST /transfers' },
   }),
 

@@ -36,6 +36,7 @@ const site = {
     output: z.object({ hlc: z.int() }),
     refuses: { unknownMessage: z.object({ replyTo: z.string() }), duplicateId: z.object({}) },
     idempotencyKey: (message) => message.id,
+    idempotencyScope: 'service',
     http: { route: 'POST /messages' },
   }),
 

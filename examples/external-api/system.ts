@@ -27,6 +27,7 @@ const refunds = contract('refunds', {
     input: z.object({ orderId: z.string().max(100), cents: z.int().positive() }),
     output: z.object({ refundId: z.string() }),
     idempotencyKey: ({ orderId }) => orderId,
+    idempotencyScope: 'service',
     http: { route: 'POST /refunds' },
   }),
 })

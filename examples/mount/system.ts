@@ -16,6 +16,7 @@ const orders = contract(
       input: z.object({ id: z.string().max(200), sku: z.string() }),
       output: z.object({ cents: z.int() }),
       idempotencyKey: (order) => order.id,
+      idempotencyScope: 'principal',
       http: { route: 'POST /orders', form: true },
     }),
     get: query({

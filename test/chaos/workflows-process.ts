@@ -34,6 +34,7 @@ const orders = contract('orders', {
     }),
     output: z.array(z.string()),
     idempotencyKey: ({ action, numbers }) => `${action} ${numbers.join()}`,
+    idempotencyScope: 'service',
     http: { route: 'POST /orders' },
   }),
 })

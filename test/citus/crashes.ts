@@ -25,6 +25,7 @@ const bank = contract(
     pay: command({
       input: Payment,
       idempotencyKey: ({ id }) => String(id),
+      idempotencyScope: 'principal',
       http: { route: 'POST /pay' },
     }),
     paid: event({ payload: Payment }),

@@ -15,6 +15,7 @@ const bank = contract(
     pay: command({
       input: z.object({ id: z.string() }),
       idempotencyKey: ({ id }) => id,
+      idempotencyScope: 'principal',
       http: { route: 'POST /pay' },
     }),
   },

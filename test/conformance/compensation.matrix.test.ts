@@ -36,6 +36,7 @@ const reserve = command({
   output: z.object({ count: z.string().transform(Number) }),
   refuses: { tooMany: z.object({}) },
   idempotencyKey: ({ id }) => id,
+  idempotencyScope: 'service',
   retention: '1h',
   http: { route: 'POST /reservations', status: 201 },
 })

@@ -20,7 +20,11 @@ import { z } from 'zod'
 
 const Order = z.object({ id: z.string() })
 const operation = { input: Order, output: Order }
-const keyed = { ...operation, idempotencyKey: ({ id }: { id: string }) => id }
+const keyed = {
+  ...operation,
+  idempotencyScope: 'service',
+  idempotencyKey: ({ id }: { id: string }) => id,
+}
 
 export const payments = contract('payments', {
   charge: command(keyed),

@@ -19,6 +19,7 @@ export const payments = contract('payments', {
     output: z.object({ authId: z.string() }),
     refuses: { declined: z.object({ reason: z.string() }) },
     idempotencyKey: ({ orderId }) => orderId,
+    idempotencyScope: 'service',
     http: { route: 'PUT /authorizations/:orderId', status: 201 },
   }),
   pay: command({

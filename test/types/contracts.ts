@@ -13,6 +13,7 @@ export const orders = contract('orders', {
     output: z.object({ status: z.literal('pending') }),
     refuses: { tooMuch: z.object({ limitCents: z.int() }) },
     idempotencyKey: (order) => order.orderId,
+    idempotencyScope: 'service',
     http: { route: 'POST /orders', status: 202 },
   }),
   get: query({

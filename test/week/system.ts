@@ -46,6 +46,7 @@ export const office = contract(
     submit: command({
       input: z.object({ items: z.array(z.string()) }),
       idempotencyKey: ({ items }) => items[0] ?? '',
+      idempotencyScope: 'principal',
       http: { route: 'POST /items' },
     }),
     noted: event({ payload: Step, orderingKey: ({ item }) => item }),

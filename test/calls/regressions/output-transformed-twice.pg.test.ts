@@ -33,6 +33,7 @@ const prices = contract('prices', {
     output: Money,
     refuses: { tooMuch: Money },
     idempotencyKey: ({ id }) => id,
+    idempotencyScope: 'service',
     http: { route: 'POST /charges' },
   }),
   create: command({

@@ -24,6 +24,7 @@ const site = contract(
       input: Empty,
       output: z.int(),
       idempotencyKey: 'optional',
+      idempotencyScope: 'principal',
       http: { route: 'POST /count' },
     }),
     attach: command({

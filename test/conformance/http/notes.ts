@@ -43,6 +43,7 @@ export const notes = contract('notes', {
     output: z.object({ locale: z.string(), theme: z.string().optional() }),
     refuses: { exists: Id, rude: z.null() },
     idempotencyKey: 'from-caller',
+    idempotencyScope: 'service',
     http: {
       route: 'POST /notes',
       status: 201,
@@ -73,6 +74,7 @@ export const notes = contract('notes', {
     input: Id.extend({ stars: z.number().optional(), agree: z.boolean().default(false) }),
     output: z.unknown(),
     idempotencyKey: ({ id }) => id,
+    idempotencyScope: 'service',
     http: { route: 'POST /forms', form: true, status: 303 },
   }),
   standard: command({

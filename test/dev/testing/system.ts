@@ -25,6 +25,7 @@ export const lodging = contract(
     book: command({
       input: Booking,
       idempotencyKey: ({ id }) => id,
+      idempotencyScope: 'principal',
       http: { route: 'POST /bookings' },
     }),
     whoami: query({ input: z.object({}), output: z.string(), http: { route: 'GET /me' } }),

@@ -19,7 +19,12 @@ const Payment = z.object({ id: z.string() })
 export const bank = contract(
   'bank',
   {
-    pay: command({ input: Payment, idempotencyKey: ({ id }) => id, http: { route: 'POST /pay' } }),
+    pay: command({
+      input: Payment,
+      idempotencyScope: 'principal',
+      idempotencyKey: ({ id }) => id,
+      http: { route: 'POST /pay' },
+    }),
     count: query({ input: z.object({}), output: z.int(), http: { route: 'POST /count' } }),
     paid: event({ payload: Payment }),
   },

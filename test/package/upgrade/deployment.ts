@@ -192,7 +192,7 @@ export class Deployment implements AsyncDisposable {
 
   async #operate(release: Release, folder: string, command: string): Promise<void> {
     await this.#projects[release].run(
-      `cd ${folder} && DATABASE_URL='${this.#url}' ../node_modules/.bin/holdfast ${command}`,
+      `cd ${folder} && RELEASE=${release} DATABASE_URL='${this.#url}' ../node_modules/.bin/holdfast ${command}`,
     )
   }
 

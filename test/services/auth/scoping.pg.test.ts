@@ -5,7 +5,16 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { event, subscribe, subscribeBatch, withPrepare } from 'holdfast'
-import { command, compensation, contract, edge, external, query, service } from 'holdfast/services'
+import {
+  command,
+  compensation,
+  contract,
+  edge,
+  external,
+  query,
+  service,
+  system,
+} from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { encodePrincipal } from '../../../packages/holdfast/src/core/runtime/principal.ts'
@@ -24,7 +33,11 @@ const chosen = { ...shape, idempotencyKey: 'from-caller' } as const
 // The schema of `back` omits the tenant, which must still separate its users.
 const back = contract(
   'back',
-  { charge: command(derived), who: query(shape), noted: event({ payload: z.object({}) }) },
+  {
+    charge: command({ ...derived, idempotencyScope: 'principal' }),
+    who: query(shape),
+    noted: event({ payload: z.object({}) }),
+  },
   { principal: z.object({ id: z.string().max(8) }) },
 )
 const plain = contract('plain', { who: query(shape) })
@@ -336,5 +349,60 @@ test('shared-keys-need-request-rules: a public command with a shared key needs a
     () => service(contract('a', { pay }, { principal }), noDatabase, options),
     /must be a function/,
   )
-  assert.throws(() => command({ ...chosen, idempotencyScope: 'service' }), /never shared/)
+  assert.throws(() => command({ ...chosen, idempotencyScope: 'tenant' }), /never shared/)
+  const open = command({ ...chosen, idempotencyScope: 'service' })
+  assert.throws(() => contract('a', { open }, { principal }), /never shared/)
 })
+
+test('a derived key must say whether two users share it', () => {
+  const handlers = { pay: () => '' }
+  const declare = (pay: ReturnType<typeof withScope>): unknown =>
+    service(contract('a', { pay }, { principal }), noDatabase, { handlers })
+
+  assert.throws(() => declare(command(derived)), { fix: /idempotencyScope: 'principal'.*'tenant'/ })
+  declare(withScope('tenant'))
+  declare(command(chosen))
+})
+
+test('a command must say that anonymous clients share its stored responses', () => {
+  const http = { route: 'POST /pay' } as const
+  const options = { authorize: { pay: 'anyone' }, handlers: { pay: () => '' } } as const
+
+  for (const key of [derived, chosen]) {
+    const declare = (scope: { idempotencyScope?: 'principal' | 'service' }): unknown =>
+      service(contract('a', { pay: command({ ...key, ...scope, http }) }), noDatabase, options)
+    assert.throws(() => declare({}), { fix: /idempotencyScope: 'service'/ })
+    assert.throws(() => declare({ idempotencyScope: 'principal' }), /anonymous clients/)
+    declare({ idempotencyScope: 'service' })
+  }
+  const pay = command({ ...chosen, http })
+  assert.throws(
+    () => service(contract('a', { pay }, { principal }), noDatabase, options),
+    /anonymous clients/,
+  )
+  const withoutOutput = command({ input: shape.input, idempotencyKey: 'from-caller', http })
+  service(contract('a', { pay: withoutOutput }), noDatabase, {
+    ...options,
+    handlers: { pay: () => {} },
+  })
+})
+
+test("a service without a principal must say that its caller's users share its stored responses", () => {
+  const declare = (pay: ReturnType<typeof withScope>): unknown => {
+    const callee = contract('callee', { pay })
+    const uses = [edge(callee, { deadline: '5s' })]
+    const services = [
+      service(callee, noDatabase, { handlers: { pay: () => '' } }),
+      service(contract('caller', {}, { principal }), noDatabase, { uses, handlers: {} }),
+    ]
+    return system('shop', { services })
+  }
+
+  assert.throws(() => declare(command(derived)), /the users of 'caller'/)
+  declare(withScope('service'))
+  declare(command(chosen))
+})
+
+function withScope(idempotencyScope: 'tenant' | 'service') {
+  return command({ ...derived, idempotencyScope })
+}

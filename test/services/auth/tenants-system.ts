@@ -53,7 +53,7 @@ const sales = contract(
       idempotencyKey: 'from-caller',
       http: { route: 'POST /run' },
     }),
-    sweep: command({ input: Order, idempotencyKey: ({ id }) => id }),
+    sweep: command({ input: Order, idempotencyScope: 'principal', idempotencyKey: ({ id }) => id }),
     noted: event({ payload: Order }),
   },
   { principal: User },

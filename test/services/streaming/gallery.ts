@@ -26,6 +26,7 @@ export const gallery = contract(
       input: Photo,
       output: z.array(z.int()),
       idempotencyKey: ({ album, title }) => `${album}/${title}`,
+      idempotencyScope: 'principal',
       http: {
         route: 'POST /photos/:album',
         upload: { maxBytes: MAX_BYTES, maxFiles: 2, contentTypes: ['image/*'], timeout: '2m' },
@@ -40,6 +41,7 @@ export const gallery = contract(
       input: Album.extend({ texts: z.array(z.string()), to: z.string().optional() }),
       refuses: { rude: z.object({}) },
       idempotencyKey: ({ album, texts }) => `${album}/${texts[0]}`,
+      idempotencyScope: 'principal',
       http: { route: 'POST /comments/:album' },
     }),
     comments: query({

@@ -34,7 +34,11 @@ const record = (tx: HandlerExecutor, kind: string, id: number): void =>
 export const front = contract(
   'front',
   {
-    submit: command({ input: Item, idempotencyKey: ({ id }) => `${id}` }),
+    submit: command({
+      input: Item,
+      idempotencyScope: 'principal',
+      idempotencyKey: ({ id }) => `${id}`,
+    }),
     flood: command({ input: Item }),
     submitted: event({ payload: Item, orderingKey: ({ id }) => `${id < 1_000 ? id % 4 : id}` }),
     viewed: event({ payload: Item, backlog: { overflow: 'drop' } }),

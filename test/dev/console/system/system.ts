@@ -14,6 +14,7 @@ const receipts = contract('receipts', {
     input: z.object({ sku: z.string() }),
     output: z.object({ sku: z.string() }),
     idempotencyKey: ({ sku }) => sku,
+    idempotencyScope: 'service',
     http: { route: 'POST /templates' },
   }),
   added: event({ payload: z.object({ sku: z.string() }), orderingKey: ({ sku }) => sku }),

@@ -10,6 +10,7 @@ const orders = contract('orders', {
     input: Order,
     output: z.object({ shipped: z.int() }),
     idempotencyKey: (order) => order.id,
+    idempotencyScope: 'service',
     http: { route: 'POST /orders' },
   }),
   placed: event({ payload: Order }),

@@ -40,6 +40,7 @@ export const till = contract('till', {
     input: z.object({ orderId: z.string(), cents: z.int() }),
     output: z.string(),
     idempotencyKey: ({ orderId }) => orderId,
+    idempotencyScope: 'service',
     http: { route: 'POST /payments' },
   }),
 })

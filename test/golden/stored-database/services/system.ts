@@ -19,6 +19,7 @@ const orders = contract('orders', {
     input: Payload,
     output: Receipt,
     idempotencyKey: 'from-caller',
+    idempotencyScope: 'service',
     http: { route: 'POST /orders' },
   }),
   placed: event({ payload: Payload, orderingKey: () => 'all' }),

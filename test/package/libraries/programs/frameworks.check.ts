@@ -43,6 +43,7 @@ const notes = contract(
       input: Note,
       output: z.string(),
       idempotencyKey: ({ id }) => id,
+      idempotencyScope: 'principal',
       http: { route: 'POST /notes', form: true },
     }),
     has: query({ input: Note, output: z.boolean(), http: { route: 'GET /notes/:id' } }),

@@ -35,6 +35,7 @@ const vouchers = contract('vouchers', {
     input: z.object({ cents: z.int() }),
     output: z.string(),
     idempotencyKey: 'from-caller',
+    idempotencyScope: 'service',
     http: { route: 'POST /vouchers' },
   }),
 })

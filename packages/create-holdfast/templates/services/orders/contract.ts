@@ -17,6 +17,7 @@ export const orders = contract('orders', {
     output: z.object({ status: Status }),
     // A repeated request gets the stored response, and does not place a second order.
     idempotencyKey: (order) => order.orderId,
+    idempotencyScope: 'service',
     http: { route: 'POST /orders' },
   }),
   get: query({

@@ -415,7 +415,7 @@ test('adding a principal changes the scope of a key, unless the command keeps it
   const messages = (operations: Operations): readonly string[] =>
     findBreakingChanges(before, shop(operations, true)).map(({ message }) => message)
 
-  assert.deepEqual(messages({ buy: command(keyed) }), [
+  assert.deepEqual(messages({ buy: command({ ...keyed, idempotencyScope: 'principal' }) }), [
     'the scope of the idempotency key changed from `service` to `principal`, so earlier keys are not recognized',
   ])
   assert.deepEqual(messages({ buy: command({ ...keyed, idempotencyScope: 'service' }) }), [])

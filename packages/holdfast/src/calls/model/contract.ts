@@ -109,7 +109,7 @@ export interface Command<
   readonly idempotencyKey: IdempotencyKeySource<never> | undefined
   /** Present if a public client may omit its key. */
   readonly isKeyOptional?: true
-  /** Which requests share a derived key. @defaultValue 'principal' */
+  /** Which requests share a key. Without it, each principal has its own. */
   readonly idempotencyScope?: IdempotencyScope
   /**
    * How long the idempotency key is retained, in milliseconds. After that, a request with the same
@@ -222,10 +222,14 @@ interface IdempotencyOptions<I extends Schema> {
    * Which requests share a key that is derived from the input, if the contract declares a
    * principal. With `'principal'`, each user has separate keys, and so does work without a user.
    * Choose `'tenant'` or `'service'` if the command must take effect once even when different users
-   * or a background job send it. They then receive the same stored response. A command with a
-   * compensation must state its scope, and a service with `tenancy` rejects `'service'`.
+   * or a background job send it. They then receive the same stored response. A service with
+   * `tenancy` rejects `'service'`. Without a principal, `'service'` is the only scope that there is.
    *
-   * @defaultValue 'principal'
+   * It is required for a derived key in a contract with a principal. It is also required if senders whom
+   * the service cannot tell apart would share the command's output: anonymous clients, or the users of
+   * a calling service.
+   *
+   * @defaultValue each caller and each user has separate keys
    */
   readonly idempotencyScope?: IdempotencyScope
   /**
@@ -292,7 +296,8 @@ export function command(
   const isKeyOptional = options.idempotencyKey === 'optional'
   const idempotencyKey =
     options.idempotencyKey === 'optional' ? 'from-caller' : options.idempotencyKey
-  checkIdempotencyScope(idempotencyScope, idempotencyKey)
+  // The contract checks again if it has a principal.
+  checkIdempotencyScope(idempotencyScope, idempotencyKey, { hasPrincipal: false })
   return {
     kind: 'command',
     input: options.input,
@@ -398,7 +403,7 @@ export function contract<Ops extends Operations>(
   const entries = resolveCompensations(name, operations).map(
     ([key, op]) => [key, applyConventions(name, [key, op], conventions)] as const,
   )
-  if (options.principal !== undefined) assertCompensationScopes(name, entries)
+  if (options.principal !== undefined) assertScopesFitPrincipal(name, entries)
   for (const [key, op] of entries) {
     const problem =
       op.kind === 'event'
@@ -443,13 +448,15 @@ function applyConventions(
   return { ...op, http }
 }
 
-/** The default scope is a trap when an operator or a job undoes what a user did. */
-function assertCompensationScopes(
+/** A compensation needs a stated scope, because an operator or a job may undo what a user did. */
+function assertScopesFitPrincipal(
   name: string,
   entries: readonly (readonly [string, Command | Query | Event])[],
 ): void {
   for (const [key, op] of entries) {
-    if (op.kind !== 'command' || op.compensates === undefined) continue
+    if (op.kind !== 'command') continue
+    checkIdempotencyScope(op.idempotencyScope, op.idempotencyKey, { hasPrincipal: true })
+    if (op.compensates === undefined) continue
     if (typeof op.idempotencyKey !== 'function' || op.idempotencyScope !== undefined) continue
     throwInvalidContract(
       name,

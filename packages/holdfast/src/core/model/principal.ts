@@ -60,12 +60,17 @@ export type IdempotencyScope = 'principal' | 'tenant' | 'service'
 export const IDEMPOTENCY_SCOPES: readonly IdempotencyScope[] = ['principal', 'tenant', 'service']
 
 /** Checks a command's `idempotencyScope`. @throws HF_DECLARATION_INVALID */
-export function checkIdempotencyScope(scope: string | undefined, idempotencyKey: unknown): void {
+export function checkIdempotencyScope(
+  scope: string | undefined,
+  idempotencyKey: unknown,
+  { hasPrincipal }: { readonly hasPrincipal: boolean },
+): void {
   if (scope === undefined) return
   assertOneOf('command', 'idempotencyScope', scope, IDEMPOTENCY_SCOPES)
   if (scope === 'principal' || typeof idempotencyKey === 'function') return
+  if (scope === 'service' && idempotencyKey !== undefined && !hasPrincipal) return
   throw invalidDeclaration(
     'command',
-    `idempotencyScope '${scope}' needs an idempotencyKey function. A key that a caller chooses is never shared`,
+    `idempotencyScope '${scope}' needs an idempotencyKey function. A key that a caller chooses is never shared between users`,
   )
 }

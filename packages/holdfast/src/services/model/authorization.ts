@@ -6,8 +6,8 @@
  *   one-rule-per-public-operation: Each operation with a public route has exactly one rule, and no other operation has
  *     one.
  *   get-routes-change-nothing: No command has a GET route.
- *   shared-keys-need-request-rules: A public command whose idempotency keys are shared by all users has a rule that
- *     examines the request, because the key alone no longer separates them.
+ *   shared-keys-need-request-rules: In a service with a principal, a public command whose idempotency keys are shared
+ *     by all users has a rule that examines the request, because the key alone no longer separates them.
  *   tenants-never-share-keys: With `tenancy`, no idempotency key is shared by tenants, because a replay bypasses
  *     row-level security. A webhook's event ID is exempt, because only its sender receives the response.
  */
@@ -17,6 +17,7 @@ import type { SqlExecutor } from '../../core/model/executor.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../core/model/options.ts'
 import type { PrincipalOf } from '../../core/model/principal.ts'
 import type { Subscription } from '../../core/model/subscription.ts'
+import { assertScopesAreStated } from './key-scope.ts'
 import {
   type BackgroundWork,
   findTenantProblems,
@@ -124,6 +125,7 @@ export function resolveAuth(
   ]
   if (problems.length > 0) throw invalidDeclaration(where, problems.join('; '))
   assertNoCommandOnGet(where, contract)
+  assertScopesAreStated(where, contract, authorize)
   return auth
 }
 
@@ -157,7 +159,8 @@ function findRuleProblems(contract: Contract, auth: ServiceAuth): readonly strin
       return `'${name}' is a webhook, which its signature authenticates, so set authorize.${name} to 'anyone'`
     if (rule !== 'anyone' && auth.authenticators.length === 0)
       return `authorize.${name} needs a principal, but the service has no \`authenticate\``
-    if (operation.kind === 'command' && operation.idempotencyScope === 'service' && !isFunction)
+    const isShared = operation.kind === 'command' && operation.idempotencyScope === 'service'
+    if (isShared && operation.acceptsPrincipal === true && !isFunction)
       return `all users share the idempotency keys of '${name}', so authorize.${name} must be a function that checks the input`
     return []
   })

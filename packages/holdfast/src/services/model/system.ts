@@ -23,6 +23,7 @@ import type { Service } from './service.ts'
 import type { Subscription } from '../../core/model/subscription.ts'
 import { findTopicProblems, listPublications } from '../../extensions/kafka/declarations/topic.ts'
 import { buildEventEdges, type EventEdge } from '../../core/model/event-edge.ts'
+import { assertCalleesStateScopes } from './key-scope.ts'
 
 /** A service that Holdfast does not run. In production, `HOLDFAST_URL_<NAME>` gives its address. */
 export interface ExternalService {
@@ -119,6 +120,7 @@ export function system(
       detail: `system '${name}': ${problems.join('; ')}`,
     })
   }
+  assertCalleesStateScopes(`system '${name}'`, services)
   return deepFreeze({
     name,
     services,

@@ -327,7 +327,7 @@ async function buildClaim(
   const operation = operationOf(incoming)
   if (key === undefined || operation.kind !== 'command') return undefined
   const scope = inboxScopeOf({ ...operation, name: compensates ?? operation.name }, incoming)
-  const sharedBy = operation.idempotencyScope
+  const sharedBy = operation.acceptsPrincipal === true ? operation.idempotencyScope : undefined
   const origin = keyOriginOf(operation, incoming)
   const rowId = inboxId(scope, key)
   // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.

@@ -10,6 +10,7 @@ const usage = contract('usage', {
     input: z.object({ tenant: z.string(), id: z.string() }),
     output: z.null(),
     idempotencyKey: ({ id }) => id,
+    idempotencyScope: 'service',
     http: { route: 'POST /hits' },
   }),
   count: query({

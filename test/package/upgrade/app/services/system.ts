@@ -2,7 +2,7 @@
 import { event, job, subscribe, withPrepare, workflow } from 'holdfast'
 import { command, contract, edge, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
-import { everySlot, isVendorUp, PATIENT, send, write } from '../effects.ts'
+import { everySlot, isVendorUp, PATIENT, release, send, write } from '../effects.ts'
 
 const Order = z.object({ order: z.string() })
 const Entry = Order.extend({ what: z.string() })
@@ -12,6 +12,8 @@ const orders = contract('orders', {
     input: Order,
     output: z.object({ number: z.int() }),
     idempotencyKey: 'from-caller',
+    // 0.4 rejects what later versions require.
+    ...(release === 'current' && { idempotencyScope: 'service' }),
     http: { route: 'POST /orders' },
   }),
   changed: event({ payload: Entry, orderingKey: ({ order }) => order }),
