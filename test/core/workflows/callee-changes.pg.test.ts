@@ -311,6 +311,14 @@ for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
       assert.match(error ?? '', /wallet\.hold succeeded, but its compensation found nothing/)
     })
 
+    test('a change of scope is refused before the first key, which an old instance may still store', async () => {
+      await using deployment = await Deployment.open(engine, { key: byCents })
+
+      await assert.rejects(deployment.deploy({ key: byCents, hasPrincipal: true }), {
+        fix: /If the previous release has stopped/,
+      })
+    })
+
     for (const [kind, variant] of [
       ['derived', { key: byCents }],
       ['chosen', {}],
@@ -320,7 +328,7 @@ for (const engine of engines.filter(({ isConcurrent }) => isConcurrent)) {
         await deployment.send('hold', 5)
         const next = { ...variant, hasPrincipal: true }
 
-        await assert.rejects(deployment.deploy(next), /scope of retained .* wallet\.hold from/)
+        await assert.rejects(deployment.deploy(next), /changes the scope .* wallet\.hold from/)
         await deployment.deploy(variant)
         await assert.rejects(deployment.deploy(next), { code: 'HF_CONFIG_INVALID' })
 
