@@ -82,12 +82,12 @@ test("runs-are-scoped-to-tenant, tenantless-work-names-no-tenant: a user cannot 
   await shop.decide(undefined, { id: 'o1', tenant: 'acme', isApproved: true })
   await untilStatus(shop, 'acme', 'completed')
   let status: string | undefined
-  await shop.send('ben@acme', {
+  await shop.send('ada@acme', {
     prepare: async (workflows) => (status = (await workflows.wait(order, 'o1'))?.status),
   })
   assert.equal(status, 'completed')
   assert.equal(
-    await shop.as('ben@acme', ({ workflows }) => workflows.cancel(order, 'o1')),
+    await shop.as('ada@acme', ({ workflows }) => workflows.cancel(order, 'o1')),
     'too-late',
   )
 })

@@ -134,7 +134,7 @@ export type EventSelection<Event = unknown> =
 
 /**
  * Sends an event with the state of a job now and after it changes, and ends when the job does. States
- * that follow each other quickly are skipped, but never the last. Check `enqueuedBy` first.
+ * that follow each other quickly are skipped, but never the last.
  */
 export function watchJob<Result, const Event>(
   job: JobReference<never, Result>,
@@ -146,7 +146,7 @@ export function watchJob<Result, const Event>(
 
 /**
  * Sends each chunk of a run's output as an event, from the first one on. A `reload` event tells the client to discard
- * what it has, and the chunks then start again. The last event is `end`, with the run's status. Check `startedBy` first.
+ * what it has, and the chunks then start again. The last event is `end`, with the run's status.
  *
  * @param toEvent - Only a query can pass it, because the repeat of a command does not run its handler.
  */

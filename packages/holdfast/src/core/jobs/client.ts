@@ -36,6 +36,7 @@ import {
   toSelection,
 } from './filter.ts'
 import { assertTenantNotMissing } from './missing-tenant.ts'
+import { assertOwnWork } from './own-work.ts'
 import { listSchedules } from './schedule-list.ts'
 import { scheduleJob, unscheduleJob } from './schedules.ts'
 import { countRows, findPage } from './search.ts'
@@ -147,6 +148,7 @@ async function changeSelected(
   conditions?: Parameters<typeof changeJobs>[3],
 ): Promise<ChangeReport> {
   const selection = toChangeSelection(call, target, options)
+  await assertOwnWork(call.store, selection)
   const report = await changeJobs(call.store, action, selection, conditions)
   if (report.changed + report.skipped === 0)
     await assertTenantNotMissing(call, selection, typeof target === 'string' ? options : target)

@@ -22,6 +22,7 @@ import type {
 } from '../model/jobs/work-filter.ts'
 import { unstorable } from '../model/serialization/encoder.ts'
 import { writeStoredJson } from '../model/serialization/stored-json.ts'
+import { confiningUser } from './own-work.ts'
 import { checkRisks } from './risks.ts'
 import type { Selection, WorkKind } from './selection.ts'
 import type { CallerStore } from './store.ts'
@@ -124,6 +125,7 @@ export function toSelection(call: Call, filter: Filter): Selection {
     ids: ids?.filter((each) => (kind.isRun ? unstorable(each) === undefined : isJobId(each))),
     statuses,
     tenant: readTenant(call, filter),
+    user: confiningUser(),
     key: key === undefined ? undefined : checkKey(key, '`key`'),
     uniqueKey: uniqueKey === undefined ? undefined : call.values.checkUniqueKey(uniqueKey),
     hasStarted,

@@ -68,6 +68,8 @@ export interface Selection {
   readonly statuses?: readonly string[] | undefined
   /** Empty for the rows without a tenant. */
   readonly tenant?: string | undefined
+  /** Selects the work of this user, and the work without a user. */
+  readonly user?: string | undefined
   /** The tenant, or else the user, as in an override. */
   readonly account?: string | undefined
   readonly key?: string | undefined
@@ -87,6 +89,9 @@ export interface Selection {
   /** The result of `breakerThresholds`. */
   readonly thresholds?: string | undefined
 }
+
+/** The ID of the user who has started the row `job`, or null. */
+export const STARTER_SQL = `(job.context->'principal'->>'id')`
 
 /** When a row has finished, or null. */
 export const ENDED_AT_SQL = `(expires_at - retention_ms * interval '1 millisecond')`
@@ -200,12 +205,13 @@ export function createdSql(bind: Bind, { createdAfterMs, createdBeforeMs }: Sele
 /** Returns the condition that is true for a selected row `job`. The most expensive parts come last. */
 export function matchesSql(bind: Bind, selection: Selection): string {
   const { kind, names, ids, tenant, account, key, uniqueKey, hasStarted, input } = selection
-  const { endedAfterMs, endedBeforeMs, error, errorCode } = selection
+  const { endedAfterMs, endedBeforeMs, error, errorCode, user } = selection
   const conditions = [
     `run_id is ${kind.isRun ? 'not null' : 'null'}`,
     names !== undefined && `job.name = any(${listSql(bind, names)})`,
     tenant !== undefined && `job.tenant = ${bind(tenant)}`,
     account !== undefined && `account = ${bind(account)}`,
+    user !== undefined && `(${STARTER_SQL} <> ${bind(user)}) is not true`,
     key !== undefined && `job.key = ${bind(key)}`,
     ids !== undefined && kind.hasIdSql(listSql(bind, ids), 'job'),
     hasStarted !== undefined && `${STARTED_AT_SQL} is ${hasStarted ? 'not null' : 'null'}`,

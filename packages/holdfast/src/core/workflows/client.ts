@@ -36,6 +36,8 @@ import { checkStart, type JobAccess, type JobParent } from '../jobs/enqueue.ts'
 import { RETAIN_CANCELED_SQL } from '../jobs/expiry.ts'
 import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
+import { isOfOtherUser, OtherUserError } from '../jobs/own-work.ts'
+import { STARTER_SQL } from '../jobs/selection.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
 import { storedPrincipalOf } from '../jobs/actor.ts'
 import { wakeSql } from '../jobs/tables.ts'
@@ -433,7 +435,7 @@ const LOCK_FOR_EVENT = `
     end
   returning json_build_object(
     'status', ${PHASE_SQL}, 'number', wakes, 'isHere', ${IN_CURRENT_BUCKET}, 'isExpired', ${IS_EXPIRED_SQL},
-    'isErased', ${IS_ERASED_SQL}
+    'isErased', ${IS_ERASED_SQL}, 'startedBy', ${STARTER_SQL}
   )::text as run`
 
 const EVENTS_MAX = { count: 1_000, bytes: 4 * 1024 * 1024 }
@@ -499,6 +501,7 @@ export async function storeEvent(
     isHere: boolean
     isExpired: boolean
     isErased: boolean
+    startedBy: string | null
   }> => {
     const { rows } = await executor.query<{ run: string }>(LOCK_FOR_EVENT, [
       ...key,
@@ -513,6 +516,7 @@ export async function storeEvent(
     await executor.query(DELETE_EXPIRED, [key[0], key[1], JSON.stringify([key[2]])])
     run = await lock()
   }
+  if (isOfOtherUser(run.startedBy)) throw new OtherUserError()
   if (!run.isHere)
     throw invalidValue(
       `the shard key of the event '${type}' differs from that of the run of '${workflow.name}' that it is for`,

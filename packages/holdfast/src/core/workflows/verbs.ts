@@ -42,6 +42,7 @@ import { countRows, findAll, findPage } from '../jobs/search.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
 import { forTenant } from '../jobs/actor.ts'
 import { assertTenantNotMissing } from '../jobs/missing-tenant.ts'
+import { assertOwnWork } from '../jobs/own-work.ts'
 import { listSchedules } from '../jobs/schedule-list.ts'
 import { type RowKey, type WaitContext, waitFor } from '../jobs/waits.ts'
 import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
@@ -238,6 +239,7 @@ async function cancelById(
   options: TenantOption,
 ): Promise<CancelWorkflowResult> {
   const { name, tenant } = locate(call, options)
+  await assertOwnWork(call.store, { ...toSelection(call, { id }), tenant })
   const reason = `Canceled by ${toDeclaredName(currentContext()?.operation ?? 'the application')}`
   const outcome = await call.store.transact(async (tx) => {
     const result = await cancelRun(tx.executor, toKey(name, tenant, id), reason)
@@ -308,6 +310,7 @@ async function changeRuns(
     ...(isById && { tenant: locate(call, options).tenant }),
     ...((given.statuses ?? given.ids) === undefined && action.narrow?.(given)),
   }
+  await assertOwnWork(call.store, selection)
   const tally = new ChangeTally()
   // A parent is older than its children, so it is changed first, and may change them too.
   const batches = findAll<Pick<RunRow, 'name' | 'tenant' | 'id'> & { isUnmatched: boolean }>(

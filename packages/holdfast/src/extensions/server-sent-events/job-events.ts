@@ -8,6 +8,7 @@ import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { JobWatch } from '../../calls/model/streamed-output.ts'
 import { currentPrincipal } from '../../core/telemetry/context.ts'
 import { isJobId } from '../../core/jobs/filter.ts'
+import { confiningUser } from '../../core/jobs/own-work.ts'
 import { toSnapshot } from '../../core/jobs/snapshots.ts'
 import { encodeEvent, formatReceipts, invalidUse, toWaitOptions } from './values.ts'
 import { formatRetry, HEARTBEAT } from '../../core/watch/server-sent-events.ts'
@@ -35,11 +36,14 @@ export async function* jobEvents(
     tenant: currentPrincipal()?.tenant ?? '',
     needsInput: true,
   }
+  const user = confiningUser()
   let sent: string | undefined
   for await (const state of isJobId(id)
     ? readJobChanges(watcher, row, toWaitOptions(request))
     : []) {
-    const data = await encodeEvent(route, toEvent(await toSnapshot<never, unknown>(job, state)))
+    const snapshot = await toSnapshot<never, unknown>(job, state)
+    if (user !== undefined && (snapshot.enqueuedBy ?? user) !== user) break
+    const data = await encodeEvent(route, toEvent(snapshot))
     const event = `${sent === undefined ? formatRetry(context.world.random) : ''}data: ${data}\n\n`
     yield formatReceipts(JSON.parse(state.fields).receipts) + (data === sent ? HEARTBEAT : event)
     sent = data

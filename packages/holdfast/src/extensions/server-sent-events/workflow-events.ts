@@ -11,7 +11,10 @@ import type { EventRoute, EventStreamRequest } from '../../services/context/even
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { MappedWorkflowWatch, WorkflowWatch } from '../../calls/model/streamed-output.ts'
 import { currentPrincipal } from '../../core/telemetry/context.ts'
-import { keyOf } from '../../core/workflows/client.ts'
+import type { Executor } from '../../core/db/connection.ts'
+import { confiningUser, isOfOtherUser } from '../../core/jobs/own-work.ts'
+import { STARTER_SQL } from '../../core/jobs/selection.ts'
+import { keyOf, type RunKey } from '../../core/workflows/client.ts'
 import { encodeEvent, formatReceipts, invalidUse, toWaitOptions } from './values.ts'
 import { formatRetry } from '../../core/watch/server-sent-events.ts'
 import type { Watcher } from '../../core/watch/watcher.ts'
@@ -37,7 +40,9 @@ export async function* workflowEvents(
   const { route, lastEventId } = request
   const { output, key } = resolve(context, route, watch)
   const [name, tenant, id] = key
-  const { started = '', toEvent = (chunk: unknown) => chunk } = watch
+  const { toEvent = (chunk: unknown) => chunk } = watch
+  const started =
+    watch.started ?? (confiningUser() === undefined ? '' : await identifyRun(context.database, key))
   const { bucket = UNASSIGNED_BUCKET, world } = context
   const run = { name, tenant, id, bucket, output, started, after: toPosition(lastEventId) }
   // The ID is repeated because some clients forget it after a block that has none.
@@ -71,12 +76,22 @@ export async function storeWatch(
       route,
       'a command must return `watchWorkflow(workflow, id)`, without a function',
     )
-  const { rows } = await frameworkExecutor(tx).query<{ started: string | null }>(
-    `select ${STARTED_SQL} as started from hf.job where (name, tenant, id) = ($1, $2, $3::text::uuid) and status <> 'unmatched'`,
-    resolve(context, route, { workflow, id }).key,
-  )
-  const started = rows[0]?.started ?? UNKNOWN_POSITION
+  const { key } = resolve(context, route, { workflow, id })
+  const started = await identifyRun(frameworkExecutor(tx), key)
   return JSON.stringify({ workflow: { name: workflow.name }, id, started } satisfies Watch)
+}
+
+/** Returns the `started` of a run. It matches no run if there is none that the current request may read. */
+async function identifyRun(executor: Executor, key: RunKey): Promise<string> {
+  const { rows } = await executor.query<{ started: string; startedBy: string | null }>(
+    `select ${STARTED_SQL} as started, ${STARTER_SQL} as "startedBy"
+     from hf.job as job
+     where (name, tenant, id) = ($1, $2, $3::text::uuid)
+       and status <> 'unmatched'`,
+    key,
+  )
+  const [run] = rows
+  return run === undefined || isOfOtherUser(run.startedBy) ? UNKNOWN_POSITION : run.started
 }
 
 function resolve(context: ServiceContext, route: EventRoute, watch: Watch) {

@@ -13,6 +13,7 @@
  */
 import type { Authenticator } from './authenticator.ts'
 import type { Contract, HandlerInput } from '../../calls/model/contract.ts'
+import type { Callable } from '../../calls/model/edge.ts'
 import type { SqlExecutor } from '../../core/model/executor.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../core/model/options.ts'
 import type { PrincipalOf } from '../../core/model/principal.ts'
@@ -89,6 +90,14 @@ export interface AuthenticationOptions<C extends Contract = Contract> {
    * @defaultValue none
    */
   readonly tenancy?: Tenancy<NoInfer<C>>
+  /**
+   * The commands and queries whose handlers may read, message and change the jobs and runs of all users
+   * in the tenant, such as an approval by a manager. Other handlers do not find the work of another
+   * user, and a change of it fails with HF_FORBIDDEN.
+   *
+   * @defaultValue none
+   */
+  readonly acrossUsers?: readonly (keyof Callable<NoInfer<C>> & string)[]
 }
 
 /** The resolved end-user options of a service. */
@@ -97,6 +106,7 @@ export interface ServiceAuth {
   /** The rule of each operation that has a public route, by operation name. */
   readonly authorize: Readonly<Record<string, AuthorizationRule>>
   readonly tenancy: ServiceTenancy | undefined
+  readonly acrossUsers: readonly string[]
 }
 
 /**
@@ -110,15 +120,24 @@ export function resolveAuth(
     BackgroundWork & {
       readonly tenancy?: ServiceTenancy
       readonly authorize?: object
+      readonly acrossUsers?: readonly string[]
       readonly subscriptions?: readonly Subscription[]
     },
 ): ServiceAuth {
   const where = `service '${contract['~contract'].name}'`
-  const { authenticate = [], tenancy, subscriptions = [] } = options
+  const { authenticate = [], tenancy, subscriptions = [], acrossUsers = [] } = options
   assertKnownOptions(`${where}: tenancy`, tenancy ?? {}, ['role', 'webhooks', 'withoutTenant'])
   const authorize = Object.fromEntries(Object.entries(options.authorize ?? {}))
-  const auth: ServiceAuth = { authenticators: [authenticate].flat(), authorize, tenancy }
+  const auth: ServiceAuth = {
+    authenticators: [authenticate].flat(),
+    authorize,
+    tenancy,
+    acrossUsers,
+  }
   const problems = [
+    ...acrossUsers
+      .filter((name) => !Object.hasOwn(contract['~contract'].operations, name))
+      .map((name) => `acrossUsers has '${name}', which is not an operation of the contract`),
     ...findRuleProblems(contract, auth),
     ...findSetupProblems(contract, auth, subscriptions),
     ...(tenancy === undefined ? [] : findTenantProblems(contract, tenancy, authorize, options)),

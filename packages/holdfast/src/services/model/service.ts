@@ -372,6 +372,7 @@ const OPTIONS: readonly string[] = [
   'authenticate',
   'authorize',
   'tenancy',
+  'acrossUsers',
   'quota',
   'team',
   'objectives',

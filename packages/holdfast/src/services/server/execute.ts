@@ -12,6 +12,7 @@
 import { assert } from '../../core/base/errors/assert.ts'
 import { catalog } from '../../core/base/errors/catalog.ts'
 import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../core/base/errors/error.ts'
+import { OtherUserError } from '../../core/jobs/own-work.ts'
 import type { Handler } from '../../core/model/handler.ts'
 import type { Streaming } from '../../calls/model/streamed-output.ts'
 import { holdsSecret } from '../../core/model/serialization/secrets.ts'
@@ -598,7 +599,7 @@ function rejectIfLate(
 function toRollbackError(cause: unknown): HoldfastError {
   if (isHoldfastError(cause, 'HF_HANDLER_FAILED') || cause instanceof UnstorableEventError)
     return cause
-  if (cause instanceof InvalidTokenError) return cause
+  if (cause instanceof InvalidTokenError || cause instanceof OtherUserError) return cause
   if (isHoldfastError(cause) && catalog[cause.code].passesThroughHandler === true) return cause
   const isBadEvent = isHoldfastError(cause, 'HF_EVENT_INVALID')
   const failure = {

@@ -99,6 +99,8 @@ export interface RequestContext {
   account: string | undefined
   /** The end user. Set by the `authenticate` stage. */
   principal: Principal | undefined
+  /** False for the delivery of an event, and for an operation in `acrossUsers`. */
+  readonly isConfinedToUser: boolean
   /** The criticality that the caller sent. Outgoing calls inherit it. */
   readonly criticality: Criticality
   /**
@@ -239,6 +241,9 @@ export function createRequestContext(
     credentials: undefined,
     account: undefined,
     principal: undefined,
+    isConfinedToUser:
+      route.kind === 'operation' &&
+      !serviceContext.service.acrossUsers.includes(route.operation.name),
     criticality: readCriticality(criticalityHeader),
     userPriority: hasForeignId ? priorityOfTrace(ids.traceId) : readUserPriority(criticalityHeader),
     startedMs,
@@ -274,7 +279,7 @@ export function accountOf({ account, caller, publicAddress, request }: RequestCo
 
 /** Returns the context in which the request is handled and reported. */
 export function operationContextOf(incoming: RequestContext): OperationContext {
-  const { trace, deadline, criticality, userPriority, client } = incoming
+  const { trace, deadline, criticality, userPriority, client, isConfinedToUser } = incoming
   const [operation, caller] = [operationNameOf(incoming), callerOf(incoming)]
   const onStaleRead = (ageMs: number): void => {
     incoming.degraded = worseDegradation(incoming.degraded, staleDegradation(ageMs))
@@ -287,6 +292,7 @@ export function operationContextOf(incoming: RequestContext): OperationContext {
     criticality,
     userPriority,
     client,
+    isConfinedToUser,
     operation,
     caller,
     onStaleRead,
