@@ -95,7 +95,10 @@ test('a command whose stream could not work is refused', () => {
       )
     }
   declare({})()
-  assert.throws(declare({ idempotencyKey: undefined, idempotencyScope: undefined }), /needs a required idempotencyKey/)
+  assert.throws(
+    declare({ idempotencyKey: undefined, idempotencyScope: undefined }),
+    /needs a required idempotencyKey/,
+  )
   assert.throws(declare({ output: download() }), /only a query can be a download/)
   assert.throws(declare({ http: { ...http, status: 202 } }), /status 200/)
   assert.throws(declare({ http: { ...http, form: true } }), /cannot be combined/)

@@ -170,7 +170,8 @@ test('HOST exposes the public port only, and that port applies HOLDFAST_TRUSTED_
   const environment = {
     PORT: '0',
     HOLDFAST_ALLOW_PLAINTEXT: 'true',
-    HOST: '0.0.0.0', HOLDFAST_SHUTDOWN_DELAY_MS: '0',
+    HOST: '0.0.0.0',
+    HOLDFAST_SHUTDOWN_DELAY_MS: '0',
     HOLDFAST_TRUSTED_PROXIES: '127.0.0.1',
   }
   // The clock stands still, so the quota does not refill however slow the machine is.

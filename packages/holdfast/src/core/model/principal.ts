@@ -71,6 +71,7 @@ export function checkIdempotencyScope(
   if (scope === 'service' && idempotencyKey !== undefined && !hasPrincipal) return
   throw invalidDeclaration(
     'command',
-    `idempotencyScope '${scope}' needs an idempotencyKey function. A key that a caller chooses is never shared between users`,
+    `idempotencyScope '${scope}' needs an idempotencyKey function. ` +
+      'A key that a caller chooses is never shared between users',
   )
 }

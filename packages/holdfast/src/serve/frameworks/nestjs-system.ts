@@ -96,7 +96,9 @@ function assertUnguardedOnPurpose(
   if (!isGuarded || unlisted.length === 0) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the application's global guards do not protect ${unlisted.join(', ')}`,
-    fix: "Repeat the guards' checks in the option `user` or in each operation's `authorize` rule, and then list the operation in the option `unguarded`.",
+    fix:
+      "Repeat the guards' checks in the option `user` or in each operation's `authorize` rule, " +
+      'and then list the operation in the option `unguarded`.',
   })
 }
 

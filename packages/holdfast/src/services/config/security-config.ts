@@ -149,6 +149,9 @@ export function assertPortsAreProtected(
   if (isDevelopmentOrTest(nodeEnv)) return
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the internal ports on ${internalHost} would accept plain text from unauthenticated callers`,
-    fix: 'Configure mutual TLS (HOLDFAST_TLS_*) or a service mesh (HOLDFAST_MESH_*), as docs/services/mutual-tls.md describes. On your own machine, set NODE_ENV to development or test. To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
+    fix:
+      'Configure mutual TLS (HOLDFAST_TLS_*) or a service mesh (HOLDFAST_MESH_*), ' +
+      'as docs/services/mutual-tls.md describes. On your own machine, set NODE_ENV to development or test. ' +
+      'To accept the risk, set HOLDFAST_ALLOW_PLAINTEXT=true.',
   })
 }

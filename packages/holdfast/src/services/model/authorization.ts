@@ -156,7 +156,8 @@ function assertNoCommandOnGet(where: string, contract: Contract): void {
   throw invalidDeclaration(
     where,
     `the command '${unsafe.name}' has a GET route, which any website, link preview or prefetch can request`,
-    'Give it a POST route, and let a link open a page that sends the POST. If a protocol prescribes GET, as for the callback of OAuth, use `rawRoute`.',
+    'Give it a POST route, and let a link open a page that sends the POST. ' +
+      'If a protocol prescribes GET, as for the callback of OAuth, use `rawRoute`.',
   )
 }
 

@@ -85,7 +85,8 @@ export function assertCalleesStateScopes(where: string, services: readonly Membe
       if (typeof command.idempotencyKey !== 'function' || !sharesSilently(command)) continue
       throw invalidDeclaration(
         where,
-        `the users of '${name}' would share the stored responses of '${target}.${command.name}', whose contract has no principal`,
+        `the users of '${name}' would share the stored responses of '${target}.${command.name}', ` +
+          'whose contract has no principal',
         SHARED_FIX,
       )
     }

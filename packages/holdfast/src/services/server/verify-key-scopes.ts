@@ -86,7 +86,13 @@ function refusal(changes: readonly ScopeChange[]): HoldfastError {
   const list = changes.map((each) => `${each.command} from '${each.previous}' to '${each.current}'`)
   const names = changes.map(({ command }) => `'${command}'`).join(', ')
   return new HoldfastError('HF_CONFIG_INVALID', {
-    detail: `this release changes the scope of idempotency keys, so a retry could take effect twice: ${list.join(', ')}`,
-    fix: `Keep the scope, or declare the new one on a new command. If the previous release has stopped, and no earlier call can still be retried or compensated, accept the change with \`delete from hf.idempotency_scope where command in (${names})\`. See "Changing the scope" in docs/services/reference/security.md.`,
+    detail:
+      'this release changes the scope of idempotency keys, ' +
+      `so a retry could take effect twice: ${list.join(', ')}`,
+    fix:
+      'Keep the scope, or declare the new one on a new command. If the previous release has stopped, ' +
+      'and no earlier call can still be retried or compensated, accept the change with ' +
+      `\`delete from hf.idempotency_scope where command in (${names})\`. ` +
+      'See "Changing the scope" in docs/services/reference/security.md.',
   })
 }

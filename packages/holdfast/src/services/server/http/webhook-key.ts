@@ -25,7 +25,7 @@ const RECORD_SQL = `
   set response = earlier.response
   returning response as key`
 
-/** Returns the digest of a verified body if the command's key comes from an unsigned header, and otherwise `undefined`. */
+/** Returns the digest of a verified body, but only if the command's key comes from an unsigned header. */
 export function digestIfKeyIsUnsigned(
   operation: CallableOperation,
   body: Uint8Array,
