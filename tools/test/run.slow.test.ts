@@ -61,27 +61,6 @@ test("files share a process, and a file's hooks run before the next file", async
   )
 })
 
-test('the guard for pg pools that a file has turned on does not apply to the next file', async () => {
-  const sources = new URL('../../packages/holdfast/src/', import.meta.url).href
-  const results = await run({
-    guards: `import { guardPgPools } from '${sources}services/sql-clients/guard-pg-pools.ts'
-      test('a', () => guardPgPools())`,
-    connects: `import pg from '${import.meta.resolve('pg')}'
-      import { insideTransaction } from '${sources}core/db/transaction-context.ts'
-      test('b', async (t) => {
-        t.mock.method(process, 'emitWarning', () => {})
-        const pool = new pg.Pool()
-        await pool.end()
-        await t.assert.rejects(insideTransaction(() => pool.connect()), /after calling end/)
-      })`,
-  })
-
-  assert.deepEqual(
-    results.map(({ failures }) => failures),
-    [[], []],
-  )
-})
-
 test('a process that has grown too large is replaced, and its peak memory is reported', async () => {
   const [small, large, next] = await run(
     {

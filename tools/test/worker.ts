@@ -2,7 +2,6 @@
 import { once } from 'node:events'
 import { describe, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import { resetPgPoolGuard } from '../../packages/holdfast/src/services/sql-clients/guard-pg-pools.ts'
 // Because it is imported here, its `after` hook, which stops the shared databases, runs after the last file.
 import { cleanUpFile } from '../../test/support/databases.ts'
 import { NODE_FLAGS } from '../../test/support/node-options.ts'
@@ -23,7 +22,5 @@ test('files', async () => {
     next = (message as { file?: string }).file
     if (next === undefined) break
     await cleanUpFile()
-    // Timing decides which files share a process, so a file must not see what an earlier one has turned on.
-    resetPgPoolGuard()
   }
 })

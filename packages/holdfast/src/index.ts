@@ -54,7 +54,6 @@ export type { JobContext } from './core/model/jobs/job-context.ts'
 export { job, type Job, type JobOptions } from './core/model/jobs/job.ts'
 export type { ChangeReport, Risk, WorkCount, WorkPage } from './core/model/jobs/work-filter.ts'
 export type { Logger } from './core/model/logger.ts'
-export { guardClient } from './core/db/sql-clients/guard-client.ts'
 export type { TransactionFunction, TransactionOf } from './core/model/own-client.ts'
 export { quota } from './core/model/quota.ts'
 export {

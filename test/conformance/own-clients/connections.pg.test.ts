@@ -6,6 +6,7 @@ import { Hono } from 'hono'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { Pool } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { eventually } from '../../support/eventually.ts'
 import { clientNamed } from '../../support/own-clients/clients.ts'
 import { ORDERS } from '../../support/own-clients/own-client.ts'
 
@@ -52,6 +53,40 @@ test("a connection whose ROLLBACK has expired in pg's queue does not take the ne
   assert.deepEqual([status, pool.totalCount], [500, 0])
   holder.release(true)
   await pool.end()
+})
+
+test("a ROLLBACK that has expired under Prisma does not take the next caller's write", async () => {
+  await using app = await open()
+  const { PrismaClient } = await import('../../support/own-clients/prisma-client.ts')
+  const { PrismaPg } = await import('@prisma/adapter-pg')
+  const adapter = new PrismaPg({ connectionString: app.url, query_timeout: 500, max: 1 })
+  const db = new PrismaClient({ adapter })
+  const holder = await app.pool.connect()
+  await holder.query('select pg_advisory_lock(1)')
+
+  const status = await app.post(db, async (tx) => {
+    await Object(tx).$executeRaw`set local lock_timeout = 0`
+    await Object(tx).$executeRaw`select pg_advisory_xact_lock(1)`
+  })
+  holder.release(true)
+  const write = () => db.$executeRaw`insert into orders values ('next') on conflict do nothing`
+  // On a busy machine, this statement can expire too.
+  await eventually(async () => assert.ok((await write()) >= 0))
+  await db.$disconnect()
+
+  assert.deepEqual([status, await app.orders()], [500, ['next']])
+})
+
+test("lost-transaction-ends-no-process: Kysely's lost connection fails only its request", async () => {
+  await using app = await open()
+  const own = await clientNamed('Kysely').open(app.url)
+
+  const status = await app.post(own.db, async (tx) =>
+    own.run(tx, 'select pg_terminate_backend(pg_backend_pid())'),
+  )
+
+  assert.notEqual(status, 201)
+  await own.close()
 })
 
 test("TypeORM's `afterTransactionCommit` can write with the event's manager", async () => {

@@ -7,7 +7,6 @@ import { Sequelize } from 'sequelize'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
-import { watchPgPools } from '../../../packages/holdfast/src/services/sql-clients/guard-pg-pools.ts'
 
 const url = await freshPostgresUrl()
 await queryOnce(url, 'create table orders (id text)')
@@ -24,7 +23,6 @@ const pool = dependency('pool', openPool, {
   close: (each) => each.end(),
 })
 const sequelize = new Sequelize(url, { logging: false })
-const unlisted = openPool()
 const outcomes: unknown[] = []
 
 const aborted = job({
@@ -75,13 +73,8 @@ const joined = job({
     }),
 })
 
-const careless = job({
-  name: 'careless',
-  run: ({ complete }) => complete(() => unlisted.query(insert('careless'))),
-})
-
 const worker = await startWorker({
-  jobs: [aborted, hooked, joined, careless],
+  jobs: [aborted, hooked, joined],
   dependencies: [pool],
   environment,
 })
@@ -89,7 +82,7 @@ hasStarted = true
 
 after(async () => {
   await worker.drain()
-  await Promise.all([holdfast.close(), sequelize.close(), unlisted.end(), abortingPool.end()])
+  await Promise.all([holdfast.close(), sequelize.close(), abortingPool.end()])
 })
 
 async function run(declared: typeof aborted): Promise<void> {
@@ -118,17 +111,6 @@ test('`db` can be a dependency, and `holdfast.in` accepts its transaction', asyn
   await run(joined)
 
   assert.equal(await count('joined'), 1)
-})
-
-test('without `db`, a pool that is used inside the transaction causes a warning in tests', async (t) => {
-  // The test kit does this.
-  watchPgPools()
-  const { mock } = t.mock.method(process, 'emitWarning', () => {})
-
-  await run(careless)
-
-  const warnings = mock.calls.map((call) => String(call.arguments[0]))
-  assert.match(warnings.join(), /pool was used inside a Holdfast transaction/)
 })
 
 test('a worker does not start with a `db` that has no pool', async () => {

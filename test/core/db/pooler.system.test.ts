@@ -14,6 +14,7 @@ import { installTool } from '../../../tools/test/install-servers.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { startPgBouncer } from '../../support/pgbouncer.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
+import { assertSessionsAreRestored } from '../../support/session-state.ts'
 import { eventually } from '../../support/eventually.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
@@ -54,6 +55,15 @@ async function openWorker(stack: AsyncDisposableStack, url: string, DATABASE_LIS
   }
   return { starts, errors, runOne }
 }
+
+test('a transaction leaves nothing on the server connection', async () => {
+  await using stack = new AsyncDisposableStack()
+  const { url } = await openPooler(stack, 'default_pool_size = 1')
+  const database = openDatabase(connectPostgres({ url }), world)
+  stack.defer(() => database.close())
+
+  await assertSessionsAreRestored(database)
+})
 
 test('each claim uses a plan that the server has kept', async () => {
   await using stack = new AsyncDisposableStack()

@@ -181,8 +181,7 @@ const kysely: OwnClient = {
   async open(url, { poolSize } = {}) {
     const { CamelCasePlugin, CompiledQuery, Kysely, ParseJSONResultsPlugin, PostgresDialect, sql } =
       await import('kysely')
-    // Kysely does not listen for the errors of a connection that it is using.
-    const pool = openPool(url, poolSize).on('connect', (client) => client.on('error', ignore))
+    const pool = openPool(url, poolSize)
     const db = new Kysely({
       dialect: new PostgresDialect({ pool }),
       plugins: [new CamelCasePlugin(), new ParseJSONResultsPlugin()],

@@ -21,7 +21,7 @@ import {
   toEpochMs,
   toFetchResponse,
   validate,
-  watchPgPools,
+  observeLoadedPg,
 } from 'holdfast/internal'
 import { openPgliteMemory } from '../pglite/index.ts'
 import {
@@ -59,7 +59,7 @@ export async function openTestSystem(
   const runs = await startRuns(system, options)
   const issuer = createTestIssuer({ system, clock: { wallMs: () => runs.current.wallMs } })
   const application = applicationOf(system)
-  watchPgPools()
+  observeLoadedPg()
   return {
     ...createHoldfast({
       application,

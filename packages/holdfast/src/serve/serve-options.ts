@@ -84,15 +84,6 @@ export interface ServeOptions extends InstrumentListeners {
    * @defaultValue `HOLDFAST_CREDENTIALS_<NAME>`
    */
   readonly externalCredentials?: Readonly<Record<string, ExternalCredentials>>
-  /**
-   * Makes every `pg.Pool` in the process throw HF_DB_OUTSIDE_TRANSACTION (effect none) when it is
-   * used inside a Holdfast transaction. This patches `pg.Pool.prototype.connect` until the process
-   * exits. `holdfast dev` and `holdfast sim` always enable it. To protect a single pool without
-   * patching, use `guardClient(pool)`.
-   *
-   * @defaultValue false
-   */
-  readonly guardPgPools?: boolean
 }
 
 /** The names in `ServeOptions`. */
@@ -113,7 +104,6 @@ export const SERVE_OPTIONS: readonly (keyof ServeOptions)[] = [
   'etcd',
   'databaseCredentials',
   'externalCredentials',
-  'guardPgPools',
 ]
 
 /** Returns the configuration that `serve` has with these options. @throws HF_CONFIG_INVALID (effect none) */

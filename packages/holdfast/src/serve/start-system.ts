@@ -8,7 +8,6 @@ import { type InternalServeOptions, networkWrapperOf, ON_HOST_STARTED } from './
 import { type RunningSystem, runSystem, type SystemOptions } from '../services/host/run-system.ts'
 import { assertPortsAreProtected } from '../services/config/security-config.ts'
 import { assertValidEtcd } from '../extensions/leaders/campaign.ts'
-import { guardPgPools } from '../services/sql-clients/guard-pg-pools.ts'
 import { createAdminApi, openAdminPort } from '../core/worker/admin/admin-port.ts'
 import { EXTENSIONS, SERVICE_OPERATIONS } from './extensions.ts'
 import { judgeObjectives } from '../services/metrics/objective-events.ts'
@@ -53,7 +52,6 @@ export async function startSystem(
   assertPortsAreProtected(config, nodeEnv)
   assertValidEtcd(options.etcd)
   const credentials = mergeCredentials(system, config, options)
-  if (options.guardPgPools === true) guardPgPools()
   const admin = createAdmin(system, config, (event) => onTelemetry(event))
   const listeners = admin?.recorder.tap(options)
   const instruments = new Instruments({ ...options, ...listeners, own: options, environment })

@@ -6,7 +6,6 @@ import Module from 'node:module'
 import { basename } from 'node:path'
 import {
   afterUnref,
-  guardPgPools,
   HoldfastError,
   interceptServe,
   interceptWorker,
@@ -102,7 +101,6 @@ async function startAsSystem(
     onLog,
     onSpan,
   }
-  guardPgPools()
   const running = await start(workerSystem(options), given, async (changed) => {
     const worker = await proceed({
       ...options,

@@ -184,7 +184,6 @@ async function startWithTools(
         (method: string, path: string) => reportUnknownRoute(method, path, asJson),
         given.onUnknownRoute,
       ),
-      guardPgPools: true,
     })
   const hasDevIssuer = Object.keys(issuer).length > 0
   const running: SystemWithConsole = options.console

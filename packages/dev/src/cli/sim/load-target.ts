@@ -6,8 +6,8 @@ import { readdir, stat } from 'node:fs/promises'
 import { basename, dirname, extname, join, relative, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import {
-  guardPgPools,
   HoldfastError,
+  observeLoadedPg,
   system,
   type System,
   WORKER,
@@ -53,9 +53,10 @@ export async function loadTarget(
   path: string,
   options: Omit<ScenarioPath, 'path'> = {},
 ): Promise<LoadedTarget> {
-  guardPgPools()
   const unblock = blockRealDatabases()
-  return loadReleases(path, options).finally(unblock)
+  const target = await loadReleases(path, options).finally(unblock)
+  observeLoadedPg()
+  return target
 }
 
 async function loadReleases(

@@ -23,7 +23,7 @@ import {
   type SimulatedWorker,
   type TelemetryEvent,
   type TelemetryListener,
-  watchPgPools,
+  observeLoadedPg,
   type WorkerSimulator,
   workerSystem,
   workOf,
@@ -88,7 +88,7 @@ export class EmbeddedHoldfast implements SimulatedProcess, WorkerSimulator {
   }
 
   startWorker(worker: SimulatedWorker): Promise<LaunchedWorker> {
-    watchPgPools()
+    observeLoadedPg()
     const started = this.#launch(worker)
     this.starts.push(started)
     return started

@@ -61,6 +61,8 @@ export const NO_ROWS: Rows<never> = { rows: [], rowCount: 0 }
 export interface Connection {
   /** The schema of Holdfast's tables (`framework-schema.ts`). @defaultValue 'hf' */
   readonly schema?: string | undefined
+  /** The server and the database (`pg-address.ts`). An embedded or a simulated database has none. */
+  readonly address?: string | undefined
   /** Runs one statement. The arguments are those of `Statement`. */
   query<Row = Record<string, unknown>>(
     text: string,

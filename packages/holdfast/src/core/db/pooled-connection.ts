@@ -32,6 +32,8 @@ export const OVERDUE_MS_MAX = 5_000
 export class PooledConnection {
   /** The schema of Holdfast's tables. */
   readonly schema: string
+  /** See `Connection.address`. */
+  readonly address: string | undefined
   readonly #connection: Connection
   readonly #deadline: Deadline
   readonly #timers: Timers
@@ -43,6 +45,7 @@ export class PooledConnection {
 
   constructor(connection: Connection, deadline: Deadline, timers: Timers) {
     this.schema = connection.schema ?? DEFAULT_SCHEMA
+    this.address = connection.address
     this.#connection = connection
     this.#deadline = deadline
     this.#timers = timers

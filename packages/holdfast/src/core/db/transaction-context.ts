@@ -15,6 +15,8 @@ import { processState } from '../base/world/process-state.ts'
 /** One call of `insideTransaction`. */
 export interface TransactionScope {
   isOpen: boolean
+  /** See `Connection.address`. */
+  readonly address: string | undefined
   /** Set if the application's own SQL client has opened the transaction. */
   client?: {
     /**
@@ -31,8 +33,8 @@ const storage = processState(
 )
 
 /** Runs `work` and marks it, and every task that it starts, as inside a transaction. */
-export async function insideTransaction<T>(work: () => Promise<T>): Promise<T> {
-  const scope = { isOpen: true }
+export async function insideTransaction<T>(work: () => Promise<T>, address?: string): Promise<T> {
+  const scope = { isOpen: true, address }
   try {
     return await storage.run(scope, work)
   } finally {

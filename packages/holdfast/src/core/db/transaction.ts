@@ -53,7 +53,7 @@ export async function attemptTransaction<T>(
   const tx = new OpenTransaction(queue, pooled.schema)
   let value: T
   try {
-    value = await pooled.untilDeadline(insideTransaction(() => work(tx)))
+    value = await pooled.untilDeadline(insideTransaction(() => work(tx), pooled.address))
     if (tx.checks.length > 0) await pooled.untilDeadline(Promise.all(tx.checks))
     tx.end()
     await tx.commit(deadline)

@@ -55,6 +55,7 @@ function adapt(connection: Connection): Connection {
   const rewriter = new Rewriter(connection.schema)
   return {
     schema: connection.schema,
+    address: connection.address,
     query: (...args) => connection.query(...args),
     script: (text) => connection.script(text),
     release: (options) => connection.release(options),

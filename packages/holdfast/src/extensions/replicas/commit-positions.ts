@@ -61,6 +61,7 @@ export function withCommitPositions(pool: ConnectionPool): ConnectionPool {
 function recordingConnection(connection: Connection, recording: Recording): Connection {
   return {
     schema: connection.schema,
+    address: connection.address,
     query: (...args) => connection.query(...args),
     script: (text) => connection.script(text),
     release: (options) => connection.release(options),

@@ -91,6 +91,7 @@ class CheckedRead implements ConnectionPool {
     let hasBegun = false
     return {
       schema: connection.schema,
+      address: connection.address,
       query: (...args) => connection.query(...args),
       script: (text) => connection.script(text),
       release: (options) => connection.release(options),

@@ -26,6 +26,12 @@ import { FileLock } from './file-lock.ts'
 import { findOlderPglite } from './locate-package.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
 import {
+  SELECT_SESSION_SETTINGS,
+  SessionCleaner,
+  type SessionSetting,
+} from '../postgres/session-cleaner.ts'
+import { observeLoadedPg } from '../sql-clients/pg-driver.ts'
+import {
   type Engine,
   hasWorkerFile,
   LocalEngine,
@@ -272,6 +278,7 @@ class PglitePool implements ConnectionPool {
 }
 
 async function startInstance({ open }: OpenOptions): Promise<Instance> {
+  observeLoadedPg()
   const engine = await open()
   // Set every option explicitly, so that environment variables such as PGHOST and PGSSLMODE have no
   // effect.
@@ -283,6 +290,8 @@ async function startInstance({ open }: OpenOptions): Promise<Instance> {
     ssl: false,
   }
   const connection = await PgConnection.open(config, () => new PgliteStream(engine))
+  const { rows } = await connection.query<SessionSetting>(SELECT_SESSION_SETTINGS.text)
+  connection.cleaner = new SessionCleaner(rows)
   return { engine, connection }
 }
 

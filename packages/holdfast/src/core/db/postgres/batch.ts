@@ -122,7 +122,7 @@ export class Batch implements Submittable {
       const rowCount = Number(tag.slice(tag.lastIndexOf(' ') + 1)) || 0
       if (!tag.startsWith('SELECT')) this.rowsWritten += rowCount
       this.#results.push({ rows: this.#rows, rowCount })
-    }
+    } else command.onRows?.(this.#rows)
     this.#completed += 1
     this.#rows = []
     this.#parsers = undefined

@@ -26,6 +26,7 @@ import { type Client, type ClientConfig, DatabaseError } from 'pg'
 import { isError } from '../../base/errors/is-error.ts'
 import type { RowMode, Rows } from '../../model/executor.ts'
 import type { Connection, Statement } from '../connection.ts'
+import { addressOf } from '../pg-address.ts'
 import { isStalePreparedStatement } from '../sqlstate.ts'
 import { afterUnref } from '../../base/world/node.ts'
 import { getArrayRowParser } from './array-row-parsers.ts'
@@ -35,6 +36,7 @@ import { createClient, DEFAULT_TYPES } from './driver-isolation.ts'
 import type { WireValue } from './messages.ts'
 import { type PreparedStatements, newStatement } from './prepared-statements.ts'
 import { type Command, type Session, toCommands } from './session.ts'
+import type { SessionCleaner } from './session-cleaner.ts'
 
 /** The error for a connection that was lost without an error code from the server or the socket. */
 export class ConnectionLost extends Error {
@@ -81,6 +83,10 @@ export class PgConnection {
   session: Session | undefined
   /** Set once on a connection to PostgreSQL that can keep statements (pooler-tracks-whatever-stays-prepared). */
   prepared: PreparedStatements | undefined
+  /** Set once on a connection that can run the application's statements. */
+  cleaner: SessionCleaner | undefined
+  /** See `Connection.address`. */
+  readonly address: string
   readonly #client: Client
   readonly #stream: Duplex
   #closeReason: Error | undefined
@@ -98,6 +104,7 @@ export class PgConnection {
   private constructor(client: Client, stream: Duplex) {
     this.#client = client
     this.#stream = stream
+    this.address = addressOf(client)
     // This runs before the listener that `pg` adds when it connects, which completes the statement.
     client.connection.on('readyForQuery', ({ status }: { status: string }) => {
       this.#transactionStatus = status
@@ -167,12 +174,15 @@ export class PgConnection {
     rowMode?: RowMode,
     isApplication?: boolean,
   ): Promise<Rows<Row>> {
-    const [rows = NO_ROWS] = await this.#run<Row>([{ text, params, rowMode, isApplication }], [])
+    const [rows = NO_ROWS] = await this.#runAndClean<Row>(
+      [{ text, params, rowMode, isApplication }],
+      [],
+    )
     return rows
   }
 
   async script(text: string): Promise<void> {
-    await this.#run([{ text }], [])
+    await this.#runAndClean([{ text }], [])
   }
 
   /** See `Connection.runPipelined`. Only a script takes a round trip of its own. */
@@ -183,9 +193,9 @@ export class PgConnection {
     const isInTransaction = this.#transactionStatus !== 'I'
     const commands = toCommands(statements, isInTransaction, this.session)
     if (this.session?.isPooled !== false || !statements.some(resetsKeepalives))
-      return this.#run(commands, results)
+      return this.#runAndClean(commands, results)
     const restore: Command = { ...keepalivesStatement(this.processId), isHidden: true }
-    return this.#run([...commands, restore], results)
+    return this.#runAndClean([...commands, restore], results)
   }
 
   /** Closes the connection gracefully. */
@@ -203,6 +213,33 @@ export class PgConnection {
   destroy(): void {
     this.#markClosed(undefined)
     this.#stream.destroy()
+  }
+
+  #runAndClean<Row>(commands: readonly Command[], results: Rows<Row>[]): Promise<Rows<Row>[]> {
+    const cleanup = this.cleaner?.follow(commands)
+    if (cleanup === undefined) return this.#run(commands, results)
+    return this.#runWithCleanup(commands, cleanup, results)
+  }
+
+  /** See `sessions-are-restored` in `session-cleaner.ts`. A cleanup that fails does not fail the commit before it. */
+  async #runWithCleanup<Row>(
+    commands: readonly Command[],
+    cleanup: readonly Command[],
+    results: Rows<Row>[],
+  ): Promise<Rows<Row>[]> {
+    const expected = results.length + commands.filter(({ isHidden }) => isHidden !== true).length
+    // A script would take a round trip of its own.
+    const batched = commands.map((each) =>
+      each.text === 'rollback' ? { ...each, params: [] } : each,
+    )
+    try {
+      await this.#run([...batched, ...cleanup], results)
+      if (this.cleaner?.isOverdue === true) await this.#run(this.cleaner.restore(), [])
+    } catch (error) {
+      if (results.length < expected || this.#commitError !== undefined) throw error
+      this.destroy()
+    }
+    return results
   }
 
   #run<Row>(commands: readonly Command[], results: Rows<Row>[]): Promise<Rows<Row>[]> {
@@ -320,6 +357,7 @@ export function checkout(
   let isCheckedOut = true
   return {
     schema: connection.session?.schema,
+    address: connection.session && connection.address,
     query: (text, params, rowMode, isApplication) =>
       connection.query(text, params, rowMode, isApplication),
     script: (text) => connection.script(text),

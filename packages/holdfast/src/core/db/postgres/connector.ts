@@ -27,6 +27,7 @@ import {
   type Settings,
   toLocalSettings,
 } from './session.ts'
+import { SELECT_SESSION_SETTINGS, SessionCleaner, type SessionSetting } from './session-cleaner.ts'
 import { describeServer, isAmbiguous, parseUrl } from './url.ts'
 import { resolveUrlSchema, toPathElement, toUrlSchemaOption, type UrlSchema } from './url-schema.ts'
 import { PreparedStatements, trackingProbe } from './prepared-statements.ts'
@@ -211,11 +212,13 @@ export class Connector {
   }
 
   async #inspect(connection: PgConnection, config: ClientConfig, isSent: boolean): Promise<void> {
-    const [inspected] = await connection.runPipelined<SessionRow>([
+    const [inspected, , settings] = await connection.runPipelined<SessionRow & SessionSetting>([
       { text: INSPECT_SESSION, params: [] },
       keepalivesStatement(connection.processId),
+      SELECT_SESSION_SETTINGS,
     ])
-    let row = inspected?.rows[0]
+    connection.cleaner = new SessionCleaner(settings?.rows ?? [])
+    let row: SessionRow | undefined = inspected?.rows[0]
     const isPooled = row?.pid !== connection.processId
     const requested = isPooled || !isSent ? settingsOf(config) : []
     if (requested.length > 0 && config.options) {

@@ -2,6 +2,7 @@
  * Protects Holdfast's connections from the global state of `pg`, which the application may change.
  */
 import pg from 'pg'
+import { exemptPgClient } from '../sql-clients/pg-driver.ts'
 // @ts-expect-error -- This module has no declarations. It is the only source of unmodified parsers.
 import textParsers from 'pg-types/lib/textParsers.js'
 
@@ -40,7 +41,9 @@ export function createClient(config: pg.ClientConfig): pg.Client {
   ])
   for (const [key] of saved) Reflect.set(pg.defaults, key, undefined)
   try {
-    return new pg.Client(config)
+    const client = new pg.Client(config)
+    exemptPgClient(client)
+    return client
   } finally {
     for (const [key, value] of saved) Reflect.set(pg.defaults, key, value)
   }

@@ -11,6 +11,7 @@
  *   full-server-makes-callers-wait: If the server allows no further connection, the caller waits for one that the pool
  *     has. A dedicated pool borrows one from the pool that has opened it.
  */
+import pg from 'pg'
 import type { Connection, ConnectionPool } from '../connection.ts'
 import { POOL_SIZE_DEFAULT } from '../connection-share.ts'
 import { Deadline } from '../../base/time/deadline.ts'
@@ -21,6 +22,7 @@ import {
   nodeClock,
   sleepInRealTime,
 } from '../../base/world/node.ts'
+import { observeLoadedPg, observePg } from '../sql-clients/pg-driver.ts'
 import { checkout, type PgConnection } from './connection.ts'
 import { ConnectionLimitError } from './connection-errors.ts'
 import { CONNECT_MS_MAX, type ConnectionOptions, Connector } from './connector.ts'
@@ -66,6 +68,8 @@ export function connectPostgres(options: PostgresOptions): ConnectionPool {
     'driver',
     'listen',
   ])
+  observePg(pg)
+  observeLoadedPg()
   const connector = new Connector(options)
   const direct = options.listen && new ListenConnector(connector, options, options.listen)
   return new PostgresPool(connector, options.poolSize ?? POOL_SIZE_DEFAULT, { direct })

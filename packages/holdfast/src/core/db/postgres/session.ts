@@ -139,6 +139,8 @@ export interface Command extends Statement {
   readonly isHidden?: boolean
   /** Replaces the statement that the connection would choose. */
   readonly statement?: ServerStatement
+  /** Receives the rows of a hidden command that has succeeded. */
+  readonly onRows?: ((rows: readonly unknown[]) => void) | undefined
 }
 
 const BEGIN = toCommand('begin isolation level read committed')

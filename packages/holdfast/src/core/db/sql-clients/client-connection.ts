@@ -32,9 +32,13 @@ interface Opened extends ClientTransaction {
   readonly inCallback: <T>(work: () => T) => T
 }
 
+/** Where Holdfast's own connections lead. */
+export type Place = Pick<ClientConnection, 'schema' | 'address'>
+
 /** One transaction. The constructor asks the client to begin it. */
 export class ClientConnection implements Connection {
   readonly schema: string
+  readonly address: string | undefined
   /** Rejects with the library's error if the transaction could not begin. */
   readonly opened: Promise<Opened>
   /** Runs after Holdfast's last write. */
@@ -52,10 +56,16 @@ export class ClientConnection implements Connection {
   #hasEnded = false
   #hasCommitted = false
 
-  constructor(db: unknown, limits: ClientLimits, schema: string, adapter?: ClientAdapter) {
+  constructor(
+    db: unknown,
+    limits: ClientLimits,
+    { schema, address }: Place,
+    adapter?: ClientAdapter,
+  ) {
     this.#adapter = adapter
     const opened = Promise.withResolvers<Opened>()
     this.schema = schema
+    this.address = address
     this.opened = opened.promise
     this.#ended = openTransaction(db, limits, async (transaction) => {
       opened.resolve({ ...transaction, inCallback: AsyncLocalStorage.snapshot() })

@@ -36,6 +36,7 @@ import { assertNoCitusTables } from '../atomic-commit.ts'
 import { HAS_CITUS } from '../distribution.ts'
 import { DEFAULT_SCHEMA, qualify } from '../framework-schema.ts'
 import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
+import { ROUTINES_KNOWN_MS, SESSION_STATE_PATTERN } from '../session-routines.ts'
 import { databaseError } from '../sqlstate.ts'
 import {
   assertOutsideTransaction,
@@ -43,10 +44,12 @@ import {
   currentTransaction,
 } from '../transaction-context.ts'
 import { IDLE_MARGIN_MS, LOCK_MS_DEFAULT } from '../transaction.ts'
-import { ABORTED_SQLSTATE, ClientConnection } from './client-connection.ts'
+import { ABORTED_SQLSTATE, ClientConnection, type Place } from './client-connection.ts'
 import { findServerError } from './client-errors.ts'
-import { EndedByCallbackError, explainCommit, forbidCommit } from './commit-guard.ts'
+import { type RoutineSettings, selectRoutineSettings } from './client-session.ts'
+import { EndedByCallbackError, explainCommit, forbidCommit, OPEN_MARKER } from './commit-guard.ts'
 import { isSqlClient } from './open-transaction.ts'
+import { observeLoadedPg } from './pg-driver.ts'
 
 /** What the transactions of a client need from Holdfast. */
 export interface ClientHost {
@@ -83,10 +86,17 @@ const SET_UP = `
       then pg_current_xact_id()::text
     end as id,
     case when $4::boolean then set_config('transaction_read_only', 'on', true) end as readonly,
-    set_config('holdfast.is_open', 'on', true) as marker,
+    set_config('${OPEN_MARKER}', 'on', true) as marker,
     set_config('statement_timeout', $1::text, true) as statement,
     set_config('lock_timeout', $2::text, true) as lock,
     set_config('idle_in_transaction_session_timeout', $3::text, true) as idle`
+
+/** Like `SET_UP`, and also selects `routines`. $5 is `SESSION_STATE_PATTERN`. */
+const SET_UP_WITH_ROUTINES = `${SET_UP},
+    ${selectRoutineSettings('$5')} as routines`
+
+/** The time until which each `db` is believed to reach no routine that changes its session. */
+const withoutRoutinesUntilMs = new WeakMap<object, number>()
 
 interface Setup {
   readonly identity: string
@@ -94,21 +104,21 @@ interface Setup {
   readonly isolation: string
   readonly hasCitus: boolean
   readonly id: string | null
+  readonly routines?: RoutineSettings | null
 }
 
 /** Selects the current role, and whether this is still the transaction of `SET_UP`. It then sets the role `$1`. */
 const SWAP_ROLE = `
   select current_setting('role') as role,
-    coalesce(current_setting('holdfast.is_open', true) = 'on', false) as "isOpen",
+    coalesce(current_setting('${OPEN_MARKER}', true) = 'on', false) as "isOpen",
     set_config('role', $1::text, true) as next`
 
 /** Selects the status of the transaction `$1`, unless the server is no longer the one with the identity `$2`. */
 const SELECT_STATUS = `select pg_xact_status($1::text::xid8) as status where ${IDENTITY} = $2`
 
 /** The database as Holdfast's own connections have last seen it. */
-interface Target {
+interface Target extends Place {
   readonly identity: string
-  readonly schema: string
 }
 
 const targets = new WeakMap<Database, Target>()
@@ -116,7 +126,11 @@ const targets = new WeakMap<Database, Target>()
 async function readTarget(database: Database, timeoutMs: number): Promise<Target> {
   const target = await database.transaction({ timeoutMs, readOnly: true }, async (tx) => {
     const { rows } = await tx.query<Target>(`select ${IDENTITY} as identity`)
-    return { identity: rows[0]?.identity ?? '', schema: tx.schema }
+    return {
+      identity: rows[0]?.identity ?? '',
+      schema: tx.schema,
+      address: currentTransaction()?.address,
+    }
   })
   targets.set(database, target)
   return target
@@ -184,10 +198,11 @@ class ClientPool implements ConnectionPool {
     const target = database && (targets.get(database) ?? (await readTarget(database, waitMsMax)))
     const timeoutMs = this.#options.timeoutMs + OVERDUE_MS_MAX
     const limits = { connectTimeoutMs: waitMsMax, timeoutMs }
+    if (!withoutRoutinesUntilMs.has(Object(this.#db))) observeLoadedPg()
     const connection = new ClientConnection(
       this.#db,
       limits,
-      target?.schema ?? DEFAULT_SCHEMA,
+      target ?? { schema: DEFAULT_SCHEMA, address: undefined },
       database?.clientAdapter,
     )
     let setup: Setup
@@ -288,8 +303,18 @@ class ClientPool implements ConnectionPool {
       await connection.query('set transaction isolation level serializable')
     const idleMs = devHooks.isDebugging?.() === true ? 0 : timeoutMs + IDLE_MARGIN_MS
     const timeouts = [timeoutMs, lockTimeoutMs, idleMs].map((ms) => String(Math.ceil(ms)))
-    const [setup] = (await connection.query<Setup>(SET_UP, [...timeouts, readOnly])).rows
+    const params = [...timeouts, readOnly]
+    const nowMs = this.#host.world.clock.monotonicMs()
+    const db: object = Object(this.#db)
+    const { rows } = await (nowMs < (withoutRoutinesUntilMs.get(db) ?? 0)
+      ? connection.query<Setup>(SET_UP, params)
+      : connection.query<Setup>(SET_UP_WITH_ROUTINES, [...params, SESSION_STATE_PATTERN]))
+    const [setup] = rows
     assert(setup !== undefined, 'the statement returns one row')
+    const { routines } = setup
+    if (routines !== undefined)
+      withoutRoutinesUntilMs.set(db, routines === null ? nowMs + ROUTINES_KNOWN_MS : 0)
+    if (routines) (await connection.opened).gate.session.noteRoutines(routines)
     return setup
   }
 }

@@ -16,12 +16,16 @@ import { findServerError } from './client-errors.ts'
 /** No setting has this name, so the server's error quotes it. */
 const REFUSAL = 'Holdfast commits this transaction, so do not commit it yourself'
 
-const DECLARE = `declare hf_commit_guard cursor with hold for select current_setting('${REFUSAL}') ${sqlTag('commit-guard')}`
+/** The statement of `forbidCommit`. */
+export const DECLARE: string = `declare hf_commit_guard cursor with hold for select current_setting('${REFUSAL}') ${sqlTag('commit-guard')}`
 
 const CLOSE = `close hf_commit_guard ${sqlTag('commit-guard')}`
 
+/** The first statement of the transaction makes this setting. */
+export const OPEN_MARKER = 'holdfast.is_open'
+
 /** The server's log quotes the name. */
-const ABORT = `select current_setting('Holdfast rolls this transaction back')`
+export const ABORT: string = `select current_setting('Holdfast rolls this transaction back')`
 
 const NO_CURSOR_SQLSTATE = '34000'
 
@@ -59,9 +63,14 @@ export async function forbidCommit(executor: Executor): Promise<void> {
   await executor.query(DECLARE, [])
 }
 
-/** Fails if the transaction has ended, or if an ignored error has aborted it. */
-export async function allowCommit(executor: Executor): Promise<void> {
-  await executor.query(CLOSE, []).catch((error: unknown) => {
+/**
+ * Fails if the transaction has ended, or if an ignored error has aborted it.
+ *
+ * @param cleanup - PL/pgSQL that runs in the same round trip.
+ */
+export async function allowCommit(executor: Executor, cleanup: string): Promise<void> {
+  const text = cleanup === '' ? CLOSE : `do $$ begin execute '${CLOSE}'; ${cleanup} end $$`
+  await executor.query(text, []).catch((error: unknown) => {
     const hasEnded = findServerError(error)?.code === NO_CURSOR_SQLSTATE
     throw hasEnded ? new EndedByCallbackError(error) : error
   })
@@ -69,7 +78,8 @@ export async function allowCommit(executor: Executor): Promise<void> {
 
 /**
  * Makes the server refuse every later statement of the transaction. It waits for those that the library has already
- * queued. The result is `unanswered` if the connection is lost or the driver has given up on the statement.
+ * queued. The result is `unanswered` if the connection is lost or the driver has given up on the statement
+ * (unanswered-rollback-closes-the-connection in `pg-driver.ts`).
  */
 export function abortTransaction(executor: Executor): Promise<'aborted' | 'ended' | 'unanswered'> {
   return executor.query(ABORT, []).then(

@@ -15,12 +15,18 @@ const PATTERNS = [
   ['end', /^(?:commit|end|rollback|abort|prepare transaction)\b/i],
 ] as const
 
+/**
+ * Leaves an aborted transaction without giving up its connection. Holdfast aborts the new transaction too, so the
+ * library must see no change.
+ */
+export const RESTART = 'rollback and chain /* Holdfast releases the advisory locks */'
+
 /** What a statement does to its transaction. `end` stands for every kind of commit and rollback. */
 export type Control = 'begin' | 'savepoint' | 'rollback to' | 'end' | 'other'
 
 /** Returns what the statements of a text do, in order. It can omit `other` if the text has nothing else. */
 export function listControls(text: string): readonly Control[] {
-  if (!CANDIDATE.test(text)) return []
+  if (!CANDIDATE.test(text) || text === RESTART) return []
   const statements = sanitizeSql(text, Infinity).replaceAll(FUNCTION_BODY, '').split(/ ?; ?/)
   return statements.filter(Boolean).flatMap((statement): Control[] => {
     const control = PATTERNS.find(([, pattern]) => pattern.test(statement))?.[0] ?? 'other'

@@ -35,8 +35,6 @@ export interface GatedTransaction {
   readonly tx: unknown
   /** True while a nested transaction is open, of which a commit would keep a part. */
   readonly hasOpenNested?: () => boolean
-  /** Closes the connection if it is still in this transaction. Missing if the library hides its connections. */
-  readonly closeIfOpen?: () => void
 }
 
 /** A library. A client is its root object, which has a pool and opens transactions. */

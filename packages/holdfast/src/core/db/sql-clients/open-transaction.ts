@@ -21,6 +21,7 @@ import { HoldfastError } from '../../base/errors/error.ts'
 import { afterMicrotasks } from '../../base/world/node.ts'
 import { currentActor } from '../../telemetry/context.ts'
 import type { Executor } from '../connection.ts'
+import { ClientSession } from './client-session.ts'
 import {
   abortTransaction,
   allowCommit,
@@ -29,10 +30,12 @@ import {
   notOpenError,
   openNestedError,
 } from './commit-guard.ts'
+import { RESTART } from './control-statements.ts'
 import { runStatement } from './executor.ts'
 import { findLibrary, LIBRARY_NAMES } from './find-library.ts'
 import { openWithPrismaLimits, PrismaLimitsError } from './libraries/prisma.ts'
-import type { ClientLimits, GatedTransaction, Library } from './library.ts'
+import type { ClientLimits, Library } from './library.ts'
+import { observeBegin } from './pg-driver.ts'
 import { StatementGate } from './statement-gate.ts'
 
 /** A transaction that `db` has opened. */
@@ -95,7 +98,10 @@ class Opening {
 
   async run(): Promise<void> {
     try {
-      await this.#transact()
+      await observeBegin(
+        () => this.#phase === 'opening' && !this.#hasLibraryEnded,
+        () => this.#transact(),
+      )
       await this.#assertEnded()
     } catch (error) {
       throw error instanceof PrismaLimitsError ? joinedError() : explainCommit(error)
@@ -124,7 +130,7 @@ class Opening {
       throw functionError('has called its callback twice, or too late')
     this.#phase = 'working'
     const send = library.sender(own)
-    const gate = new StatementGate(library.name)
+    const gate = new StatementGate(library.name, new ClientSession(this.#isFunction))
     const unchecked: Executor = { query: (text, params = []) => runStatement(send, text, params) }
     const executor: Executor = {
       query: async (text, params) => {
@@ -136,14 +142,12 @@ class Opening {
     const hasLeft = (): boolean =>
       this.#isFunction && (this.#phase !== 'working' || this.#hasLibraryEnded)
     this.#open = { gate, unchecked }
-    let gated: GatedTransaction | undefined
     try {
-      gated = await library.gate(own, gate)
-      const { tx, hasOpenNested } = gated
+      const { tx, hasOpenNested } = await library.gate(own, gate)
       await this.#work({ tx, executor, gate, hasLeft })
       if (hasOpenNested?.() === true) throw openNestedError()
       gate.seal()
-      await allowCommit(executor)
+      await allowCommit(executor, gate.session.cleanup())
       this.#phase = 'done'
     } catch (error) {
       this.lacksLimits = error instanceof PrismaLimitsError
@@ -152,8 +156,8 @@ class Opening {
       await new Promise<void>((resolve) =>
         afterMicrotasks(() => this.#hasLibraryEnded || resolve()),
       )
-      // With the `query_timeout` of pg, this statement and the ROLLBACK can both expire before they are sent.
-      if ((await abortTransaction(unchecked)) === 'unanswered') gated?.closeIfOpen?.()
+      if ((await abortTransaction(unchecked)) === 'aborted' && gate.session.mayHoldLocks)
+        await releaseLocks(library, own)
       this.#phase = 'failed'
       throw error
     }
@@ -178,6 +182,21 @@ class Opening {
       ? functionError('has returned without the outcome of its callback')
       : new EndedByCallbackError()
   }
+}
+
+/** Releases the advisory locks of a session whose transaction is aborted, which a rollback would keep. */
+async function releaseLocks(library: Library, tx: unknown): Promise<void> {
+  // A sender refuses statements after a rollback, so each statement gets a new one.
+  const executor: Executor = {
+    query: async (text) => runStatement(library.sender(tx), text, []),
+  }
+  try {
+    await executor.query(RESTART)
+    await executor.query('select pg_advisory_unlock_all()::text as unlocked')
+  } catch {
+    // If the connection is lost, so are its locks. If it does not answer, `abortTransaction` closes it.
+  }
+  await abortTransaction(executor)
 }
 
 /** Returns the library of a client, and guards the client (client-refuses-other-connections). */

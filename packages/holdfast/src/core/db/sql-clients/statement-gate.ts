@@ -2,6 +2,7 @@
  * Decides about each statement of a transaction that Holdfast has opened (failed-callback-takes-no-effect and
  * late-savepoint-rollback-commits-nothing in `open-transaction.ts`).
  */
+import type { ClientSession } from './client-session.ts'
 import { EndedByCallbackError, notOpenError, openNestedError } from './commit-guard.ts'
 import { listControls } from './control-statements.ts'
 
@@ -10,12 +11,14 @@ const OWN_SAVEPOINT = /^rollback to savepoint hf_/
 
 /** The gate of one transaction. */
 export class StatementGate {
+  readonly session: ClientSession
   readonly #library: string
   #phase: 'running' | 'returned' | 'sealed' | 'ended' = 'running'
   #hasLateRollback = false
   #listener: ((text: string) => void) | undefined
 
-  constructor(library: string) {
+  constructor(library: string, session: ClientSession) {
+    this.session = session
     this.#library = library
   }
 
@@ -34,6 +37,7 @@ export class StatementGate {
     const isRollback = controls.includes('rollback to') && !OWN_SAVEPOINT.test(text)
     if (this.#phase === 'sealed' && (isRollback || controls.includes('savepoint')))
       throw openNestedError()
+    this.session.noteStatement(text)
     this.#hasLateRollback ||= isRollback && this.#phase === 'returned'
     this.#listener?.(text)
   }

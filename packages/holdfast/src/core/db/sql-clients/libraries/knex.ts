@@ -42,7 +42,7 @@ export const knex: Library = {
   async gate(tx, gate) {
     const trx = expectMembers(NAME, tx, TRANSACTION)
     const connection = await trx.client.acquireConnection()
-    const closeIfOpen = gateConnection(NAME, connection, gate, () => !trx.isCompleted())
-    return { tx, closeIfOpen, hasOpenNested: watchNested(trx.client, 'transaction') }
+    gateConnection(NAME, connection, gate, () => !trx.isCompleted())
+    return { tx, hasOpenNested: watchNested(trx.client, 'transaction') }
   },
 }

@@ -12,6 +12,7 @@ import {
   optional,
   replaceMethod,
 } from '../members.ts'
+import { ignoreErrorEvents, observePgClient } from '../pg-driver.ts'
 import type { StatementGate } from '../statement-gate.ts'
 import { TransactionWatch } from '../transaction-watch.ts'
 
@@ -63,8 +64,6 @@ const watches = new WeakMap<object, TransactionWatch>()
 /** The check of the transaction that has last held each client. */
 const checks = new WeakMap<object, (text: string) => void>()
 
-const ignore = (): void => undefined
-
 /** A client is a pool, and a transaction is one connection after BEGIN. */
 export const pg: Library = {
   name: 'pg',
@@ -90,7 +89,7 @@ export const pg: Library = {
     const client = expectMembers('pg', tx, POOLED_CLIENT)
     let isHeld = true
     ignoreErrorEvents(client)
-    const closeIfOpen = gateConnection('pg', client, gate, () => isHeld)
+    gateConnection('pg', client, gate, () => isHeld)
     // The pool assigns a new `release` at each checkout.
     replaceMethod<'release', PooledClient['release']>(client, 'release', (release, isBroken) => {
       const isOpen = !gate.hasEnded
@@ -105,35 +104,30 @@ export const pg: Library = {
     }
     const get = (_: object, key: PropertyKey): unknown =>
       key === 'query' ? query : Reflect.get(client, key)
-    return { tx: new Proxy(client, { get }), closeIfOpen }
+    return { tx: new Proxy(client, { get }) }
   },
 }
 
 /** Takes a client from a pool. */
 export async function checkOut(pool: unknown): Promise<PooledClient> {
   const client = await expectMembers('pg', pool, POOL).connect()
-  return ignoreErrorEvents(expectMembers('pg', client, POOLED_CLIENT))
-}
-
-/** A checked-out client has no listener for errors, so a lost connection would end the process. */
-function ignoreErrorEvents<T extends Client>(client: T): T {
-  client.off('error', ignore)
-  client.on('error', ignore)
-  return client
+  const pooled = expectMembers('pg', client, POOLED_CLIENT)
+  ignoreErrorEvents(pooled)
+  return pooled
 }
 
 /**
  * Passes every statement of a client to the gate, however a library issues it. After the end of the transaction, that
  * continues while `isHeld` is true. From then on, the library itself must refuse the transaction's statements.
- * Returns the transaction's `closeIfOpen`.
  */
 export function gateConnection(
   library: string,
   connection: unknown,
   gate: StatementGate,
   isHeld: () => boolean,
-): () => void {
+): void {
   const client = expectMembers(library, connection, CLIENT)
+  observePgClient(client)
   if (!checks.has(client))
     intercept(client, 'query', (query) => {
       if (isDetached()) throw notOpenError(library)
@@ -143,9 +137,6 @@ export function gateConnection(
   checks.set(client, (text) => {
     if (!gate.hasEnded || isHeld()) gate.pass(text)
   })
-  return () => {
-    if (isHeld() && watchOf(client).isOpen === true) void client.end()
-  }
 }
 
 /**

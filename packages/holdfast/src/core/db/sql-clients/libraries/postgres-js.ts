@@ -229,7 +229,7 @@ function handlerOf(sql: typeof SQL): object {
 /** Runs when a query is issued, and returns false to refuse it. */
 function admit(query: Query, handler: object): boolean {
   const text = String(query.strings[0])
-  checks.get(handler)?.(text)
+  checks.get(handler)?.(query.strings.join('$1'))
   const controls = listControls(text)
   let found = scopes.get(handler)
   // A reserved connection has one handler for all of its transactions.

@@ -14,6 +14,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterMicrotasks } from '../../../base/world/node.ts'
+import { outsideTransaction } from '../../transaction-context.ts'
 import { notOpenError } from '../commit-guard.ts'
 import { hasEnding } from '../control-statements.ts'
 import {
@@ -178,7 +179,12 @@ function observe(value: unknown): Observed {
   const isRustEngine = RUST_ENGINES.includes(member(engine, 'name'))
   const state: Observed = { isRustEngine, isGuarded: false, gated: new Map(), turns: new Map() }
   observed.set(engine, state)
-  replaceMethod(handler, 'request', (send, request) => sendRequest(state, request, send))
+  // Prisma sends the requests of all callers in the async context of the first, whose transaction is not theirs.
+  replaceMethod(handler, 'request', (send, request) =>
+    sendRequest(state, request, () =>
+      state.isGuarded ? outsideTransaction(() => send(request)) : send(request),
+    ),
+  )
   replaceMethod(engine, 'transaction', (transaction, action, headers, info) => {
     const send = (given = info): Promise<unknown> => transaction(action, headers, given)
     return action === 'start' ? begin(state, info, send) : end(state, action, info, send)

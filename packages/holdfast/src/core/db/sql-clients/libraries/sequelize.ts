@@ -59,18 +59,14 @@ export const sequelize: Library = {
   transact: (client, work) => expectMembers(NAME, client, CLIENT).transaction(work),
   gate(value, gate) {
     const tx = expectMembers(NAME, value, TRANSACTION)
-    const closeIfOpen = gateConnection(NAME, tx.connection, gate, () => !isFinished(tx))
+    gateConnection(NAME, tx.connection, gate, () => !isFinished(tx))
     const nested: Nested[] = []
     shareFinish(tx, nested)
     // Sequelize would remove a failed transaction from CLS, so that the statements of tasks that are still running
     // would autocommit. It would also run `afterCommit` after a COMMIT that has failed.
     for (const name of ['rollback', 'forceCleanup'] as const)
       intercept(tx, name, () => Object.assign(tx, { _clearCls() {}, _afterCommitHooks: [] }))
-    return {
-      tx,
-      closeIfOpen,
-      hasOpenNested: () => nested.some((each) => each.finished === undefined),
-    }
+    return { tx, hasOpenNested: () => nested.some((each) => each.finished === undefined) }
   },
 }
 

@@ -2,6 +2,7 @@
 import { notOpenError } from '../commit-guard.ts'
 import { type Callback, guardMethod, kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, intercept, member, method, optional } from '../members.ts'
+import { closeIfHeld } from '../pg-driver.ts'
 import { gateConnection, pgSender } from './pg.ts'
 
 const NAME = 'TypeORM'
@@ -67,9 +68,9 @@ export const typeorm: Library = {
     intercept(runner, 'rollbackTransaction', () => (isCommitting = false))
     const isHeld = (): boolean =>
       !runner.isReleased && (runner.isTransactionActive || !isCommitting)
-    const closeIfOpen = gateConnection(NAME, connection, gate, isHeld)
+    gateConnection(NAME, connection, gate, isHeld)
     // TypeORM ends only the innermost transaction, and would return the others to the pool with the connection.
-    intercept(runner, 'release', closeIfOpen)
-    return { tx, closeIfOpen, hasOpenNested: () => runner.transactionDepth > 1 }
+    intercept(runner, 'release', () => isHeld() && closeIfHeld(connection))
+    return { tx, hasOpenNested: () => runner.transactionDepth > 1 }
   },
 }

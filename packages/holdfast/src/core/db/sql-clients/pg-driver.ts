@@ -1,0 +1,225 @@
+/**
+ * Observes all connections of `pg` in the process, including those that Prisma and Kysely hide, by replacing methods of
+ * the driver's classes.
+ *
+ * Invariants:
+ *   no-write-beside-the-transaction: Inside a Holdfast transaction, no other connection to its database sends a
+ *     statement that may write, because that write would commit again with each retry. Reads, other databases, and
+ *     tasks that run after the transaction are not affected.
+ *   unanswered-rollback-closes-the-connection: If `abortTransaction` gets no answer, the connection is closed. With the
+ *     `query_timeout` of pg, the ROLLBACK would expire in the queue too, and the next caller would join the transaction.
+ *   lost-transaction-ends-no-process: The client of a transaction that Holdfast opens has a listener for errors. Its
+ *     next statement reports the loss.
+ *
+ * Rejected: `pg_terminate_backend` for an unanswered rollback. It needs a connection of Holdfast, and behind a pooler
+ * the server process may already belong to another client.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { HoldfastError } from '../../base/errors/error.ts'
+import { afterMicrotasks } from '../../base/world/node.ts'
+import { processState } from '../../base/world/process-state.ts'
+import { addressOf, type PgAddress } from '../pg-address.ts'
+import { effectsOf } from '../statement-effects.ts'
+import {
+  captureTransaction,
+  currentTransaction,
+  outsideTransaction,
+} from '../transaction-context.ts'
+import { findServerError } from './client-errors.ts'
+import { sessionSettingError } from './client-session.ts'
+import { ABORT, DECLARE, OPEN_MARKER } from './commit-guard.ts'
+import { hasMethods, invoke, member } from './members.ts'
+
+type Method = (this: object, ...args: unknown[]) => unknown
+
+/** All copies of Holdfast share one patch, and therefore its state. */
+const { patched, exempt, opening, begun, held, unrelated, aliases } = processState(
+  'pg-driver',
+  () => ({
+    /** The names of the methods that have been replaced, by their prototype. */
+    patched: new WeakMap<object, Set<string>>(),
+    /** Holdfast's own clients. */
+    exempt: new WeakSet<object>(),
+    /** Says whether a BEGIN is the one for which Holdfast has asked `db`. */
+    opening: new AsyncLocalStorage<() => boolean>(),
+    /** The clients that have sent such a BEGIN. A function of `db` can run statements before Holdfast's first one. */
+    begun: new WeakSet<object>(),
+    /** The clients that are in a transaction which Holdfast has opened through `db`. */
+    held: new WeakSet<object>(),
+    /**
+     * The clients in a transaction that Prisma has begun outside of Holdfast's. Prisma can send its statements in the async
+     * context of another caller, unless it is a `db`.
+     */
+    unrelated: new WeakSet<object>(),
+    /** The address of Holdfast's database, by that of a `db` which reaches it too, for example through a pooler. */
+    aliases: new Map<string, string>(),
+  }),
+)
+
+const PG_ENTRY = /[\\/]node_modules[\\/]pg[\\/]lib[\\/]index\.js$/
+
+const BEGIN = /^\s*(?:begin|start transaction)\b/i
+
+const ignore = (): void => undefined
+
+/** Observes one copy of the package. It can be repeated. */
+export function observePg(pg: unknown): void {
+  observePgClient(member(pg, 'Client', 'prototype'))
+  patch(member(pg, 'Pool', 'prototype'), 'connect', wrapConnect)
+  patch(member(pg, 'Pool', 'prototype'), 'query', wrapPoolQuery)
+}
+
+/** Observes the copies that the process has loaded. A library can have its own, beside that of Holdfast. */
+export function observeLoadedPg(): void {
+  const { cache } = process.getBuiltinModule('node:module').createRequire(process.execPath)
+  for (const path in cache) if (PG_ENTRY.test(path)) observePg(cache[path]?.exports)
+}
+
+/** Observes the class of a client, which a bundle may hide from `observeLoadedPg`. */
+export function observePgClient(client: unknown): void {
+  patch(client, 'query', wrapQuery)
+}
+
+/** Marks one of Holdfast's own clients, whose statements are never refused. */
+export function exemptPgClient(client: object): void {
+  exempt.add(client)
+}
+
+/** Runs the call of `db` that begins a transaction. `isOpening` is true until that has called back. */
+export function observeBegin<T>(isOpening: () => boolean, open: () => T): T {
+  return opening.run(isOpening, open)
+}
+
+/** Closes a client if it is still in a transaction that Holdfast has opened. */
+export function closeIfHeld(client: object): void {
+  if (held.has(client)) void invoke(client, 'end')
+}
+
+/** Adds the listener without which a checked-out client ends the process when it loses its connection. */
+export function ignoreErrorEvents(client: object): void {
+  invoke(client, 'off', 'error', ignore)
+  invoke(client, 'on', 'error', ignore)
+}
+
+function wrapQuery(query: Method): Method {
+  return function (...args) {
+    if (exempt.has(this)) return query.apply(this, args)
+    const text = textOf(args[0])
+    if (text.includes(ABORT)) return closeUnlessAnswered(this, query.apply(this, args))
+    // The statement is sent once Holdfast has verified the client's database.
+    if (text === DECLARE) noteAlias(this)
+    if (held.has(this)) return query.apply(this, args)
+    if (text.includes(OPEN_MARKER)) addUntilIdle(held, this)
+    else if (isWriteInTransaction(text) && !unrelated.has(this) && isSameDatabase(this))
+      return refuse(args, besideError())
+    else if (BEGIN.test(text)) noteBegin(this, args[0])
+    if (begun.has(this) && effectsOf(text).setsSession)
+      return refuse(args, sessionSettingError('HF_CONFIG_INVALID'))
+    return query.apply(this, args)
+  }
+}
+
+/** The transaction may have ended by the time that the pool has a client for a statement which is not awaited. */
+function wrapPoolQuery(query: Method): Method {
+  return function (...args) {
+    if (!isWriteInTransaction(textOf(args[0]))) return query.apply(this, args)
+    // A client resolves the URL, the options and the environment. It does not connect by itself.
+    const client = Reflect.construct(Object(member(this, 'Client')), [member(this, 'options')])
+    return isSameDatabase(Object(client)) ? refuse(args, besideError()) : query.apply(this, args)
+  }
+}
+
+/** A pool calls back in the context of whichever code has freed a client, and a socket keeps that of its first caller. */
+function wrapConnect(connect: Method): Method {
+  return function (callback) {
+    const asCaller = captureTransaction()
+    const bound =
+      typeof callback === 'function'
+        ? (...args: unknown[]): unknown => asCaller(() => callback(...args))
+        : callback
+    return outsideTransaction(() => connect.call(this, bound))
+  }
+}
+
+function textOf(query: unknown): string {
+  const text = typeof query === 'string' ? query : member(query, 'text')
+  return typeof text === 'string' ? text : ''
+}
+
+function isWriteInTransaction(text: string): boolean {
+  return currentTransaction() !== undefined && effectsOf(text).mayWrite
+}
+
+/** An embedded or a simulated database has no address. It stands in for whichever database the application uses. */
+function isSameDatabase(client: PgAddress): boolean {
+  const address = currentTransaction()?.address
+  const other = addressOf(client)
+  return address === undefined || address === other || address === aliases.get(other)
+}
+
+function noteBegin(client: object, query: unknown): void {
+  // Only Prisma asks for the rows of a BEGIN as arrays.
+  const isPrisma = member(query, 'rowMode') === 'array'
+  if (isPrisma && currentTransaction() === undefined) addUntilIdle(unrelated, client)
+  if (opening.getStore()?.() !== true) return
+  ignoreErrorEvents(client)
+  addUntilIdle(begun, client)
+}
+
+function noteAlias(client: PgAddress): void {
+  const address = currentTransaction()?.address
+  if (address !== undefined) aliases.set(addressOf(client), address)
+}
+
+function besideError(): HoldfastError {
+  return new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
+    detail:
+      'another pg client was used inside a Holdfast transaction, for a statement that may write. ' +
+      'It would commit separately, and again with each retry',
+    fix:
+      'Use the `tx` that the callback receives, or move the statement out of the transaction. ' +
+      'To get a `tx` of your ORM or pool, pass that as the option `db`.',
+  })
+}
+
+/** Reports an error as the driver would report that of the statement. */
+function refuse(args: readonly unknown[], error: HoldfastError): Promise<never> | undefined {
+  if (hasMethods(args[0], 'submit')) throw error
+  const callback = args.at(-1)
+  if (typeof callback !== 'function') return Promise.reject(error)
+  afterMicrotasks(() => callback(error))
+  return undefined
+}
+
+/** Keeps a client in a set until its transaction has ended. */
+function addUntilIdle(clients: WeakSet<object>, client: object): void {
+  // The native binding has no such connection, and `gateConnection` refuses it.
+  const connection = member(client, 'connection')
+  if (!hasMethods(connection, 'prependListener')) return
+  clients.add(client)
+  const onReady = ({ status }: { readonly status: string }): void => {
+    if (status !== 'I') return
+    clients.delete(client)
+    invoke(connection, 'off', 'readyForQuery', onReady)
+  }
+  // The client's own listener completes the statement.
+  invoke(connection, 'prependListener', 'readyForQuery', onReady)
+}
+
+function closeUnlessAnswered(client: object, result: unknown): Promise<unknown> {
+  return Promise.resolve(result).catch((error: unknown) => {
+    if (findServerError(error) === undefined) closeIfHeld(client)
+    throw error
+  })
+}
+
+/** Replaces a method in the class that defines it, once. */
+function patch(object: unknown, name: string, wrap: (original: Method) => Method): void {
+  let owner: object | undefined
+  for (let each = Object(object); each !== null; each = Object.getPrototypeOf(each))
+    if (Object.hasOwn(each, 'constructor') && Object.hasOwn(each, name)) owner = each
+  if (owner === undefined) return
+  const names = patched.getOrInsertComputed(owner, () => new Set())
+  if (!names.has(name)) Reflect.set(owner, name, wrap(Reflect.get(owner, name)))
+  names.add(name)
+}

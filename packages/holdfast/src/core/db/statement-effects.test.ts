@@ -1,0 +1,33 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { effectsOf } from './statement-effects.ts'
+
+const EXPECTED: Record<string, string> = {
+  'select count(*), coalesce(max(a), 0) from t where a in (1, 2) for no key update': '',
+  'select \'insert into t\', "update", updated_at from t -- delete from t': '',
+  'with x (a) as (select 1), y(b) as (select 2) select * from x, unnest($1) as u(c)': '',
+  "select set_config('a.b', concat($1, 'x'), TRUE)": '',
+  'begin; set local role guest; set transaction read only; set constraints all deferred': '',
+  'insert into "public"."t" ("a") values ($1) on conflict (a) do update set a = 1': 'mayWrite',
+  'with gone as (delete from t returning a) table gone': 'mayWrite',
+  'select 1; /* then */ UPDATE t\nSET a = 1': 'mayWrite',
+  'create temp table t (a int) on commit drop': 'mayWrite',
+  'select "app"."transfer"($1)': 'mayWrite mayChangeSession',
+  'select * from transfer(1) as t(a)': 'mayWrite mayChangeSession',
+  'call transfer()': 'mayWrite mayChangeSession',
+  '/* why */ SET ROLE guest': 'mayChangeSession setsSession',
+  'select 1; reset all': 'mayChangeSession setsSession',
+  "select set_config('a.b', $1, true), pg_catalog.set_config($2, $3, $4)":
+    'mayChangeSession setsSession',
+  'create temporary table t (a int)': 'mayWrite mayChangeSession holdsResource',
+  'select pg_try_advisory_lock(1)': 'mayChangeSession holdsLock',
+  'select pg_advisory_xact_lock(1)': '',
+}
+
+test('the effects of a statement are found outside its literals and comments', () => {
+  for (const [text, expected] of Object.entries(EXPECTED)) {
+    const found = Object.entries(effectsOf(text)).filter(([, isTrue]) => isTrue)
+
+    assert.equal(found.map(([name]) => name).join(' '), expected, text)
+  }
+})

@@ -1,0 +1,104 @@
+/**
+ * Finds what a statement of the application can do, from its text.
+ *
+ * The text does not show what a function does. So each function that is not known to be harmless may do anything, and
+ * `session-routines.ts` covers those that the text does not name, such as triggers.
+ */
+import { sanitizeSql } from './statement-span.ts'
+
+/** What a statement, or any statement of a script, can do. */
+export interface StatementEffects {
+  /** It may change rows or the schema. */
+  readonly mayWrite: boolean
+  /** It may leave something in its session, by itself or through a function that it calls. */
+  readonly mayChangeSession: boolean
+  /** It changes a setting beyond the end of its transaction. */
+  readonly setsSession: boolean
+  /** It listens, or creates a temporary object or a cursor that a commit keeps. */
+  readonly holdsResource: boolean
+  /** It takes an advisory lock for the session, which even a rollback keeps. */
+  readonly holdsLock: boolean
+}
+
+/** The keywords that can precede a parenthesis, and the common functions that only read. */
+const HARMLESS_CALLS = new RegExp(
+  `^(?:${[
+    'select|from|join|lateral|where|having|on|using|as|materialized|by|values|set|returning|conflict|limit|offset',
+    'and|or|not|in|any|all|some|exists|between|like|ilike|case|when|then|else|distinct|union|except|intersect',
+    'over|filter|group|row|array|cast|extract|coalesce|nullif|greatest|least|numeric|decimal|varchar|char|timestamp',
+    'count|sum|min|max|avg|bool_and|bool_or|row_number|rank|abs|round|floor|ceil|random|unnest|generate_series',
+    'lower|upper|length|trim|substring|concat|format|replace|string_agg|md5|hashtext|encode|decode|cardinality',
+    'now|clock_timestamp|date_trunc|make_interval|gen_random_uuid|uuidv7|nextval|current_setting|current_database',
+    'version|current_schemas?|format_type|set_config|row_to_json|dense_rank|lag|lead|power|sqrt|mod|trunc|age|timezone',
+    'left|right|position|split_part|starts_with|concat_ws|char_length|date|date_part|similarity|[a-z]+to_tsquery',
+    'to_(?:jsonb?|char|date|number|timestamp|reg[a-z]+|tsvector|tsquery)|(?:jsonb?|array|regexp|ts|st|pg)_[a-z_]+',
+  ].join('|')})$`,
+)
+
+/** Matches a name before a parenthesis, unless it names a table or an alias whose columns follow. */
+const CALL =
+  /(?<!\b(?:into|as|with|recursive) |[\w$."])((?:[\w$.]|"[^"]*")+) ?\((?![^()]*\) as ?\()/g
+
+const ROWS = /^[( ]*(?:select|with|values|table|insert|update|delete|merge|explain|declare)\b/
+const RUNS_CODE = /^(?:call|do|execute)\b/
+const WRITES =
+  /^(?:truncate|create|alter|drop|refresh|copy [^(].* from)\b|\b(?:into|delete from|(?<!for |key |")update)\b/
+const SETS = /^(?:set (?!local |transaction |constraints )|reset )/
+const HOLDS =
+  /^(?:listen |declare .*\bwith hold\b)|\b(?:(?:create|replace|into|local|global) temp(?:orary)?|pg_temp)\b(?!.* on commit drop\b)/
+const LOCKS = /\bpg_(?:try_)?advisory_lock/
+
+/** Longer texts usually contain their values, and do not repeat. */
+const CACHED_CHARS_MAX = 10_000
+const CACHED_MAX = 1_000
+
+const cache = new Map<string, StatementEffects>()
+
+/** Returns what a statement or a script can do. */
+export function effectsOf(text: string): StatementEffects {
+  const known = cache.get(text)
+  if (known !== undefined) return known
+  const effects = analyze(text)
+  if (cache.size >= CACHED_MAX) cache.clear()
+  if (text.length <= CACHED_CHARS_MAX) cache.set(text, effects)
+  return effects
+}
+
+function analyze(text: string): StatementEffects {
+  const statements = sanitizeSql(text, Infinity).toLowerCase().split(/ ?; ?/)
+  const runsCode = statements.some((each) => RUNS_CODE.test(each) || callsUnknownFunction(each))
+  const setsSession = statements.some((each) => SETS.test(each) || setsConfigOfSession(each))
+  const holdsResource = statements.some((each) => HOLDS.test(each))
+  const holdsLock = statements.some((each) => LOCKS.test(each))
+  return {
+    mayWrite: runsCode || statements.some((each) => WRITES.test(each)),
+    mayChangeSession: runsCode || setsSession || holdsResource || holdsLock,
+    setsSession,
+    holdsResource,
+    holdsLock,
+  }
+}
+
+function callsUnknownFunction(statement: string): boolean {
+  if (!ROWS.test(statement)) return false
+  return statement
+    .matchAll(CALL)
+    .some(([, name = '']) => !HARMLESS_CALLS.test(name.replace(/^pg_catalog\./, '')))
+}
+
+/** Returns true if the statement calls `set_config` with a last argument other than the keyword `true`. */
+function setsConfigOfSession(statement: string): boolean {
+  return statement
+    .matchAll(/\bset_config"? ?\(/g)
+    .some((call) => !/[,>] ?true ?$/.test(argumentsAt(statement, call.index + call[0].length)))
+}
+
+/** Returns the text from `start` to the parenthesis that closes the one before it. */
+function argumentsAt(statement: string, start: number): string {
+  let depth = 1
+  for (const { 0: mark, index } of statement.slice(start).matchAll(/[()]/g)) {
+    depth += mark === '(' ? 1 : -1
+    if (depth === 0) return statement.slice(start, start + index)
+  }
+  return ''
+}

@@ -1,0 +1,123 @@
+/** no-write-beside-the-transaction: what other connections of `pg` may do inside a Holdfast transaction. */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { promisify } from 'node:util'
+import { Kysely, PostgresDialect } from 'kysely'
+import { Client, Pool } from 'pg'
+import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
+import {
+  nodeClock,
+  nodeRandom,
+  nodeTimers,
+} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { transactThrough } from '../../packages/holdfast/src/core/db/sql-clients/client-transaction.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { clientNamed } from '../support/own-clients/clients.ts'
+import { ORDERS } from '../support/own-clients/own-client.ts'
+import { queryOnce } from '../support/postgres-cluster.ts'
+
+const REFUSED = { code: 'HF_DB_OUTSIDE_TRANSACTION', fix: /option `db`/ }
+const INSERT = 'insert into orders (id) values (gen_random_uuid())'
+const bounds = { timeoutMs: 120_000 }
+
+const [url, otherUrl] = [await freshPostgresUrl(), await freshPostgresUrl()]
+await queryOnce(url, `${ORDERS}; create function place() returns void language sql as '${INSERT}'`)
+await queryOnce(otherUrl, ORDERS)
+const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
+const database = openDatabase(connectPostgres({ url }), world)
+const pool = new Pool({ connectionString: url, max: 1 }).on('error', () => undefined)
+after(() => Promise.all([database.close(), pool.end()]))
+
+const inside = <T>(work: () => PromiseLike<T>): Promise<T> =>
+  database.transaction(bounds, async () => work())
+const takeOrders = async () => (await pool.query('delete from orders')).rowCount
+
+for (const name of ['pg', 'Drizzle over pg', 'Kysely', 'Knex', 'Sequelize', 'TypeORM', 'Prisma'])
+  test(`${name} can read but not write, although Holdfast was never given the client`, async (t) => {
+    const own = await clientNamed(name).open(url)
+    // A library can bring its own copy of `pg`, which an application loads before it connects.
+    const late = openDatabase(connectPostgres({ url }), world)
+    t.after(() => Promise.all([own.close(), late.close()]))
+
+    await late.transaction(bounds, async () => {
+      await own.run(undefined, 'select count(*) from orders')
+      for (const write of Object.values(own.ways))
+        await assert.rejects(async () => write(undefined, 'beside'))
+      await assert.rejects(async () =>
+        own.begin(async (tx) => void (await own.insert(tx, 'beside'))),
+      )
+    })
+
+    assert.equal(await takeOrders(), 0)
+  })
+
+test('a write is refused in a function, without an `await`, and on a client from before', async (t) => {
+  const client = new Client(url)
+  await client.connect()
+  t.after(() => client.end())
+  let notAwaited: Promise<void> | undefined
+
+  await inside(async () => {
+    await assert.rejects(pool.query('select place()'), REFUSED)
+    await assert.rejects(client.query(INSERT), REFUSED)
+    await assert.rejects(promisify<string, unknown>(client.query.bind(client))(INSERT), REFUSED)
+    notAwaited = assert.rejects(pool.query(INSERT), REFUSED)
+  })
+
+  await notAwaited
+  assert.equal(await takeOrders(), 0)
+})
+
+test('an instance that Kysely has derived is refused, also if `db` has another address', async (t) => {
+  // Like a pooler, this address leads to the same server.
+  const { hostname, port } = new URL(url)
+  const connectionString = url.replace(hostname, 'pooler.invalid')
+  const stream = () => {
+    const socket = new (process.getBuiltinModule('node:net').Socket)()
+    const connect = socket.connect.bind(socket)
+    return Object.assign(socket, { connect: () => connect(Number(port), hostname) })
+  }
+  const dialect = new PostgresDialect({ pool: new Pool({ connectionString, stream }) })
+  const db = new Kysely<{ orders: { id: string } }>({ dialect })
+  t.after(() => db.destroy())
+  const derived = db.withSchema('public')
+  const host = { database, world, onErrorAfterCommit() {} }
+
+  const writing = transactThrough(db, host, bounds, () =>
+    derived.insertInto('orders').values({ id: 'derived' }).execute(),
+  )
+
+  await assert.rejects(writing, REFUSED)
+  assert.equal(await takeOrders(), 0)
+})
+
+test('a write to another database is not refused', async (t) => {
+  const other = new Pool({ connectionString: otherUrl })
+  t.after(() => other.end())
+
+  assert.equal((await inside(() => other.query(INSERT))).rowCount, 1)
+})
+
+test('a task that the transaction has scheduled can write after it', async () => {
+  const ended = Promise.withResolvers<void>()
+  let later: Promise<unknown> | undefined
+
+  await inside(async () => void (later = ended.promise.then(() => pool.query(INSERT))))
+  ended.resolve()
+
+  await later
+  assert.equal(await takeOrders(), 1)
+})
+
+test("another caller's write is not refused because the transaction has freed its client", async () => {
+  const client = await pool.connect()
+  const waiting = pool.query(INSERT)
+
+  await inside(async () => {
+    client.release()
+    await waiting
+  })
+
+  assert.equal(await takeOrders(), 1)
+})

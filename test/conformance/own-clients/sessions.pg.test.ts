@@ -1,0 +1,111 @@
+/** A transaction of `db` leaves nothing in the application's connection. Each pool has only one. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Pool } from 'pg'
+import { freshPostgresUrl } from '../../support/databases.ts'
+import { CLIENTS, clientNamed } from '../../support/own-clients/clients.ts'
+import type { OpenClient } from '../../support/own-clients/own-client.ts'
+import { transact } from '../../support/own-clients/transact.ts'
+import { queryOnce } from '../../support/postgres-cluster.ts'
+import {
+  DIRTYING_ROUTINES,
+  RESOURCE_STATEMENTS,
+  SESSION_STATE,
+} from '../../support/session-state.ts'
+
+const REFUSED = { code: 'HF_DB_OUTSIDE_TRANSACTION', fix: /set local/ }
+
+/** What a pool's hook may do when it opens a connection. */
+const ON_CONNECT = [
+  "set app.tenant = 'nobody'",
+  'set search_path = public, extensions',
+  'create temp table own (id int)',
+  'listen own',
+]
+
+const [plainUrl, routinesUrl] = [await freshPostgresUrl(), await freshPostgresUrl()]
+await queryOnce(routinesUrl, DIRTYING_ROUTINES)
+for (const url of [plainUrl, routinesUrl]) await queryOnce(url, 'create table seen (state text)')
+
+async function assertRestored(own: OpenClient, url: string, texts: readonly string[]) {
+  const record = () => own.run(undefined, `insert into public.seen select ${SESSION_STATE}`)
+  const run = (all: readonly string[]) =>
+    transact(own.db, async (tx) => {
+      for (const text of all) await own.run(tx, text)
+    })
+  await record()
+  await run(texts)
+  await record()
+  await assert.rejects(run([...texts, 'select 1 / 0']))
+  await record()
+  const [before, ...afterward] = await queryOnce(url, 'delete from seen returning state')
+  assert.deepEqual(afterward, [before, before])
+}
+
+async function open(name: string, url: string): Promise<OpenClient & AsyncDisposable> {
+  const own = await clientNamed(name).open(url, { poolSize: 1 })
+  for (const text of ON_CONNECT) await own.run(undefined, text)
+  return { ...own, [Symbol.asyncDispose]: async () => void (await own.close()) }
+}
+
+for (const { name } of CLIENTS) {
+  test(`${name}: a setting for the session is refused, and other state ends with the transaction`, async () => {
+    await using own = await open(name, plainUrl)
+
+    for (const text of ['set role pg_monitor', "select set_config('app.tenant', 'acme', false)"])
+      await assert.rejects(
+        transact(own.db, async (tx) => own.run(tx, text)),
+        (error: Error) => /beyond its transaction/.test(`${error.message} ${String(error.cause)}`),
+      )
+    await assertRestored(own, plainUrl, [...RESOURCE_STATEMENTS, 'truncate own'])
+  })
+
+  test(`${name}: what a function or a trigger leaves is restored`, async () => {
+    await using own = await open(name, routinesUrl)
+
+    await assertRestored(own, routinesUrl, ['insert into audited values (1)'])
+    await assertRestored(own, routinesUrl, ['select dirty()::text'])
+  })
+}
+
+test('a template of postgres.js may call `set_config` only for the transaction', async () => {
+  await using own = await open('postgres.js', plainUrl)
+
+  await transact(own.db, (tx) => Object(tx)`select set_config('app.tenant', ${'acme'}, true)`)
+  await assert.rejects(
+    transact(own.db, (tx) => Object(tx)`select set_config('app.tenant', ${'acme'}, false)`),
+    REFUSED,
+  )
+})
+
+test('a function of `db` cannot make a setting for the session either', async () => {
+  await using own = await open('Kysely', plainUrl)
+  const db = async (work: (tx: unknown, client: unknown) => Promise<void>): Promise<unknown> =>
+    own.begin(async (tx) => {
+      await own.run(tx, "select set_config('app.tenant', 'acme', false)")
+      await work(tx, own.db)
+    })
+
+  await assert.rejects(
+    transact(db, async () => {}),
+    { ...REFUSED, code: 'HF_CONFIG_INVALID' },
+  )
+})
+
+test("the local setting of a function of `db` does not become the session's", async (t) => {
+  const pool = new Pool({ connectionString: routinesUrl, max: 1 })
+  t.after(() => pool.end())
+  const db = async (work: (tx: unknown, client: unknown) => Promise<void>): Promise<void> => {
+    const client = await pool.connect()
+    await client.query("begin; set local app.tenant = 'globex'")
+    await work(client, pool)
+    await client.query('commit')
+    client.release()
+  }
+
+  await transact(db, (tx) => Object(tx).query('insert into audited values (1)'))
+
+  assert.deepEqual((await pool.query("select current_setting('app.tenant') as id")).rows, [
+    { id: '' },
+  ])
+})
