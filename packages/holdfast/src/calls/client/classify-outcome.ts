@@ -17,6 +17,7 @@ const CLASS_BY_CODE: Readonly<Partial<Record<Code, OutcomeClass>>> = {
   HF_CALL_CLIENT_ERROR: 'client',
   HF_CALL_REDIRECTED: 'client',
   HF_IDEMPOTENCY_KEY_CANCELLED: 'client',
+  HF_IDEMPOTENCY_KEY_ERASED: 'client',
   HF_DEADLINE_EXPIRED: 'shed',
   HF_DRAINING: 'shed',
   HF_OVERLOADED: 'shed',

@@ -201,6 +201,12 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the idempotency key was canceled',
     fix: 'Use a new idempotency key to send a new request.',
   },
+  HF_IDEMPOTENCY_KEY_ERASED: {
+    effect: 'unknown',
+    status: 410,
+    title: 'the stored response was erased',
+    fix: 'Do not repeat the request. It was processed, and its data has been erased since.',
+  },
   HF_HANDLER_FAILED: {
     effect: 'none',
     status: 500,
