@@ -52,7 +52,13 @@ export type {
 export type { JobProgress } from './core/model/jobs/work-filter.ts'
 export type { JobContext } from './core/model/jobs/job-context.ts'
 export { job, type Job, type JobOptions } from './core/model/jobs/job.ts'
-export type { ChangeReport, Risk, WorkCount, WorkPage } from './core/model/jobs/work-filter.ts'
+export type {
+  ChangeReport,
+  Risk,
+  TenantErasure,
+  WorkCount,
+  WorkPage,
+} from './core/model/jobs/work-filter.ts'
 export type { Logger } from './core/model/logger.ts'
 export type { TransactionFunction, TransactionOf } from './core/model/own-client.ts'
 export { quota } from './core/model/quota.ts'

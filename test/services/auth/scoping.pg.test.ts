@@ -18,6 +18,8 @@ import {
 import { apiKey } from 'holdfast/auth'
 import { z } from 'zod'
 import { encodePrincipal } from '../../../packages/holdfast/src/core/runtime/principal.ts'
+import { frameworkExecutor } from '../../../packages/holdfast/src/core/db/framework-schema.ts'
+import { eraseTenant } from '../../../packages/holdfast/src/core/jobs/erasure/tenant.ts'
 import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
 import { type DatabaseEngine, engines } from '../../support/databases.ts'
@@ -86,7 +88,11 @@ async function start(
   t: TestContext,
   engine: DatabaseEngine,
 ): Promise<
-  Harness & { readonly world: ManualWorld; readonly sql: (text: string) => Promise<unknown> }
+  Harness & {
+    readonly world: ManualWorld
+    readonly sql: (text: string) => Promise<unknown>
+    readonly erase: (tenant: string) => Promise<unknown>
+  }
 > {
   const world = new ManualWorld()
   const pool = await engine.fresh()
@@ -146,7 +152,11 @@ async function start(
   const plainService = service(plain, noDatabase, { handlers: { who: run } })
   const options = { database, external: [external(vendor)] }
   const harness = await startHarness(world, [frontService, backService, plainService], options)
-  return { ...harness, world, sql: async (text) => database.query(text) }
+  const erase = (tenant: string) =>
+    database.transaction({ timeoutMs: 5_000 }, (tx) =>
+      eraseTenant(frameworkExecutor(tx), tenant, { actor: 'test' }),
+    )
+  return { ...harness, world, erase, sql: async (text) => database.query(text) }
 }
 
 /** Sends the same request as each user in turn, and returns the responses. */
@@ -173,6 +183,19 @@ for (const engine of engines) {
 
       assert.deepEqual(responses, ['ada 1', 'ben 2', 'ada 3', 'ada 1', 'ben 2'])
     })
+
+  test(`${engine.name}: erased-keys-never-run-again: erasing a tenant removes only its own stored responses`, async (t) => {
+    const running = await start(t, engine)
+    await sendAs(running, 'POST /chosen', ['a/ada', 'b/ada'])
+
+    await running.erase('a')
+
+    assert.deepEqual(await sendAs(running, 'POST /chosen', ['a/ada', 'b/ada', 'b/ben']), [
+      410,
+      'ada 2',
+      'ben 3',
+    ])
+  })
 
   test(`${engine.name}: concurrent users share neither a key nor a coalesced call`, async (t) => {
     const { send } = await start(t, engine)

@@ -17,6 +17,7 @@ import { addKafkaCommands } from '../extensions/kafka/commands/kafka-commands.ts
 import { addScheduleCommands } from './schedules/schedule-commands.ts'
 import { addShardCommands } from '../extensions/sharding/commands/commands.ts'
 import { addOverrideCommands } from './overrides/override-commands.ts'
+import { addTenantCommands } from './tenants/tenant-commands.ts'
 import { reportFailure } from './output.ts'
 import { formatOverview } from './overview.ts'
 
@@ -107,6 +108,7 @@ function addOperationalCommands(cli: Command): void {
   addWorkflowCommands(
     addEveryday(cli, 'workflows', 'inspect, retry and cancel the runs of workflows'),
   )
+  addTenantCommands(cli.command('tenants').description('erase a tenant'))
   addShardCommands(cli.command('shards').description('find hot shards, and move buckets'))
   addScheduleCommands(
     cli.command('schedules').description('inspect, run and backfill cron schedules'),

@@ -26,7 +26,7 @@ import { unchecked } from '../core/model/unchecked.ts'
 import { toHandler } from '../core/model/handler.ts'
 
 const NEEDS_NO_CODE = [
-  /^(?:jobs|subscriptions|overrides|audit)\./,
+  /^(?:jobs|subscriptions|overrides|audit|tenants)\./,
   /^workflows\.(?!check$)/,
   /^(?:jobSchedules|schedules)\.(?:list|search)$/,
   /^deadLetters\.(?!purge$|previewPurge$)/,

@@ -56,6 +56,8 @@ import { type AwaitCommits, createOwnVerbs, openStores } from './client-stores.t
 import { KeyCleanup } from '../routes/key-cleanup.ts'
 import { createRespondOnce, type RespondOnce } from '../routes/respond-once.ts'
 import { applicationTracer, findCallerTrace } from '../telemetry/process/joining-tracer.ts'
+import type { TenantErasure } from '../model/jobs/work-filter.ts'
+import type { ErasureAccess } from './erase-tenant.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
 import { createWatchVerbs } from './watches.ts'
 import { assertNoSurplus, refusingSurplus } from '../model/surplus-arguments.ts'
@@ -84,6 +86,8 @@ export interface Holdfast {
   readonly jobs: JobClient
   readonly workflows: WorkflowClient
   readonly emit: EventWriter
+  /** Like `in(tx).eraseTenant`, in one transaction for each service. */
+  readonly eraseTenant: HoldfastTransaction['eraseTenant']
   /**
    * Returns the client for a transaction that the application has opened. Its work is stored in the database of that
    * transaction, and exists only if it commits. After that transaction, its calls throw HF_DB_OUTSIDE_TRANSACTION.
@@ -146,6 +150,18 @@ export interface HoldfastTransaction {
   ) => Promise<OnceResult<T>>
   /** Makes the tenant's later `runOnce` with the key throw. Returns false and changes nothing if its work has completed. */
   readonly cancelKey: (key: string | number | bigint) => Promise<boolean>
+  /**
+   * Ends the tenant's jobs and runs in every state, without `onFailed` or compensations, and erases them with its
+   * schedules, undelivered events and stored responses. A running attempt can store nothing afterward. A subscription's
+   * handler that has begun is awaited. Commit soon, because the delivery of other events can wait for this transaction.
+   *
+   * @throws HF_USAGE in the tenant's own job or run, for a principal of another tenant, in a sharded service, or if the
+   *   tenant keeps getting new work. Roll back then.
+   * @example
+   * const holdfast = connect()
+   * await holdfast.in(tx).eraseTenant('acme')
+   */
+  readonly eraseTenant: (tenant: string) => Promise<TenantErasure>
 }
 
 const unplaced = (executor: Executor): Executor => executor
@@ -194,6 +210,7 @@ export function createHoldfast(backend: Backend): Holdfast {
       watch: watch.workflows,
     }),
     emit: outboxes.emitWith(committing(transact)),
+    eraseTenant: (tenant) => eraseTenant({ application, run: committing(transact) }, tenant),
     respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined)), place),
     in(transaction, options = {}) {
       assertKnownOptions('holdfast.in', options, [], ['principal'])
@@ -220,9 +237,14 @@ export function createHoldfast(backend: Backend): Holdfast {
             return result
           }),
         cancelKey: (key) => inInbox((tx, tenant) => cancelKey(tx, key, tenant)),
+        eraseTenant: (tenant) => eraseTenant({ application, run, transaction: options }, tenant),
       }
     },
   }
+}
+
+async function eraseTenant(access: ErasureAccess, tenant: string): Promise<TenantErasure> {
+  return (await import('./erase-tenant.ts')).eraseTenantWith(access, tenant)
 }
 
 /** Returns the service whose database has a subject's work. @throws HF_JOB_INVALID, HF_WORKFLOW_INVALID */

@@ -10,6 +10,7 @@
  */
 import type { Rows } from '../model/executor.ts'
 import type { Executor } from './connection.ts'
+import { findErasureFence } from './erasure-fence.ts'
 import { DEFAULT_SCHEMA, qualify } from './framework-schema.ts'
 import { findSchema, forgetSchema, recallSchema } from './schema-lookup.ts'
 
@@ -25,6 +26,16 @@ export interface WantedTables {
  * repeat whenever it reports no rows.
  */
 export const PRODUCER_CONDITION = `'producer' is not null`
+
+function withErasureFence(
+  text: string,
+  params: readonly unknown[],
+): readonly [text: string, params: readonly unknown[]] {
+  const fence = findErasureFence(params.length)
+  if (fence === undefined) return [text, params]
+  const fenced = text.replace(PRODUCER_CONDITION, (found) => `${fence.condition} and ${found}`)
+  return [fenced, [...params, ...fence.params]]
+}
 
 /** Runs Holdfast's statements for one call of the application. */
 export class Producer implements Executor {
@@ -43,7 +54,8 @@ export class Producer implements Executor {
   }
 
   async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
-    if (text.includes(PRODUCER_CONDITION)) return this.#write(text, params, this.#wanted.job ?? '')
+    if (text.includes(PRODUCER_CONDITION))
+      return this.#write(...withErasureFence(text, params), this.#wanted.job ?? '')
     this.#schema ??= await findSchema(this.#executor, this.#wanted.service)
     return this.#executor.query(qualify(text, this.#schema), params)
   }

@@ -13,6 +13,7 @@ import { readSql } from './read-sql.ts'
 import { AUDIT_TABLES } from './tables/audit.ts'
 import { BUCKET_TABLES } from './tables/buckets.ts'
 import { COPY_TABLES } from './tables/copies.ts'
+import { ERASURE_FENCE } from './tables/erasure.ts'
 import { INBOX_TABLES } from './tables/inbox.ts'
 import { LEASE_TABLES } from './tables/leases.ts'
 import { OUTBOX_TABLES } from './tables/outbox.ts'
@@ -95,4 +96,5 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
   { number: 10, name: 'turn_triggers', sql: QUEUE.triggers },
   { number: 11, name: 'lost_turns', sql: QUEUE.backfill },
   { number: 12, name: 'copies', sql: COPY_TABLES },
+  { number: 13, name: 'erasure', sql: ERASURE_FENCE },
 ]

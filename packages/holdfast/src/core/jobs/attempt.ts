@@ -92,6 +92,7 @@ export interface ClaimedJob extends ClaimedItem {
   readonly context: AttemptCounts & {
     readonly traceparent?: string
     readonly principal?: Principal
+    readonly origins?: string
     readonly slotMs?: number
     /** Set while the job stands for the missed slots of a schedule. */
     readonly missed?: MissedSlots
@@ -234,6 +235,7 @@ export class Attempt implements WorkAttempt {
       work: this.#work,
       principal: claimed.context.principal,
       tenant: claimed.tenant || undefined,
+      workRow: claimed,
       deadline: undefined,
     })
   }

@@ -94,11 +94,11 @@ export const isBreakerOpenSql = (thresholds: string): string =>
   `(status in ('scheduled', 'ready') and ${cooldownEndSql('job', thresholds)} is not null)`
 
 /**
- * The assignments that erase a finished job or run. The key is derived from the input, and the hash of a unique key
- * would confirm a guess. A run keeps the part of its journal on which its status and its count of failures depend.
- * Without `parent`, the row looks to a parent as if it had expired (erased-jobs-never-run).
+ * The assignments that erase a finished job or run, except for its context. The key is derived from the input, and the
+ * hash of a unique key would confirm a guess. A run keeps the part of its journal on which its status and its count of
+ * failures depend. Without `parent`, the row looks to a parent as if it had expired (erased-jobs-never-run).
  */
-export const ERASE_SQL: string = `${BEGIN_RETENTION_SQL},
+export const ERASE_PAYLOADS_SQL: string = `${BEGIN_RETENTION_SQL},
   (input, result, progress, parent, key, unique_key) = (null, null, null, null, '', null),
   (attempt_history, final_error, error_pattern) = (null, null, null),
   error = case when error is not null then 'erased' end,
@@ -111,9 +111,13 @@ export const ERASE_SQL: string = `${BEGIN_RETENTION_SQL},
     'failure', case when checkpoint->'failure' is not null
       then json_build_object('reason', checkpoint->'failure'->'reason', 'message', 'erased')
     end
-  )) end,
+  )) end`
+
+/** The assignments that erase a finished job or run. */
+export const ERASE_SQL: string = `${ERASE_PAYLOADS_SQL},
   context = jsonb_strip_nulls(jsonb_build_object(
     'isErased', true,
+    'origins', context->'origins',
     'principal', case when context->'principal' is not null
       then jsonb_build_object('id', context->'principal'->'id', 'tenant', context->'principal'->'tenant')
     end

@@ -3,6 +3,7 @@
  */
 import { assert } from '../base/errors/assert.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
+import { assertNotErased } from '../db/erasure-fence.ts'
 import { quotaScopeOf, rateScopeOf } from '../queue/limits.ts'
 import { setRateStatement } from '../queue/rates.ts'
 import { assertKnownOptions } from '../model/options.ts'
@@ -124,7 +125,8 @@ export function createJobWriter(
       }),
     runNow: change('runNow'),
     dismiss: change('dismiss'),
-    erase: change('erase'),
+    erase: (jobs: unknown, target: string | JobFilter, options: TenantOption = {}) =>
+      withCall(withStore, jobs, (call) => erase(call, target, options)),
     delete: change('delete'),
     schedule: (job, id, options) => withJob(job, (access) => scheduleJob(access, id, options)),
     unschedule: (job, id, options) => withJob(job, (access) => unscheduleJob(access, id, options)),
@@ -152,6 +154,20 @@ async function changeSelected(
   const report = await changeJobs(call.store, action, selection, conditions)
   if (report.changed + report.skipped === 0)
     await assertTenantNotMissing(call, selection, typeof target === 'string' ? options : target)
+  return report
+}
+
+async function erase(
+  call: Call,
+  target: string | JobFilter,
+  options: TenantOption,
+): Promise<ChangeReport> {
+  const isById = typeof target === 'string'
+  const selection = toChangeSelection(call, target, options)
+  const { eraseJobs } = await import('./erasure/erase-jobs.ts')
+  const report = await eraseJobs(call.store, selection, isById ? target : undefined)
+  if (report.changed + report.skipped === 0)
+    await assertTenantNotMissing(call, selection, isById ? options : target)
   return report
 }
 
@@ -197,6 +213,7 @@ async function setRate(access: JobAccess, key: string, rate: KeyRate | null): Pr
     key: jobValues.checkKey(key, 'key'),
   })
   access.placeKey?.(key)
+  await assertNotErased(executor)
   try {
     const { text, params } = setRateStatement(
       'job',

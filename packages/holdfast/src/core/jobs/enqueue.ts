@@ -31,6 +31,8 @@ import type { Job } from '../model/jobs/job.ts'
 import { accountNameOf, type Actor, currentContext } from '../telemetry/context.ts'
 import { formatTraceparent, type Trace } from '../telemetry/trace-context.ts'
 import type { StoredValues } from '../runtime/background/stored-values.ts'
+import { currentOrigins } from '../runtime/origins.ts'
+import { noteStarted } from '../transaction/erased-responses.ts'
 import { forTenant, storedPrincipalOf } from './actor.ts'
 import { jobValues } from './values.ts'
 
@@ -263,6 +265,7 @@ async function insert(
   const context = JSON.stringify({
     traceparent: trace && formatTraceparent(trace),
     principal: storedPrincipalOf(principal),
+    origins: currentOrigins(),
   })
   const shared = [
     job.name,
@@ -273,6 +276,7 @@ async function insert(
     job.retentionMs,
     accountNameOf(principal) ?? '',
   ]
+  noteStarted(principal?.tenant, rows)
   const hasKeys = rows.some((row) => row.unique_key !== undefined)
   const params = [...shared, JSON.stringify(rows), hasKeys ? job.onDuplicate : null]
   const text = job.run === undefined ? ENQUEUE_AS_DECLARED : ENQUEUE

@@ -6,7 +6,7 @@ import { isHeldSql } from '../db/bucket-fence.ts'
 import { SCOPE_SQL } from '../queue/limits.ts'
 
 /** Skips the rows that a worker is changing, because waiting could deadlock. Those rows expire by themselves. */
-const deleteSql = (table: string, condition: string): string => `
+export const deleteUnlockedSql = (table: string, condition: string): string => `
   delete from ${table}
   where ctid = any(array(
     select ctid
@@ -16,6 +16,8 @@ const deleteSql = (table: string, condition: string): string => `
   ))`
 
 const IS_UNUSED = 'scope = any(array(select scope from unused))'
+const IS_UNUSED_TURN =
+  '(line, account, tenant, key) in (select line, account, tenant, key from unused)'
 
 /**
  * Returns the statement that deletes the starts, circuit breakers and turns of keys that no unfinished work has.
@@ -57,7 +59,7 @@ export const eraseKeysSql = (source: string): string => `
         and key in (select key from traced)
     )
   ),
-  starts as (${deleteSql('hf.job_start', `${IS_UNUSED} and ${isHeldSql()}`)}),
-  breakers as (${deleteSql('hf.job_breaker', IS_UNUSED)})
+  starts as (${deleteUnlockedSql('hf.job_start', `${IS_UNUSED} and ${isHeldSql()}`)}),
+  breakers as (${deleteUnlockedSql('hf.job_breaker', IS_UNUSED)})
   -- Work that commits later has its own turns (ready-items-are-reachable in claim.sql).
-  ${deleteSql('hf.job_turn', '(line, account, tenant, key) in (select line, account, tenant, key from unused)')}`
+  ${deleteUnlockedSql('hf.job_turn', IS_UNUSED_TURN)}`

@@ -21,6 +21,8 @@ import {
 import { describeIssues } from '../model/schema.ts'
 import { rejectIfHiding } from '../model/serialization/serialize.ts'
 import type { Principal } from '../model/principal.ts'
+import { assertNotErased } from '../db/erasure-fence.ts'
+import { currentOrigins } from '../runtime/origins.ts'
 import { forTenant, storedPrincipalOf } from './actor.ts'
 import type { JobAccess } from './enqueue.ts'
 import { isInRequest, missingTenantError } from './missing-tenant.ts'
@@ -119,10 +121,12 @@ export async function scheduleJob(
     input,
     JSON.stringify({
       principal: storedPrincipalOf(principal),
+      origins: currentOrigins(),
       ...(timing.missed === 'latest' && { keepsOnlyLatest: true }),
     }),
   ]
   const slotMs = slotsOf({ ...timing, name: job.name }).nextAfter(Number(time.ms))
+  await assertNotErased(executor)
   await executor.query(UPSERT, [
     ...selection,
     formatTiming(timing),

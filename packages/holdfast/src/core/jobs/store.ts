@@ -87,6 +87,19 @@ export class ChangeTally {
       this.#reasons.push({ name: item.name, tenant: item.tenant || undefined, id: item.id, reason })
   }
 
+  /** Counts an item as changed, unless there is a reason to skip it. */
+  count(
+    item: Readonly<Record<'name' | 'tenant' | 'id', string>>,
+    reason: string | undefined,
+  ): void {
+    if (reason === undefined) this.changed += 1
+    else this.skip(item, reason)
+  }
+
+  get isEmpty(): boolean {
+    return this.changed + this.#skipped === 0
+  }
+
   report(): ChangeReport {
     return { changed: this.changed, skipped: this.#skipped, reasons: this.#reasons }
   }

@@ -32,6 +32,8 @@ export interface PendingEvent {
   readonly account?: string | undefined
   /** The tenant that the subscribers act for, if the application has named one. */
   readonly tenant?: string
+  /** The jobs and runs that have led to the event (`core/runtime/origins.ts`). */
+  readonly origins?: string | undefined
   /** Present if a receipt names the event. Otherwise the outbox writer chooses these. */
   readonly identity?: { readonly id: string; readonly hlc: string }
   /** Present if the event is also stored in a stream. Its message must agree with the stream. */

@@ -46,6 +46,11 @@ export interface WorkflowScope {
   isAbortFinal?: boolean
 }
 
+/** The row of a claimed job or run. */
+interface WorkRow extends Readonly<Record<'name' | 'tenant' | 'id', string>> {
+  readonly context: { readonly origins?: string }
+}
+
 /** Holds the context of the current operation. */
 export interface OperationContext {
   readonly trace: Trace
@@ -76,6 +81,10 @@ export interface OperationContext {
   readonly isConfinedToUser?: boolean
   /** The tenant of a job or a run that has no principal. The work that it starts inherits it. */
   readonly tenant?: string | undefined
+  /** The row of the job or the run that the operation is an attempt of. */
+  readonly workRow?: WorkRow | undefined
+  /** The origins of the event that the operation handles (`core/runtime/origins.ts`). */
+  readonly origins?: string | undefined
   /** The operation's name for logs, such as `orders.place` or `inventory<orders.placed`. */
   readonly operation: string
   /** The calling or emitting service, or `public`. @defaultValue the service itself */

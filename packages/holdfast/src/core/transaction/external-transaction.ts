@@ -32,6 +32,8 @@ import { producerOf } from '../model/event-edge.ts'
 import type { SqlExecutor } from '../model/executor.ts'
 import { unchecked } from '../model/unchecked.ts'
 import { type CommandResponse, toStoredResponse } from './idempotent-transaction.ts'
+import { assertNotErased } from '../db/erasure-fence.ts'
+import { withLabels } from './erased-responses.ts'
 import { type Claim, claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
 import { inProgressError } from './key-wait.ts'
 import type { LogSink } from '../telemetry/logger.ts'
@@ -183,7 +185,9 @@ export async function runOnce<T>(
   const owner = toOwner(tenant)
   const take = (inbox: SqlExecutor): Promise<TakenKey> => takeOwnedKey(inbox, key, owner, claim)
   const { body } = await executeOnce(executor, take, async () => {
-    const value = await work()
+    const { value, erasedWith } = await withLabels({ tenant: owner }, async () => ({
+      value: await work(),
+    }))
     const stored = capture(ANY_JSON, value, 'output')
     if (stored.issues !== undefined) {
       throw new HoldfastError('HF_HANDLER_FAILED', {
@@ -193,7 +197,9 @@ export async function runOnce<T>(
       })
     }
     first = { value, isReplayed: false }
-    return { status: 200, body: JSON.stringify({ value: stored.json, owner }) }
+    // Without a value, there is nothing to erase, and a repeated call can still succeed.
+    const labels = value === undefined ? {} : { erasedWith }
+    return { status: 200, body: JSON.stringify({ ...labels, value: stored.json, owner }) }
   })
   // The same key identifies the same work, so the stored result has type T.
   return first ?? { value: Reflect.get(Object(JSON.parse(body)), 'value') as T, isReplayed: true }
@@ -215,6 +221,7 @@ export async function executeOnce(
   const { keyClaim, isNew } = await take(framework)
   if (isNew) {
     const response = await work()
+    await assertNotErased(framework)
     await storeResponse(framework, keyClaim, response)
     return { ...response, isReplayed: false }
   }

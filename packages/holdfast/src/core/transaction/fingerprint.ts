@@ -17,7 +17,7 @@ import { hash, scrypt, scryptSync } from 'node:crypto'
 import { canonicalJson, isRepresentableAsJson } from '../model/serialization/json.ts'
 
 /** The stored part of a digest. Only the key's owner could use a collision, against its own request. */
-const DIGEST_BYTES = 16
+export const DIGEST_BYTES = 16
 
 const SLOW_HASH_BYTES = 32
 

@@ -42,6 +42,7 @@ import {
 import { currentShareClaim } from '../db/connection-share.ts'
 import type { Transaction, TransactionOptions } from '../db/database.ts'
 import { whenVisible } from '../db/distribution.ts'
+import { ERASED_RESPONSE, withTenantLabel } from './erased-responses.ts'
 import { isSameInput } from './fingerprint.ts'
 import { inProgressError, type KeyWait, lockTimeoutFor, whenKeyIsFree } from './key-wait.ts'
 import { prepareOutboxWrite } from './outbox/writer.ts'
@@ -86,7 +87,7 @@ export function executeCommand(
   handler: CommandHandler,
 ): Promise<CommandResponse> {
   const { database, work } = runtime
-  const { claim: keyClaim } = options
+  const keyClaim = withTenantLabel(options.claim)
   let insertsFirst = work.db.isolation === 'serializable'
   let hasWaited = false
   const run = async (tx: Transaction): Promise<CommandResponse> => {
@@ -312,12 +313,17 @@ async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse
   return toStoredResponse(record, keyClaim)
 }
 
-/** Returns the response to replay. @throws HF_IDEMPOTENCY_KEY_CANCELLED, HF_IDEMPOTENCY_KEY_MISMATCH */
+/** Returns the response to replay. @throws HF_IDEMPOTENCY_KEY_CANCELLED, _ERASED or _MISMATCH */
 export function toStoredResponse(record: InboxRecord, keyClaim: Claim): CommandResponse {
   // This check comes first, because a tombstone has no fingerprint.
   if (record.state !== 'done') {
     throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', {
       detail: `the key '${keyClaim.id}' is ${record.state}`,
+    })
+  }
+  if (record.status === ERASED_RESPONSE.status && record.body?.startsWith(ERASED_RESPONSE.prefix)) {
+    throw new HoldfastError('HF_IDEMPOTENCY_KEY_ERASED', {
+      detail: `the key '${keyClaim.id}' has been used, and its response was erased`,
     })
   }
   if (!isSameInput(record.fingerprint, keyClaim.fingerprint)) {

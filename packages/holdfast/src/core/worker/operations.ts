@@ -6,6 +6,7 @@ import {
   type DeadLetterResults,
 } from '../events/dead-letters/dead-letter-operations.ts'
 import { OVERRIDE_OPERATIONS, type OverrideResults } from '../operate/overrides/operations.ts'
+import { TENANT_OPERATIONS, type TenantResults } from '../jobs/erasure/tenant-operations.ts'
 import { JOB_OPERATIONS, type JobResults } from '../jobs/admin-operations.ts'
 import { OVERVIEW_OPERATIONS, type OverviewResults } from '../jobs/overview/operations.ts'
 import {
@@ -29,6 +30,7 @@ export type WorkResults = DeadLetterResults &
   OverviewResults &
   ScheduleResults &
   SubscriptionResults &
+  TenantResults &
   WorkflowResults & { 'audit.list': readonly AuditEntry[] }
 
 const LIST_AUDIT = read(['sinceMs', 'after', 'text', 'limit'], async ({ databases, parameters }) =>
@@ -43,7 +45,7 @@ function tablesOf(set: TableSet): NonNullable<OperationGroup['tables']> {
   return { name: set.name, isNeededBy: ({ work }) => listWorkTables(work).includes(set) }
 }
 
-/** The operations on dead letters, subscriptions, overrides, the audit log, jobs, schedules and workflows. */
+/** The operations on dead letters, subscriptions, overrides, tenants, the audit log, jobs, schedules and workflows. */
 export const WORK_OPERATIONS: readonly OperationGroup[] = [
   {
     operations: {
@@ -51,6 +53,7 @@ export const WORK_OPERATIONS: readonly OperationGroup[] = [
       ...SUBSCRIPTION_OPERATIONS,
       'audit.list': LIST_AUDIT,
       ...OVERRIDE_OPERATIONS,
+      ...TENANT_OPERATIONS,
     },
   },
   {

@@ -30,6 +30,7 @@ import {
   type Selection,
 } from '../jobs/selection.ts'
 import { CURSOR_SQL, findPage, type Found } from '../jobs/search.ts'
+import type { Executor } from '../db/connection.ts'
 import { ERASE_SQL } from '../jobs/changes.ts'
 import { eraseKeysSql } from '../jobs/erase-keys.ts'
 import { EFFECT_WORDS } from '../jobs/effects.ts'
@@ -63,13 +64,7 @@ import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from './status.ts'
 import { type ChildEffects, effectsOf } from './step-effects.ts'
 import { selectArchive } from './store.ts'
 import { type Checkpoint, toJournal, toStoredPhase, writeCheckpoint } from './stored-journal.ts'
-import {
-  abandonDescendants,
-  CANCELED_BY_PARENT,
-  eraseDescendants,
-  lockAllBelow,
-  type Query,
-} from './tree.ts'
+import { abandonDescendants, CANCELED_BY_PARENT, lockAllBelow, type Query } from './tree.ts'
 import { RUN_PROGRESS_SQL } from './fan-out-progress.ts'
 import { quoteStoredId } from '../runtime/tenant-id.ts'
 
@@ -441,19 +436,27 @@ export function dismissRun(
   })
 }
 
-/** Erases an ended run and its descendants. @throws HF_USAGE if anything may still need their payloads. */
-export function eraseRun(store: Store, run: RunTarget): Promise<void> {
-  return changeRun<void>(store, run, undefined, {
+/**
+ * Erases an ended run after its copies. If `eraseCopies` returns a reason instead, this returns it and changes nothing.
+ *
+ * @throws HF_USAGE if anything may still need the run's payloads.
+ */
+export function eraseRun(
+  store: Store,
+  run: RunTarget,
+  eraseCopies: (executor: Executor) => Promise<string | undefined>,
+): Promise<string | undefined> {
+  return changeRun<string | undefined>(store, run, undefined, {
     // A repair locks these children first too, so the two cannot deadlock.
     lockChildren: async (query, row) =>
       hasRunEnded(row) && lockLevels(query, (await readTree(query, row, { locks: false })).levels),
-    async apply(query, row) {
+    async apply(query, row, tx) {
       if (!hasRunEnded(row) || row.isHeld)
         throw refuse(run, 'has not ended', 'Cancel it, or wait for it.')
       if (row.isNeeded)
         throw refuse(run, 'is still needed by its parent', 'Erase that run when it has ended.')
-      if (!(await eraseDescendants(query, toJournal(row.checkpoint, row.archive))))
-        throw refuse(run, 'has an unfinished descendant', 'Cancel that, or wait for it.')
+      const reason = await eraseCopies(tx.executor)
+      if (reason !== undefined) return [reason, undefined]
       await query(eraseKeysSql(`hf.job where ${HAS_NAME}`), [run.name, run.id])
       await query(
         `update hf.job set ${ERASE_SQL} where ${HAS_NAME} returning hf.delete_run(id)::text`,
@@ -462,6 +465,12 @@ export function eraseRun(store: Store, run: RunTarget): Promise<void> {
       return [undefined, undefined]
     },
   })
+}
+
+/** Returns the sentences of a refusal for a report, and throws any other error. */
+export function explainRefusal(error: unknown): string {
+  if (!isRefusal(error)) throw error
+  return `T${error.detail.slice(1)}. ${error.fix}`
 }
 
 /** Deletes the events that were sent to a run that has not started. Returns false if there is no such run. */

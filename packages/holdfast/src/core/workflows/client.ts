@@ -18,6 +18,8 @@ import { PRODUCER_CONDITION } from '../db/producer.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 import { qualifyId, unqualifyId } from '../runtime/tenant-id.ts'
 import { toStoredText } from '../runtime/background/stored-values.ts'
+import { currentOrigins } from '../runtime/origins.ts'
+import { noteStarted } from '../transaction/erased-responses.ts'
 import { fingerprint as fastFingerprint, slowFingerprint } from '../transaction/fingerprint.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import type { CancelWorkflowResult, StartedWorkflow } from '../model/workflows/workflow-client.ts'
@@ -206,12 +208,17 @@ const INSERT_WITH_OPTIONS = `
   where ${PRODUCER_CONDITION}
   on conflict (name, tenant, id)`
 
+/** The context of an `unmatched` row has only the `senders` of its events. */
+const REPLACEMENTS = STARTED_COLUMNS.replaceAll(/\w+/g, (column) =>
+  column === 'context' ? 'job.context || excluded.context' : `excluded.${column}`,
+)
+
 /**
  * The action on a conflict that also starts the runs for which early events have created an `unmatched` row
  * (early-events-create-the-row).
  */
 const REPLACE_UNMATCHED = `do update
-  set (${STARTED_COLUMNS}) = (${STARTED_COLUMNS.replaceAll(/\w+/g, 'excluded.$&')}),
+  set (${STARTED_COLUMNS}) = (${REPLACEMENTS}),
     priority = excluded.priority,
     bucket = excluded.bucket,
     expires_at = null
@@ -264,6 +271,7 @@ export async function insertRuns(
   const common = {
     traceparent,
     principal: storedPrincipalOf(principal),
+    origins: currentOrigins(),
     assumedRetentionMs: isRemote ? retentionMs : undefined,
   }
   const shared = [
@@ -275,6 +283,7 @@ export async function insertRuns(
     accountNameOf(principal) ?? '',
     JSON.stringify(checkpoint),
   ]
+  noteStarted(tenant, rows)
   const pending = new Map(rows.toReversed().map((row) => [row.id, row]))
   const started = new Set<NewRun>()
   const insert = async (text: string): Promise<void> => {
@@ -415,6 +424,17 @@ export async function send(
   return storeEvent(access, target, event, { key, fingerprint })
 }
 
+const SENDERS_MAX = 100
+
+/** The context with the origins in $6 among its `senders`, by which `erase` finds a run that has their data. */
+const WITH_SENDERS = `job.context || jsonb_build_object('senders', array_to_string(array(
+  select sender
+  from string_to_table(concat_ws(' ', $6::text, job.context->>'senders'), ' ') with ordinality as each(sender, place)
+  group by sender
+  order by min(place)
+  limit ${SENDERS_MAX}
+), ' '))`
+
 /**
  * Locks and wakes the run that an event is for, or creates its row as `unmatched` (early-events-create-the-row). The
  * new value of `wakes` becomes the number of the event.
@@ -422,13 +442,19 @@ export async function send(
  * - $1, $2, $3: the `RunKey`.
  * - $4: the ID of the run with its tenant.
  * - $5: how long an `unmatched` row is kept after its latest event, in milliseconds.
+ * - $6: the origins of the event, or null.
  */
 const LOCK_FOR_EVENT = `
-  insert into hf.job as job (name, tenant, id, run_id, account, status, wakes, expires_at)
-  select $1::text, $2::text, $3::text::uuid, $4::text, $2::text, 'unmatched', 1, ${inMs('$5')}
+  insert into hf.job as job (name, tenant, id, run_id, account, status, wakes, expires_at, context)
+  select $1::text, $2::text, $3::text::uuid, $4::text, $2::text, 'unmatched', 1, ${inMs('$5')},
+    jsonb_strip_nulls(jsonb_build_object('senders', $6::text))
   where ${PRODUCER_CONDITION}
   on conflict (name, tenant, id) do update
   set ${wakeSql()},
+    context = case
+      when $6::text is null or job.context->'isErased' is not null then job.context
+      else ${WITH_SENDERS}
+    end,
     expires_at = case
       when job.status = 'unmatched' and job.expires_at > now() then excluded.expires_at
       else job.expires_at
@@ -507,10 +533,12 @@ export async function storeEvent(
       ...key,
       runId,
       workflow.job.retentionMs,
+      currentOrigins() ?? null,
     ])
     assert(rows[0] !== undefined, 'an upsert without a condition returns its row')
     return JSON.parse(rows[0].run)
   }
+  noteStarted(key[1], [{ id: key[2] }])
   let run = await lock()
   if (run.isExpired) {
     await executor.query(DELETE_EXPIRED, [key[0], key[1], JSON.stringify([key[2]])])

@@ -68,6 +68,7 @@ export class RunReporter {
       operation: jobOperation(runtime.work.name, workflow.job),
       principal,
       tenant: claimed.tenant || undefined,
+      workRow: claimed,
       background: { kind: 'workflows' },
     }
   }

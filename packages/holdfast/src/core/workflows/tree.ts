@@ -19,8 +19,6 @@ import { CRASHES_PARKED } from '../queue/crashes.ts'
 import type { Rows } from '../model/executor.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from '../jobs/tables.ts'
-import { ERASE_SQL } from '../jobs/changes.ts'
-import { eraseKeysSql } from '../jobs/erase-keys.ts'
 import type { Journal } from './journal.ts'
 import type { PivotState } from './states.ts'
 
@@ -160,34 +158,6 @@ async function* levelsBelow(query: Query, { entries }: Journal): AsyncGenerator<
     yield level
     keys = (await query<{ key: string }>(SELECT_NEXT_LEVEL, [level])).rows.map(({ key }) => key)
   }
-}
-
-const SELECT_UNFINISHED = `
-  select 1 as found
-  from hf.job
-  where ${IS_IN_LEVEL_SQL}
-    and ${CHILD_STATE_SQL} <= ${CHILD_STATES.canceling}
-  limit 1`
-
-const ERASE_LEVEL = `
-  update hf.job
-  set ${ERASE_SQL}
-  where ${IS_IN_LEVEL_SQL}
-    and expires_at is not null
-  returning (case when run_id is not null then hf.delete_run(id) end)::text`
-
-/** Erases the runs and jobs below a run. If one is unfinished, it changes nothing and returns false. */
-export async function eraseDescendants(query: Query, journal: Journal): Promise<boolean> {
-  const levels: string[] = []
-  for await (const level of levelsBelow(query, journal)) {
-    if ((await query(SELECT_UNFINISHED, [level])).rows.length > 0) return false
-    levels.push(level)
-  }
-  for (const level of levels.toReversed()) {
-    await query(eraseKeysSql(`hf.job where ${IS_IN_LEVEL_SQL}`), [level])
-    await query(ERASE_LEVEL, [level])
-  }
-  return true
 }
 
 /** Locks the unfinished runs and jobs below a run (children-are-locked-first). */

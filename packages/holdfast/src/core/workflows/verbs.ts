@@ -46,15 +46,7 @@ import { assertOwnWork } from '../jobs/own-work.ts'
 import { listSchedules } from '../jobs/schedule-list.ts'
 import { type RowKey, type WaitContext, waitFor } from '../jobs/waits.ts'
 import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
-import {
-  cancelSelectedRun,
-  dismissRun,
-  eraseEarlyEvents,
-  eraseRun,
-  isRefusal,
-  retryRun,
-  type RunTarget,
-} from './admin.ts'
+import { cancelSelectedRun, dismissRun, explainRefusal, retryRun, type RunTarget } from './admin.ts'
 import { cancelRun, type RunAccess, send, startRun } from './client.ts'
 import { listRepeatable } from './repair-request.ts'
 import {
@@ -181,7 +173,8 @@ export function createWorkflowWriter(
         return changeRuns(call, retryAction(allowed), target, rest)
       }),
     dismiss: change(DISMISS),
-    erase: change(ERASE),
+    erase: (workflows: unknown, target: string | WorkflowFilter, options: TenantOption = {}) =>
+      withCall(withStore, workflows, (call) => erase(call, target, options)),
   }
   return refusingSurplus('workflows', writer)
 }
@@ -252,12 +245,10 @@ async function cancelById(
 }
 
 interface Action {
-  /** The rows that it applies to. @defaultValue the runs that have started */
-  readonly kind?: Selection['kind']
   /** What is added to a filter that names neither a status nor an ID. */
   narrow?(selection: Selection): Partial<Selection>
   /** Returns the reason if the run counts as skipped. */
-  apply(call: Call, run: RunTarget, isUnmatched: boolean): Promise<string | undefined>
+  apply(call: Call, run: RunTarget): Promise<string | undefined>
 }
 
 const CANCEL: Action = {
@@ -287,13 +278,21 @@ const DISMISS: Action = {
   },
 }
 
-const ERASE: Action = {
-  kind: RUNS_AND_UNMATCHED,
-  async apply({ store }, run, isUnmatched) {
-    // The run may have started since it was found.
-    if (!(isUnmatched && (await eraseEarlyEvents(store, run)))) await eraseRun(store, run)
-    return undefined
-  },
+async function erase(
+  call: Call,
+  target: string | WorkflowFilter,
+  options: TenantOption,
+): Promise<ChangeReport> {
+  const isById = typeof target === 'string'
+  const given = toChangeSelection(call, target, options)
+  const place = isById ? locate(call, options) : undefined
+  const selection = { ...given, kind: RUNS_AND_UNMATCHED, tenant: place?.tenant ?? given.tenant }
+  const named =
+    isById && place ? { key: toKey(place.name, place.tenant, target), id: target } : undefined
+  const report = await (await import('./erase-runs.ts')).eraseRuns(call, selection, named)
+  if (report.changed + report.skipped === 0)
+    await assertTenantNotMissing(call, selection, isById ? options : target)
+  return report
 }
 
 async function changeRuns(
@@ -306,29 +305,24 @@ async function changeRuns(
   const given = toChangeSelection(call, target, options)
   const selection = {
     ...given,
-    kind: action.kind ?? given.kind,
     ...(isById && { tenant: locate(call, options).tenant }),
     ...((given.statuses ?? given.ids) === undefined && action.narrow?.(given)),
   }
   await assertOwnWork(call.store, selection)
   const tally = new ChangeTally()
   // A parent is older than its children, so it is changed first, and may change them too.
-  const batches = findAll<Pick<RunRow, 'name' | 'tenant' | 'id'> & { isUnmatched: boolean }>(
+  const batches = findAll<Pick<RunRow, 'name' | 'tenant' | 'id'>>(
     call.store.executor,
     selection,
-    () => `name, tenant, run_id as id, status = 'unmatched' as "isUnmatched"`,
+    () => 'name, tenant, run_id as id',
   )
   for await (const batch of batches)
-    for (const { name, tenant, id, isUnmatched } of batch) {
+    for (const { name, tenant, id } of batch) {
       const filter = isById ? undefined : selection
       const run = { name: name.slice(WORKFLOW_JOB_PREFIX.length), id, filter }
-      const reason = await action.apply(call, run, isUnmatched).catch((error: unknown) => {
-        if (!isRefusal(error)) throw error
-        return `T${error.detail.slice(1)}. ${error.fix}`
-      })
+      const reason = await action.apply(call, run).catch(explainRefusal)
       const known = { name: workflowNameOf(findDeclared(call, name), name), tenant }
-      if (reason === undefined) tally.changed += 1
-      else tally.skip({ ...known, id: unqualifyId(id) }, reason)
+      tally.count({ ...known, id: unqualifyId(id) }, reason)
     }
   const report = tally.report()
   if (report.changed + report.skipped === 0)

@@ -56,6 +56,7 @@ export abstract class HoldfastService implements Holdfast {
   abstract readonly jobs: Holdfast['jobs']
   abstract readonly workflows: Holdfast['workflows']
   abstract readonly emit: Holdfast['emit']
+  abstract readonly eraseTenant: Holdfast['eraseTenant']
   abstract readonly in: Holdfast['in']
   abstract readonly respondOnce: Holdfast['respondOnce']
   /** This process's worker, for `settle` and `inspect`. It is `undefined` if there is none, or until it has started. */
@@ -123,6 +124,7 @@ function createService(state: HoldfastState): HoldfastService {
     get emit() {
       return state.client().emit
     },
+    eraseTenant: (tenant) => state.client().eraseTenant(tenant),
     in: (transaction, options) => state.client().in(transaction, options),
     get respondOnce() {
       return state.client().respondOnce

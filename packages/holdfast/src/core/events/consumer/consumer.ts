@@ -378,6 +378,8 @@ async function parseReceivedEvent(
       operation,
       background,
       caller: subscription.event.contract,
+      // The work that a batch starts belongs to none of its events.
+      origins: subscription.maxBatchSize === undefined ? envelope.origins : undefined,
     },
   }
 }

@@ -375,6 +375,7 @@ export class EdgeSender {
       ...(headers.hlc === undefined ? {} : { hlc: headers.hlc }),
       ...(principal === undefined ? {} : { principal }),
       ...(headers.tenant === undefined ? {} : { tenant: headers.tenant }),
+      ...(headers.origins === undefined ? {} : { origins: headers.origins }),
       ...(headers.version === undefined ? {} : { version: headers.version }),
       ...(headers.streamPosition === undefined ? {} : { streamPosition: headers.streamPosition }),
       attempt: failures + 1,

@@ -75,6 +75,7 @@ function toCloudEvent(message: Message, source: string): CloudEvent {
     ...(message.hlc === undefined ? {} : { holdfasthlc: message.hlc }),
     ...(message.principal === undefined ? {} : { holdfastprincipal: message.principal }),
     ...(message.tenant === undefined ? {} : { holdfasttenant: message.tenant }),
+    ...(message.origins === undefined ? {} : { holdfastorigins: message.origins }),
     ...(message.version === undefined ? {} : { holdfastversion: message.version }),
     ...(message.streamPosition === undefined ? {} : { holdfaststream: message.streamPosition }),
     datacontenttype: 'application/json',
@@ -151,6 +152,9 @@ function parseEnvelope(document: unknown): Envelope {
       ? { principal: readAttribute('holdfastprincipal', PRINCIPAL) }
       : {}),
     ...('holdfasttenant' in attributes ? { tenant: readAttribute('holdfasttenant', TENANT) } : {}),
+    ...('holdfastorigins' in attributes
+      ? { origins: readAttribute('holdfastorigins', ORIGINS) }
+      : {}),
     ...('holdfastversion' in attributes ? { version: readPayloadVersion(attributes, issues) } : {}),
     ...('holdfaststream' in attributes
       ? { streamPosition: readAttribute('holdfaststream', STREAM_POSITION) }
@@ -197,6 +201,10 @@ const TRACEPARENT: AttributeRule = { pattern: /^[0-9a-f-]{55,100}$/, expected: '
 const HLC: AttributeRule = { pattern: /^[0-9a-f]{16}$/, expected: '16 hexadecimal digits' }
 const PRINCIPAL: AttributeRule = { pattern: /^[\w-]{1,4096}$/, expected: 'JSON in base64url' }
 const TENANT: AttributeRule = { pattern: /^[^\0]{1,4096}$/, expected: '1 to 4096 characters' }
+const ORIGINS: AttributeRule = {
+  pattern: /^[\da-f-]{36}( [\da-f-]{36}){0,7}$/,
+  expected: '1 to 8 UUIDs with spaces between them',
+}
 const STREAM_POSITION: AttributeRule = {
   pattern: /^\d{1,10}(:[\x21-\x7e]{1,4096})?$/,
   expected: "a version and an optional tenant, such as '7:acme'",

@@ -27,6 +27,8 @@ export interface Message {
   readonly principal?: string
   /** The tenant that the application has named, if any. */
   readonly tenant?: string
+  /** The jobs and runs that have led to the event (`core/runtime/origins.ts`). */
+  readonly origins?: string
   /** The schema version of the payload. @defaultValue 1 */
   readonly version?: number
   /** The event's place in its stream (`extensions/event-sourcing/streams/position.ts`), if it was appended to one. */

@@ -323,11 +323,13 @@ export interface JobWriter extends JobReader {
    */
   readonly dismiss: JobChange
   /**
-   * Removes the input, result, checkpoint, progress, key and error texts of finished jobs, which then cannot be retried.
-   * It skips unfinished jobs, and those that a run still needs.
+   * Removes the input, result, checkpoint, progress, key and error texts of finished jobs, which then cannot be
+   * retried. It does the same for all work that they have started, deletes their dead letters, and erases the stored
+   * responses of the requests that have enqueued them. It skips a job while any of that is unfinished, or while a run
+   * still needs it.
    */
   readonly erase: JobChange
-  /** Deletes finished jobs before their retention ends. It skips the same jobs as `erase`. */
+  /** Deletes finished jobs before their retention ends. It skips those that a run still needs. */
   readonly delete: JobChange
   /**
    * Sets the rate of one of the current tenant's keys, also for jobs that are waiting. `null` returns it to the

@@ -163,3 +163,12 @@ export interface OverrideOptions extends TenantOption {
   /** Operators see it in `holdfast overrides list`. */
   readonly reason?: string | undefined
 }
+
+/** What `eraseTenant` has erased. An event counts once for each subscriber. */
+export interface TenantErasure {
+  readonly jobs: number
+  readonly runs: number
+  readonly schedules: number
+  readonly events: number
+  readonly responses: number
+}

@@ -284,10 +284,10 @@ export interface WorkflowWriter extends WorkflowReader {
    */
   readonly dismiss: WorkflowChange
   /**
-   * Removes the input, result, journal, events, output, progress, key and error texts of ended runs, and of the children
-   * of their last cycle. An erased run keeps its status and its ID until its retention ends, and cannot be repaired. It
-   * skips a run that is unfinished, has an unfinished descendant, or that its parent still needs. It also deletes the
-   * events that were sent to a run that has not started, and counts that run as changed.
+   * Removes the input, result, journal, events, output, progress, key and error texts of ended runs, and follows their
+   * data as `jobs.erase` does. An erased run keeps its status and its ID until its retention ends, and cannot be
+   * repaired. It skips a run that is unfinished, has started unfinished work, or that its parent still needs. It also
+   * deletes the events that were sent to a run that has not started, and counts that run as changed.
    */
   readonly erase: WorkflowChange
   /**

@@ -15,7 +15,7 @@ import type { Runtime } from '../runtime.ts'
 /** Describes the work. The fields of `OperationContext` apply to everything that it calls. */
 export interface BackgroundOperationOptions extends Pick<
   OperationContext,
-  'deadline' | 'criticality' | 'lease' | 'principal' | 'tenant'
+  'deadline' | 'criticality' | 'lease' | 'principal' | 'tenant' | 'workRow'
 > {
   readonly kind: BackgroundKind
   /** The name in logs and metrics, such as `ledger@report`. */
@@ -42,7 +42,7 @@ export interface BackgroundOperation {
 /** Starts a span that has no parent, even if the caller is inside another one. */
 export function startBackgroundOperation(
   runtime: Runtime,
-  { kind, spanName, attributes, link, work, ...fields }: BackgroundOperationOptions,
+  { kind, spanName, attributes, link, work, workRow, ...fields }: BackgroundOperationOptions,
 ): BackgroundOperation {
   const { operation } = fields
   const ids = newTrace(runtime.world.random)
@@ -65,7 +65,7 @@ export function startBackgroundOperation(
           isDetached: true,
         })
       : undefined
-  const context = { ...fields, background: { kind }, trace: span ?? ids }
+  const context = { ...fields, background: { kind }, trace: span ?? ids, workRow }
   const { traceId } = context.trace
   return {
     traceId,

@@ -18,6 +18,7 @@ import { producerOf } from '../../model/event-edge.ts'
 import { unstorable } from '../../model/serialization/encoder.ts'
 import { type Actor, currentActor } from '../../telemetry/context.ts'
 import type { PendingEvent } from '../../runtime/pending-event.ts'
+import { noteStarted } from '../erased-responses.ts'
 import { BacklogGauge } from './backlog.ts'
 import { createEmitter } from './emit-buffer.ts'
 import { type OutboxWrite, writeEvents, type WriterContext } from './writer.ts'
@@ -45,6 +46,7 @@ export function captureEvent(
   const { delay, tenant = actor?.tenant } = options
   const emitter = createEmitter(contractOf(event.contract, [event]))
   emitter.emit[event.name]?.(payload, delay === undefined ? undefined : { delay })
+  noteStarted(tenant)
   const owner = tenant === undefined ? {} : { tenant, account: tenant }
   const resolve = async (): Promise<readonly PendingEvent[]> =>
     (await emitter.collect()).map((each) => ({ ...each, ...owner, contract: event.contract }))

@@ -9,6 +9,7 @@ import { describeIssues } from '../../model/schema.ts'
 import { describeUnknownOption } from '../../model/options.ts'
 import type { EmitOptions } from '../../model/handler.ts'
 import { accountNameOf, currentContext } from '../../telemetry/context.ts'
+import { currentOrigins } from '../../runtime/origins.ts'
 import { encodePrincipal } from '../../runtime/principal.ts'
 import { unstorable } from '../../model/serialization/encoder.ts'
 import {
@@ -76,10 +77,16 @@ export function createEmitter(
     isOpen = false
     if (emitted.events.length === 0) return []
     const { trace, principal } = currentContext() ?? {}
+    const origins = currentOrigins()
     const origin =
       principal === undefined
-        ? { trace }
-        : { trace, principal: encodePrincipal(principal), account: accountNameOf(principal) }
+        ? { trace, origins }
+        : {
+            trace,
+            origins,
+            principal: encodePrincipal(principal),
+            account: accountNameOf(principal),
+          }
     const events = emitted.events.map(async ({ resolve }) => ({ ...(await resolve()), ...origin }))
     return Promise.all(events)
   }

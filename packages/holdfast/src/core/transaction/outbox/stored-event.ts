@@ -27,6 +27,8 @@ export interface OutboxHeaders {
   readonly account?: string
   /** The tenant that the subscribers act for, if the application has named one. */
   readonly tenant?: string
+  /** The jobs and runs that have led to the event (`core/runtime/origins.ts`). */
+  readonly origins?: string
   /** The schema version of the payload. @defaultValue 1 */
   readonly version?: number
   /** The event's place in its stream (`extensions/event-sourcing/streams/position.ts`), if it was appended to one. */

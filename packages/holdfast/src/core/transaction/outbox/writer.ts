@@ -298,6 +298,7 @@ function createHeaderBuilder({
       ...(pendingEvent.principal === undefined ? {} : { principal: pendingEvent.principal }),
       ...(pendingEvent.account === undefined ? {} : { account: pendingEvent.account }),
       ...(pendingEvent.tenant === undefined ? {} : { tenant: pendingEvent.tenant }),
+      ...(pendingEvent.origins === undefined ? {} : { origins: pendingEvent.origins }),
       ...(event.version === 1 ? {} : { version: event.version }),
       ...(pendingEvent.stored === undefined
         ? {}
