@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { event, events, job, subscribe, workflow } from 'holdfast'
+import { Pool } from 'pg'
 import { z } from 'zod'
 import { runCli } from '../../support/command-line.ts'
 import { eventually } from '../../support/eventually.ts'
+import { send, serveExpress } from '../../support/idempotent-routes.ts'
 import { INSTALLED_CLIENTS } from '../../support/own-clients/clients.ts'
 import { openApplication } from './rig.ts'
 
@@ -178,6 +180,39 @@ test("a principal cannot erase what another tenant's expired job has left", asyn
 
   await tx.query('commit')
   assert.deepEqual(await tablesWith(app, 'ada-at'), [])
+})
+
+test('an erased response answers a repeated request with 410, and its route does not run again', async () => {
+  await using app = await openApplication()
+  await using stack = new AsyncDisposableStack()
+  const db = stack.adopt(new Pool({ connectionString: app.url }), (each) => each.end())
+  const worker = await app.startWorker({ jobs: [mail] })
+  const served: string[] = []
+  const callers = ['ada', 'bob', 'cy', 'acme', 'dee']
+  const tenants = new Map(Object.entries({ bob: 'acme', dee: 'globex' }))
+  await using server = await serveExpress((target, user) =>
+    worker.respondOnce(target, { db, caller: user, tenant: tenants.get(user) }, async ({ tx }) => {
+      served.push(user)
+      if (user === 'ada') await worker.in(tx).jobs.enqueue(mail, 'ada-at')
+      if (user === 'cy') await worker.in(tx).jobs.enqueue(mail, 'cy-at', { tenant: 'acme' })
+      return { status: 201, body: `${user}-at` }
+    }),
+  )
+  const sendAll = async (): Promise<number[]> => {
+    const statuses = []
+    for (const user of callers) statuses.push((await send(server, { user, key: 'one' })).status)
+    return statuses
+  }
+  await sendAll()
+  await worker.settle()
+
+  await worker.jobs.erase(mail, { input: 'ada-at' })
+  assert.deepEqual(await sendAll(), [410, 201, 201, 201, 201])
+  assert.equal((await worker.eraseTenant('acme')).responses, 3)
+
+  assert.deepEqual(await sendAll(), [410, 410, 410, 410, 201])
+  assert.deepEqual(served, callers)
+  assert.deepEqual(await app.rows(`select from hf.inbox where response like '%-at%'`), [[]])
 })
 
 test('an erased result of runOnce keeps its key for its own tenant only', async () => {

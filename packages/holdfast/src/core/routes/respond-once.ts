@@ -25,6 +25,7 @@ import { toExecutor } from '../db/sql-clients/executor.ts'
 import { transactThrough } from '../db/sql-clients/client-transaction.ts'
 import { type Claim, tryClaimKey } from '../transaction/inbox.ts'
 import { executeOnce, ONCE_SCOPE } from '../transaction/external-transaction.ts'
+import { type ResponseOwner, withLabels } from '../transaction/erased-responses.ts'
 import { fingerprint, slowFingerprint } from '../transaction/fingerprint.ts'
 import { whenKeyIsFree } from '../transaction/key-wait.ts'
 import { assertKnownOptions } from '../model/options.ts'
@@ -49,6 +50,12 @@ export interface RespondOnceOptions<Db> {
   readonly db: Db
   /** The authenticated user, account or vendor. Callers never share keys, or see each other's responses. */
   readonly caller: string | number | bigint
+  /**
+   * The tenant whose erasure removes the stored response.
+   *
+   * @defaultValue the tenants of the work that the handler starts, or else the `caller`
+   */
+  readonly tenant?: string | undefined
   /** Answers 400 to a request without `Idempotency-Key`. @defaultValue false: it runs, and nothing is stored */
   readonly requireKey?: boolean | undefined
   /**
@@ -86,7 +93,7 @@ interface RouteClaim extends Claim {
   readonly comparedWith?: Uint8Array
 }
 
-const OPTIONS = ['db', 'caller', 'requireKey', 'key', 'body']
+const OPTIONS = ['db', 'caller', 'tenant', 'requireKey', 'key', 'body']
 
 /** With this timeout, a duplicate waits 5 seconds for its key. */
 const LIMITS = { connectTimeoutMs: 5_000, timeoutMs: 30_000 }
@@ -179,12 +186,13 @@ class IdempotentRoutes {
     const { db } = options
     const claim = await readClaim(exchange, options)
     if (claim === undefined) return this.#transact(db, ({ tx }) => produce(tx))
+    const owner = readOwner(options)
     const response = await whenKeyIsFree({ world: this.#world }, claim, LIMITS, () =>
-      this.#runOnce(db, claim, produce).catch((error: unknown) => {
+      this.#runOnce(db, claim, owner, produce).catch((error: unknown) => {
         const refusal = error instanceof Rollback ? error.response : undefined
         // A vendor redelivers after any error, and expects the event to be handled then.
         if (refusal === undefined || 'key' in options || !isFinal(refusal.status)) throw error
-        return this.#runOnce(db, claim, async () => refusal)
+        return this.#runOnce(db, claim, owner, async () => refusal)
       }),
     )
     await this.#cleanup.afterRequest((work) =>
@@ -193,16 +201,21 @@ class IdempotentRoutes {
     return response
   }
 
-  async #runOnce(db: object, claim: RouteClaim, produce: Produce): Promise<SerializedResponse> {
+  async #runOnce(
+    db: object,
+    claim: RouteClaim,
+    owner: ResponseOwner,
+    produce: Produce,
+  ): Promise<SerializedResponse> {
     const take = async (inbox: Executor) => ({
       keyClaim: { ...claim, fingerprint: claim.comparedWith ?? claim.fingerprint },
       isNew: await tryClaimKey(inbox, claim),
     })
     const stored = await this.#transact(db, ({ tx, afterCallback }) =>
       executeOnce(this.#place(toExecutor(tx)), take, async () => {
-        const { status, headers, body } = await produce(tx)
+        const { status, headers, body, erasedWith } = await withLabels(owner, () => produce(tx))
         await afterCallback()
-        return { status, body: JSON.stringify({ headers, body }) }
+        return { status, body: JSON.stringify({ erasedWith, headers, body }) }
       }),
     )
     const { headers, body }: Omit<SerializedResponse, 'status'> = JSON.parse(stored.body)
@@ -282,6 +295,17 @@ function isComparable(value: unknown): boolean {
   const hasFields =
     Array.isArray(value) || Object.prototype.toString.call(value) === '[object Object]'
   return hasFields && !hasMethods(value, 'pipe') && Object.values(Object(value)).every(isComparable)
+}
+
+/** The caller of a webhook is a vendor, which no tenant stands for. */
+function readOwner(options: RespondOnceOptions<object>): ResponseOwner {
+  const { tenant } = options
+  if (tenant !== undefined && (typeof tenant !== 'string' || tenant === ''))
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: 'the option `tenant` of `respondOnce` is empty or is not a string',
+      fix: "Pass the tenant's ID as a string, or leave the option out.",
+    })
+  return { tenant, caller: 'key' in options ? undefined : readCaller(options.caller) }
 }
 
 function readCaller(caller: unknown): string {
