@@ -29,7 +29,11 @@ export class KeyCleanup {
     transact: (work: (tx: Executor) => Promise<void>) => Promise<void>,
   ): Promise<void> {
     if (!this.#takeTurn()) return
-    await transact((tx) => scan(inFrameworkSchema(tx))).catch((error: unknown) =>
+    await transact(async (tx) => {
+      const executor = inFrameworkSchema(tx)
+      const { removeOldCookies } = await import('../events/relay/old-personal-data.ts')
+      await removeOldCookies(executor, await scan(executor))
+    }).catch((error: unknown) =>
       process.emitWarning(`Holdfast could not delete expired idempotency keys: ${String(error)}`),
     )
   }
@@ -53,7 +57,10 @@ export class KeyCleanup {
   }
 }
 
-async function scan(executor: Executor): Promise<void> {
+/** Returns the range that it has scanned. */
+async function scan(executor: Executor): Promise<number> {
   const count = Math.max(1, await countInboxRanges(executor))
-  await purgeUnlockedInboxRange(executor, randomInteger(nodeRandom, count))
+  const range = randomInteger(nodeRandom, count)
+  await purgeUnlockedInboxRange(executor, range)
+  return range
 }
