@@ -168,7 +168,7 @@ const unplaced = (executor: Executor): Executor => executor
 
 /** Builds a client. */
 export function createHoldfast(backend: Backend): Holdfast {
-  const { application, transact, autocommit = transact, prepare, place = unplaced } = backend
+  const { application, transact, autocommit = transact, place = unplaced } = backend
   const outboxes = new Outboxes(backend)
   const cleanup = new KeyCleanup()
   const committing =
@@ -214,32 +214,51 @@ export function createHoldfast(backend: Backend): Holdfast {
     respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined)), place),
     in(transaction, options = {}) {
       assertKnownOptions('holdfast.in', options, [], ['principal'])
-      const executor = place(toExecutor(transaction))
-      const run: Run = async (subject, work) => {
-        const preparing = prepare?.(subject, executor)
-        return work(preparing === undefined ? executor : await preparing, (event) =>
-          findSimulatedProcess()?.onWritten(event),
-        )
-      }
-      const awaitCommits: AwaitCommits = (subject) => backend.awaitCommits?.(subject, executor)
-      const inInbox = <T>(work: (tx: Executor, tenant: unknown) => Promise<T>): Promise<T> => {
-        const actor: { readonly tenant?: unknown } | undefined = options.principal ?? currentActor()
-        return run({ service: undefined }, (tx) => work(tx, actor?.tenant))
-      }
-      return {
-        jobs: jobsWith(application, run, awaitCommits, options.principal),
-        workflows: workflowsWith(application, run, awaitCommits, options.principal),
-        emit: outboxes.emitWith(run, options.principal),
-        runOnce: (key, work) =>
-          inInbox(async (tx, tenant) => {
-            const result = await runOnce(tx, key, work, tenant)
-            await cleanup.afterRunOnce(tx)
-            return result
-          }),
-        cancelKey: (key) => inInbox((tx, tenant) => cancelKey(tx, key, tenant)),
-        eraseTenant: (tenant) => eraseTenant({ application, run, transaction: options }, tenant),
-      }
+      return joinTransaction(
+        { backend, outboxes, cleanup },
+        place(toExecutor(transaction)),
+        options,
+      )
     },
+  }
+}
+
+/** What the transactions of one client share. */
+interface ClientParts {
+  readonly backend: Backend
+  readonly outboxes: Outboxes
+  readonly cleanup: KeyCleanup
+}
+
+function joinTransaction(
+  { backend, outboxes, cleanup }: ClientParts,
+  executor: Executor,
+  options: { readonly principal?: AnyPrincipal | undefined },
+): HoldfastTransaction {
+  const { application, prepare } = backend
+  const run: Run = async (subject, work) => {
+    const preparing = prepare?.(subject, executor)
+    return work(preparing === undefined ? executor : await preparing, (event) =>
+      findSimulatedProcess()?.onWritten(event),
+    )
+  }
+  const awaitCommits: AwaitCommits = (subject) => backend.awaitCommits?.(subject, executor)
+  const inInbox = <T>(work: (tx: Executor, tenant: unknown) => Promise<T>): Promise<T> => {
+    const actor: { readonly tenant?: unknown } | undefined = options.principal ?? currentActor()
+    return run({ service: undefined }, (tx) => work(tx, actor?.tenant))
+  }
+  return {
+    jobs: jobsWith(application, run, awaitCommits, options.principal),
+    workflows: workflowsWith(application, run, awaitCommits, options.principal),
+    emit: outboxes.emitWith(run, options.principal),
+    runOnce: (key, work) =>
+      inInbox(async (tx, tenant) => {
+        const result = await runOnce(tx, key, work, tenant)
+        await cleanup.afterRunOnce(tx)
+        return result
+      }),
+    cancelKey: (key) => inInbox((tx, tenant) => cancelKey(tx, key, tenant)),
+    eraseTenant: (tenant) => eraseTenant({ application, run, transaction: options }, tenant),
   }
 }
 
