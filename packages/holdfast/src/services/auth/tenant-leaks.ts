@@ -26,7 +26,7 @@ export interface TenantAccess {
 }
 
 /** How to remove a leak. */
-export const TENANT_LEAK_FIX =
+export const TENANT_LEAK_FIX: string =
   "In a migration, revoke the role's privilege, enable row-level security with a policy on holdfast.tenant, or " +
   "create the view with (security_invoker = true). If the access is intended, put 'holdfast:shared' in the " +
   "object's comment, as in: comment on table country is 'holdfast:shared' (docs/services/multi-tenancy.md)."

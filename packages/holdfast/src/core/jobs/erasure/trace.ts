@@ -153,7 +153,7 @@ export class Trace {
   }
 
   /** Returns the plan for one of the IDs. With `onlyOwn`, it ignores what belongs to other tenants. */
-  planFor(id: string, { onlyOwn = false } = {}): Plan {
+  planFor(id: string, { onlyOwn = false }: { readonly onlyOwn?: boolean } = {}): Plan {
     const found = new Map<string, Copy>()
     const origins = new Set([id])
     let obstacle: string | undefined
