@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { campaign, connectSystem, fence } from 'holdfast/services'
+import { campaign, connectSystem, external, fence, system } from 'holdfast/services'
 import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
 import { readMigrations } from '../../../../packages/holdfast/src/services/host/migrations.ts'
 import { Client, Pool } from 'pg'
@@ -117,6 +117,16 @@ test("the application's own transaction cannot write to the tables of another se
 
   assert.equal((await client.query('table hf.outbox')).rowCount, 0)
   assert.equal((await client.query('table hf_orders.outbox')).rowCount, 1)
+  const ofOrders = connectSystem(
+    system('shop', {
+      services: [ordersService],
+      external: [external(shop.services[1]?.contract ?? assert.fail())],
+    }),
+  )
+  await assert.rejects(
+    ofOrders.in(tx).runOnce('a', async () => null),
+    /would use the idempotency keys of service 'ledger'/,
+  )
 })
 
 test('leaders with the same name in different schemas lead at once, and are fenced', async (t) => {

@@ -178,6 +178,7 @@ export async function chooseSchema(
   const ownerOf = ({ schema }: Candidate): SchemaOwner | undefined =>
     owners.find((each) => each.schema === schema)
   const chosen = needsService ? chooseForService(request, service, own, declared, ownerOf) : own
+  if (service?.isImplied === true) assertNotOtherService(service, ownerOf(chosen))
   if (chosen.isOutdated) throw outdatedSchemaError()
   const owner = chosen.schema === DEFAULT_SCHEMA ? ownerOf(chosen) : undefined
   if (owner !== undefined && !isSameEnvironment(owner, own.name))
@@ -185,6 +186,15 @@ export async function chooseSchema(
   const isElsewhere = ![DEFAULT_SCHEMA, own.schema, chosen.schema].includes(connection.schema)
   if (isElsewhere && connection.isUsable) throw twoEnvironmentsError(connection.name, own.name)
   return chosen
+}
+
+/** Keys that an earlier version has stored there must not be forgotten silently, so the schema is not replaced. */
+function assertNotOtherService(service: WantedService, owner: SchemaOwner | undefined): void {
+  if (owner === undefined || [service.name, WORKER].includes(owner.service)) return
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail: `the client of service '${service.name}' would use the idempotency keys of service '${owner.service}'`,
+    fix: `Add \`options=-csearch_path%3D${service.schemaName}\` to the URL of the application's connections.`,
+  })
 }
 
 /** Implements `recorded-tables-stay-in-place`. */
