@@ -9,6 +9,7 @@ import { connect, job } from 'holdfast'
 import { command, contract, service, sql, system } from 'holdfast/services'
 import { Hono } from 'hono'
 import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { openDatabase } from 'holdfast/internal'
 import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
 import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
 import { Client, Pool } from 'pg'
@@ -91,7 +92,7 @@ test('with a local table, the same conflict leads to one payment', async (t) => 
   assert.deepEqual(await payWithConflict(t, 'payment'), { attempts: 2, payments: 1 })
 })
 
-test('a running service reports a foreign table that has become writable', async (t) => {
+test('a running service reports a foreign table that has become writable, and refuses its writes', async (t) => {
   const url = await freshPostgresUrl()
   const shop = createShop(t, 'payment')
   const world = nodeWorld(httpNetwork())
@@ -118,6 +119,15 @@ test('a running service reports a foreign table that has become writable', async
 
   await eventually(() => errors.length > 0, 'the table is reported')
   assert.match(String(errors[0]), /foreign table.*: remote_payment/)
+  const database = openDatabase(connectPostgres({ url }), world)
+  t.after(() => database.close())
+  const pay = (table: string) =>
+    database.transaction({ timeoutMs: 30_000 }, (tx) =>
+      tx.query(`insert into ${table} values ('${table}')`),
+    )
+  await assert.rejects(pay('remote_payment'), /has written to a foreign table/)
+  await pay('payment')
+  assert.deepEqual(await queryOnce(url, 'table payment'), [{ id: 'payment' }])
 })
 
 test('a service refuses to start with a writable foreign table', async (t) => {

@@ -20,6 +20,7 @@ import { NO_QUORUM_SQLSTATE } from './quorum-sql.ts'
 import { UNCHECKED_SERVER_SQLSTATE } from './tables/recovery.ts'
 import { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
 import { FOREIGN_ROW_SQLSTATE, WRONG_SHARD_SQLSTATE } from './tables/buckets.ts'
+import { REMOTE_WRITE_SQLSTATE } from './remote-writes.ts'
 import { UNFINISHED_SQLSTATE } from './distribution.ts'
 
 /** The fields that are read from a driver's error. */
@@ -59,6 +60,11 @@ const KNOWN_ERRORS: Readonly<Record<string, KnownError>> = {
     'a handler wrote a row of another shard key than the one that its `shardBy` has returned',
     'Restrict the statement to that key, and emit an event to write for another key. ' +
       'If `shardBy` has changed, restore it.',
+  ],
+  [REMOTE_WRITE_SQLSTATE]: [
+    'HF_DB_STATEMENT_FAILED',
+    'the transaction has written to a foreign table or a Citus table, which would commit separately',
+    'Restart the process if Citus is new. Otherwise write to the other server from a job, with its own connection.',
   ],
   '53100': ['HF_DB_FULL', 'the database disk is full'],
   ENOSPC: ['HF_DB_FULL', 'the database disk is full'],

@@ -28,6 +28,7 @@ import { OVERDUE_MS_MAX, type PooledConnection, timeoutError } from './pooled-co
 import { databaseError, isServerError } from './sqlstate.ts'
 import { type Entry, StatementQueue } from './statement-queue.ts'
 import { sanitizeSql } from './statement-span.ts'
+import { findRemoteWriteCheck } from './remote-writes.ts'
 import { insideTransaction } from './transaction-context.ts'
 import { devHooks } from '../base/world/dev-hooks.ts'
 
@@ -55,6 +56,8 @@ export async function attemptTransaction<T>(
   try {
     value = await pooled.untilDeadline(insideTransaction(() => work(tx), pooled.address))
     if (tx.checks.length > 0) await pooled.untilDeadline(Promise.all(tx.checks))
+    const check = findRemoteWriteCheck(pooled)
+    if (check !== undefined) tx.beforeCommit(check)
     tx.end()
     await tx.commit(deadline)
   } catch (thrown) {
