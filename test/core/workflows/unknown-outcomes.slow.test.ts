@@ -13,6 +13,7 @@ const ledger: string[] = []
 let isDown = true
 let body: Body
 let childBody: Body
+let middleBody: Body
 
 const note = (line: unknown): void => void ledger.push(String(line))
 const count = (line: string): number => ledger.filter((each) => each === line).length
@@ -50,11 +51,24 @@ const notifying = workflow({
   onCompensated: () => note('refunded'),
 })
 
+const hold = workflow({
+  ...common,
+  name: 'hold',
+  async run(w) {
+    await debit(w)
+    await w.sleep('expiry', '1d')
+  },
+})
+const middle = workflow({ ...common, name: 'middle', run: (w) => middleBody(w) })
+
 const operations = ['worker#pay', 'worker#declined', 'worker:child/pay'].concat(
-  ['payout', 'timed', 'notifying'].map((name) => `worker:${name}/pay`),
+  ['payout', 'timed', 'notifying', 'middle'].map((name) => `worker:${name}/pay`),
 )
 const app = await startTestSystem(
-  { workflows: [payout, timed, notifying, child], jobs: [payJob, wireJob, declinedJob] },
+  {
+    workflows: [payout, timed, notifying, child, hold, middle],
+    jobs: [payJob, wireJob, declinedJob],
+  },
   { allow: { errors: operations.map((operation) => ({ operation, error: /./ })) } },
 )
 after(() => app.stop())
@@ -340,4 +354,137 @@ test('a single attempt that has lost a race before it began does not begin', asy
   })
 
   assert.deepEqual(ledger, [])
+})
+
+const startHold: Body = (w) => w.child('hold', hold, 'h')
+
+/** Starts `second` once `first` has had time for its effect, and awaits both. */
+const sideBySide =
+  (first: Body, second: Body): Body =>
+  (w) =>
+    Promise.all([first(w), w.sleep('pause', '1s').then(() => second(w))])
+
+function inMiddle(inner: Body): Body {
+  return (w) => {
+    middleBody = inner
+    return w.child('middle', middle, 'm')
+  }
+}
+
+const payInChild: Body = (w) => {
+  childBody = (own) => own.step('pay', pay)
+  return w.child('pay', child, 'c')
+}
+
+const TREES: Record<string, Body> = {
+  'a later sibling': sideBySide(startHold, payInChild),
+  'an earlier sibling': sideBySide(payInChild, startHold),
+  'a step of its parent': sideBySide(startHold, (w) => w.step('pay', pay)),
+  'a job of its parent': sideBySide((w) => w.child('pay', payJob, undefined), startHold),
+  'a sibling of its parent': sideBySide(payInChild, inMiddle(startHold)),
+  'a child of its sibling': sideBySide(startHold, inMiddle(payInChild)),
+}
+
+const statusOfHold = async () => (await app.workflows.get(hold, 'h'))?.status
+
+for (const [subject, tree] of Object.entries(TREES))
+  test(`a canceled child undoes nothing while the outcome of ${subject} is unknown`, async () => {
+    const read = await play(tree, '30s')
+
+    await app.workflows.cancel(payout, 'p')
+    await app.advance('3m')
+
+    assert.deepEqual([(await read()).status, ledger], ['parked', ['sent']])
+    assert.equal(await statusOfHold(), 'compensating')
+  })
+
+test('a deadline undoes nothing in a child while the outcome of its sibling is unknown', async () => {
+  const read = await play(sideBySide(startHold, payInChild), '3m', timed)
+
+  assert.deepEqual([(await read()).status, ledger], ['parked', ['sent']])
+})
+
+test('the children of a canceled child wait for each other', async () => {
+  await play(inMiddle(sideBySide(payInChild, startHold)), '30s')
+
+  await app.workflows.cancel(payout, 'p')
+  await app.advance('3m')
+
+  assert.deepEqual([(await app.workflows.get(middle, 'm'))?.status, ledger], ['parked', ['sent']])
+})
+
+test('a child waits for a sibling that is parked, and has steps of its own to undo', async () => {
+  childBody = (own) => debit(own).then(() => own.step('pay', pay))
+  await play(
+    sideBySide((w) => w.child('pay', child, 'c'), startHold),
+    '30s',
+    timed,
+  )
+
+  assert.deepEqual([(await app.workflows.get(child, 'c'))?.status, ledger], ['parked', ['sent']])
+})
+
+test('a sibling that has debited after its unknown payment holds a child back too', async () => {
+  childBody = async (own) => {
+    await own.step('pay', pay, { retry: ['1s'] }).catch(() => {})
+    await debit(own)
+    await own.sleep('expiry', '1d')
+  }
+  const read = await play(
+    sideBySide(startHold, (w) => w.child('pay', child, 'c')),
+    '30s',
+    timed,
+  )
+
+  assert.deepEqual([(await read()).status, count('refunded')], ['parked', 0])
+})
+
+test('a sibling that has completed with an unknown payment holds a child back too', async () => {
+  childBody = (own) => own.step('pay', pay, { retry: ['1s'] }).catch(() => {})
+  const read = await play(
+    sideBySide(startHold, (w) => w.child('pay', child, 'c')),
+    '30s',
+    timed,
+  )
+
+  assert.deepEqual([(await read()).status, count('refunded')], ['parked', 0])
+})
+
+test('the completed items of a fan-out are not undone while the outcome of a sibling is unknown', async () => {
+  middleBody = (own) => (own.id === 'fast' ? debit(own) : own.sleep('expiry', '1d'))
+  const read = await play(
+    sideBySide(payInChild, (w) => w.fanOut('items', middle, { items: ['fast', 'slow'] })),
+    '30s',
+    timed,
+  )
+
+  assert.deepEqual([(await read()).status, ledger], ['parked', ['sent']])
+})
+
+test('a child is undone as soon as the attempt of its sibling has a result', async () => {
+  childBody = (own) => own.step('wire', paySlowly)
+  const read = await play(
+    sideBySide((w) => w.child('wire', child, 'c'), startHold),
+    '2s',
+  )
+
+  await app.workflows.cancel(payout, 'p')
+  await app.advance('25s')
+
+  assert.deepEqual([(await read()).status, ledger], ['compensated', ['paid', 'refunded']])
+})
+
+test('children without unknown outcomes are all undone at once', async () => {
+  const read = await play(
+    sideBySide(
+      startHold,
+      inMiddle((w) => w.child('hold', hold, 'g')),
+    ),
+    '30s',
+  )
+
+  await app.workflows.cancel(payout, 'p')
+  await app.advance('5s')
+
+  assert.deepEqual([(await read()).status, count('refunded')], ['compensated', 2])
 })

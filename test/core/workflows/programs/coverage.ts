@@ -2,8 +2,8 @@
  * Names the situations that a program has really been in, so that the test cannot pass because nothing happened.
  */
 import type { Ledger } from './ledger.ts'
-import { listOpenSingles } from './outcome-rules.ts'
-import { isKeptEffect, parentOf, runOf } from './program.ts'
+import { listCancelingSteps, listOpenSingles, listUnknownBeside } from './outcome-rules.ts'
+import { isKeptEffect, isWithin, parentOf, runOf } from './program.ts'
 import { isJobAt } from './risk-rules.ts'
 import { findUnknown, listUnknown } from './unknown-outcomes.ts'
 
@@ -33,6 +33,11 @@ function* listUnknownCoverage(ledger: Ledger): Generator<string> {
   }
   for (const [path, { status }] of ledger.endings)
     if (status === 'failed' && listUnknown(ledger, path).length > 0) yield 'unknown: run failed'
+  for (const { path, number } of ledger.repairs(/^assume|^abandon/))
+    for (const debit of ledger.undoable(ledger.root, number))
+      for (const step of listCancelingSteps(ledger, runOf(debit.path)))
+        if (listUnknownBeside(ledger, step, number).some((each) => isWithin(each.path, path)))
+          yield 'unknown: child held'
 }
 
 /** Returns the situations in a ledger. */

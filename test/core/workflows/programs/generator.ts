@@ -290,6 +290,62 @@ const faults: Arbitrary<Faults> = fc.record({
   workers: fc.tuple(faultOf('crash'), faultOf('pause'), faultOf('deploy'), faultOf('deploy')),
 })
 
+const holdingRun = runOf(
+  fc.tuple(
+    effectWith(fc.constant('debit'), fc.constant([])),
+    fc.constant({ kind: 'sleep', seconds: 20 } as const),
+  ),
+)
+
+const lostFee = effectWith(
+  fc.constant('fee'),
+  list(weighted({ blackout: 3, hang: 1, lost: 1 }), 1, 1),
+)
+
+const childOf = (run: Arbitrary<Run>): Arbitrary<Children> =>
+  fc.record({
+    kind: fc.constant('child'),
+    runs: fc.tuple(run.map(({ workflow, cycles }) => ({ workflow, cycles: cycles.slice(0, 1) }))),
+    maxFailures: fc.constant(0),
+    isKept: oneIn(8),
+  })
+
+/** Sometimes moves a statement into a child or a grandchild. */
+function nested(statement: Arbitrary<Statement>): Arbitrary<Statement> {
+  const inChild = childOf(runOf(fc.tuple(statement)))
+  return mix<Statement>([2, statement], [2, inChild], [1, childOf(runOf(fc.tuple(inChild)))])
+}
+
+/** A child that has something to undo waits beside a fee without a response, until their run is canceled or ends. */
+const siblings = fc.record({
+  kind: fc.constant('all'),
+  branches: fc
+    .tuple(nested(childOf(holdingRun)), nested(lostFee), list(statementOf(1), 0, 1), oneIn(2))
+    .map(([holding, fee, others, isReversed]) => {
+      const branches = [holding, fee, ...others].map((each) => [each])
+      return isReversed ? branches.toReversed() : branches
+    }),
+  isDirect: oneIn(2),
+})
+
+const siblingsProgram: Arbitrary<Program> = fc.record({
+  ...operator,
+  isJob: fc.constant(false),
+  run: runOf(fc.tuple(nested(siblings))),
+  actions: fc.tuple(
+    fc.record({
+      kind: fc.constant('cancel'),
+      number: fc.constant(1),
+      target: mix([3, fc.constant(0)], [1, between(1, 3)]),
+      clock: fc.constant('second'),
+      at: between(2, 12),
+    }),
+  ),
+})
+
+/** A batch has one more program with siblings for this many others. */
+const PROGRAMS_PER_SIBLINGS = 10
+
 /** Programs that share a database and workers. The seed also decides the order of their statements. */
 export interface Batch {
   readonly seed: number
@@ -308,6 +364,9 @@ export async function generateBatch(seed: number, size: number): Promise<Batch> 
   // Statements are named by identity, so the copy must share no objects.
   const copy: Batch = { seed, ...JSON.parse(JSON.stringify(sample)) }
   // Every tenth batch stays as it is, which keeps the programs with which the seeds 212 and 222 have found faults.
-  if (seed % 10 !== 2) await loseResponses(copy.programs, seed)
-  return copy
+  if (seed % 10 === 2) return copy
+  await loseResponses(copy.programs, seed)
+  const numRuns = Math.ceil(size / PROGRAMS_PER_SIBLINGS)
+  const added = await fc.sample(fc.noBias(siblingsProgram), { seed, numRuns })
+  return { ...copy, programs: [...copy.programs, ...JSON.parse(JSON.stringify(added))] }
 }

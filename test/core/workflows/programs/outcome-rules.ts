@@ -5,6 +5,7 @@
 import { KEY_LIFETIME_MS } from './bank.ts'
 import type { Ledger, RequestLine, Rules } from './ledger.ts'
 import {
+  flatten,
   isKeptEffect,
   isSingle,
   isWithin,
@@ -46,6 +47,40 @@ function findCycleOfBoth(ledger: Ledger, undo: RequestLine, effect: string): str
       )
         return parentOf(later)
   return undefined
+}
+
+/** True if the function can go on without a step, which is then undone while its run goes forward. */
+function mayBeDropped(ledger: Ledger, step: string): boolean {
+  const statement = ledger.statements.get(step)
+  return [...ledger.statements.values()].some(
+    (each) =>
+      ['race', 'any', 'allSettled', 'try'].includes(each.kind) &&
+      flatten([each]).some((inner) => inner === statement),
+  )
+}
+
+/** Returns the steps of its ancestors through which a run was canceled before it had ended. */
+export function listCancelingSteps(ledger: Ledger, run: string): string[] {
+  const step = parentOf(run)
+  const isByParent = ledger.endings.get(run)?.failure?.message.startsWith('Its parent ') === true
+  if (!isByParent || ledger.revivedAt > 0 || mayBeDropped(ledger, step)) return []
+  return [step, ...listCancelingSteps(ledger, runOf(step))]
+}
+
+/** Returns the unknown effects that nothing can undo, and that have been in progress beside a step with children. */
+export function listUnknownBeside(ledger: Ledger, step: string, before: number): RequestLine[] {
+  const cycle = parentOf(step)
+  const reachedAt = ledger.notes('reached', step)[0]?.number ?? Infinity
+  return listUnknown(ledger, cycle, before).filter(({ path }) => {
+    const beside = listSteps(ledger, path).find((each) => parentOf(each) === cycle) ?? step
+    const [received] = ledger.notes('received', beside)
+    // A child that has completed is found to be unsettled in its turn, which comes after that of the later steps.
+    const isEarlier = (ledger.notes('reached', beside)[0]?.number ?? 0) < reachedAt
+    const isUndoneLater = isEarlier && received?.value.startsWith('ok') === true
+    const isOver = isUndoneLater || (received?.number ?? Infinity) < reachedAt
+    const isFee = ledger.effectAt(path).role === 'fee'
+    return beside !== step && isFee && !isOver && !isKeptIn(ledger, cycle, path)
+  })
 }
 
 /** Returns the single attempts in a cycle that were sent before a time, and had no known outcome at that time. */
@@ -103,6 +138,18 @@ export const OUTCOME_RULES: Rules = {
         if (cycle !== undefined && !isKeptIn(ledger, cycle, path))
           yield `line ${undo.number} comes while line ${number} is unknown`
       }
+  },
+
+  *'a canceled child undoes nothing beside an effect whose outcome is unknown'(ledger) {
+    for (const { action, path, number } of [
+      ...ledger.requests('undo'),
+      ...ledger.requests('notify'),
+    ]) {
+      if (action === 'undo' && mayBeDropped(ledger, path)) continue
+      for (const step of listCancelingSteps(ledger, action === 'undo' ? runOf(path) : path))
+        for (const unknown of listUnknownBeside(ledger, step, number))
+          yield `line ${number} comes while line ${unknown.number} is unknown`
+    }
   },
 
   *'no timer overtakes a single attempt'(ledger, { isReliable }) {

@@ -31,7 +31,7 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
       ...combine(['shown'], ['none', 'stands', 'undone', 'unknown']),
       ...combine(
         ['unknown:'],
-        ['rejected', 'busy', 'fail(error)', 'final', 'onFailed', 'timer due'],
+        ['rejected', 'busy', 'fail(error)', 'final', 'onFailed', 'timer due', 'child held'],
       ),
       ...combine(['unknown: settled'], ['debit', 'fee']),
       ...'again, grandchild, onFailed, large result, onCompensated, effect caught'.split(', '),

@@ -47,10 +47,11 @@ export async function searchPrograms({
   const counts = new Map<string, number>()
   const brokenSeeds: number[] = []
   for (let done = 0; done < runs; done += BATCH_SIZE) {
-    const batch = await generateBatch(seed + done / BATCH_SIZE, Math.min(BATCH_SIZE, runs - done))
+    const size = Math.min(BATCH_SIZE, runs - done)
+    const batch = await generateBatch(seed + done / BATCH_SIZE, size)
     const command =
       `npm run test:extended -- workflow-programs --seed ${batch.seed} ` +
-      `--runs ${batch.programs.length}${isReal ? ' --real' : ''}`
+      `--runs ${size}${isReal ? ' --real' : ''}`
     const result = await run(batch).catch((cause: unknown) => {
       const error = new Error(`The batch has failed. To repeat it: ${command}`, { cause })
       if (!keepsGoing) throw error

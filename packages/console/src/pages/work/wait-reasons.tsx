@@ -19,6 +19,7 @@ const KINDS: Record<WaitReason['kind'], { label: string; tone?: Tone; until?: st
   operator: { label: 'Parked', tone: 'bad', until: 'A worker looks at it again' },
   event: { label: 'Event', until: 'It times out' },
   children: { label: 'Children' },
+  parent: { label: 'Parent' },
   turn: { label: 'Its turn' },
 }
 

@@ -20,7 +20,7 @@ import type { StoredLimits } from './stored-limits.ts'
 
 /** One thing that a job or a run waits for. */
 export interface WaitReason {
-  /** `turn` means that no obstacle was found. Only a run waits for an `event` or for `children`. */
+  /** `turn` means that no obstacle was found. Only a run waits for an `event`, for `children` or for its `parent`. */
   readonly kind:
     | 'delay'
     | 'limit'
@@ -31,6 +31,7 @@ export interface WaitReason {
     | 'operator'
     | 'event'
     | 'children'
+    | 'parent'
     | 'turn'
   /** Complete sentences, in which backticks mark code. */
   readonly text: string

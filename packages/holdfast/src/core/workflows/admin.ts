@@ -42,6 +42,7 @@ import { HAS_CHANGED } from '../jobs/revisions.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
 import { operatorStore, type Store, type StoreTransaction, withJsonRows } from '../jobs/store.ts'
 import { readChildEffects } from './child-effects.ts'
+import { AWAITS_PARENT_SQL } from './child-holds-sql.ts'
 import { readChildren, type StepChildren } from './child-summaries.ts'
 import { cancelRun } from './client.ts'
 import type { PendingEvent } from './pending-events.ts'
@@ -87,7 +88,7 @@ export interface WorkflowSummary extends RunName {
   readonly error: string | null
   /** Why it has stopped going forward, if it has. */
   readonly failureReason: WorkflowFailure['reason'] | null
-  /** A few words about what the status does not show: an unknown outcome, or a cancellation that came too late. */
+  /** A few words about what the status does not show, such as an unknown outcome or a late cancellation. */
   readonly remark: string | null
   /** The first 200 characters of the input's JSON text. Null if the input is large. */
   readonly inputPreview: string | null
@@ -111,6 +112,8 @@ export interface WorkflowDetails
   readonly isErased: boolean
   /** True if it is not due, because its steps wait for a time, an event or children. */
   readonly isAsleep: boolean
+  /** True if it has stopped, and undoes nothing until its parent allows that. */
+  readonly awaitsParent: boolean
   readonly parent: RunName | null
   /** In the order in which the steps began. */
   readonly entries: readonly Entry[]
@@ -148,6 +151,7 @@ const HAS_NAME = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
 const REMARK_SQL = `case
   when error is not null and (error_code = 'HF_OUTCOME_UNKNOWN' or checkpoint->'failure'->>'isOutcomeUnknown' = 'true')
     then '${EFFECT_WORDS.unknown}'
+  when ${AWAITS_PARENT_SQL} then 'waits for its parent'
   when cancel_reason is null or is_canceled or checkpoint->'failure' is not null then null
   when status = 'completed' or checkpoint->>'pivot' = 'passed' then '${EFFECT_WORDS.tooLate}'
 end`
@@ -189,6 +193,7 @@ const SHOW = `
     ${PHASE_SQL} as phase,
     ${IS_ERASED_SQL} as "isErased",
     status = 'scheduled' and (wake_at <= now()) is not true as "isAsleep",
+    ${AWAITS_PARENT_SQL} as "awaitsParent",
     coalesce(attempt_history, '[]') as history,
     case when parent is not null
       then json_build_object('name', substr(parent->>'name', ${WORKFLOW_JOB_PREFIX.length + 1}), 'id', parent->>'runId')

@@ -34,6 +34,7 @@ import {
   PARK_UNWANTED_SQL,
 } from '../jobs/unknown-outcome.ts'
 import { atMs } from '../db/sql-times.ts'
+import { AWAITS_PARENT_SQL, IS_ON_HOLD_SQL, LIFT_HOLDS } from './child-holds-sql.ts'
 import { insertRuns, toRunRow } from './client.ts'
 import { PHASE_SQL } from './status.ts'
 import type { Journal } from './journal.ts'
@@ -46,6 +47,7 @@ import { type Children, type PivotState, taskOf } from './states.ts'
 import {
   cancelDescendants,
   type Cancellation,
+  type CancelOptions,
   PARENT_REASON,
   type Query,
   readDescendants,
@@ -96,14 +98,23 @@ const MARK = `parent = parent || '{"wakes": "always"}'`
 
 const IS_AT_WORK = `<= ${canceling} and not (run_id is null and ${IS_OUTCOME_UNKNOWN_SQL})`
 
+/** Marks the newest child in some states, and returns whether it is on hold. */
+const awaitSql = (states: string): string => `${changeSql(MARK, states, 1)}
+  returning ${IS_ON_HOLD_SQL} as "isOnHold"`
+
 /**
  * Marks one unfinished child, so that its end wakes the parent (no-child-end-is-missed). It changes no row if all have
  * ended.
  */
-const AWAIT_LAST = changeSql(MARK, `<= ${canceling}`, 1)
+const AWAIT_LAST = awaitSql(`<= ${canceling}`)
 
 /** Like `AWAIT_LAST`, but passes over the jobs that wait for an operator. */
-const AWAIT_STOPPED = changeSql(MARK, IS_AT_WORK, 1)
+const AWAIT_STOPPED = awaitSql(IS_AT_WORK)
+
+/** Like `AWAIT_LAST`, but passes over the runs that wait for their parent, which they wake when they stop. */
+const AWAIT_HELD = awaitSql(`<= ${canceling} and not ${AWAITS_PARENT_SQL}`)
+
+const FIND_UNFINISHED = childrenSql('1 as found', `<= ${canceling}`, '1')
 
 /** Parks the jobs that would repeat an unanswered attempt (unknown-jobs-are-parked-not-canceled), for the reason $2. */
 const PARK_JOBS = changeSql(
@@ -121,6 +132,11 @@ const FIND_ASSUMED = childrenSql(
   '1',
 )
 
+/** When a run that is or was on hold has stopped. None of its outcomes becomes unknown after that. */
+const STOPPED_AT_SQL = atMs(
+  `case when run_id is not null then checkpoint->>'stoppedAtMs' end::float8`,
+)
+
 /** Selects the fields of `Children` about unknown outcomes. Children that had stopped by the time $2 are settled. */
 const FIND_UNKNOWN = `
   select coalesce(bool_or(is_unknown), false) as "hasUnknown", coalesce(bool_or(is_unsettled), false) as "hasUnsettled"
@@ -133,7 +149,7 @@ const FIND_UNKNOWN = `
       case when run_id is null then ${HAS_UNKNOWN_OUTCOME_SQL} else checkpoint->'hasUnsettled' is not null end
         as is_unsettled
     from (${childrenSql('*', `in (${canceling}, ${failed})`, 'all')}) as child
-    where coalesce(${ENDED_AT_SQL}, setback_at) > ${atMs('$2::float8')}
+    where coalesce(${STOPPED_AT_SQL}, ${ENDED_AT_SQL}, setback_at) > ${atMs('$2::float8')}
   ) as stopped`
 
 /** Notes the cancellation in the unfinished jobs, with the reason $2. None of them starts again. */
@@ -182,21 +198,22 @@ const FIND_UNDONE = `
     and checkpoint->>'hasUndone' is distinct from 'false'
   limit 1`
 
-/** Selects a row if a completed child workflow may have something to undo. */
-const FIND_UNDOABLE = `
-  select
-  from (${childrenSql('checkpoint', `= ${completed}`, 'all')}) as child
-  where checkpoint->>'hasNothingToUndo' is distinct from 'true'
-  limit 1`
+/** Selects whether a completed child workflow may have something to undo, and whether one has an unsettled step. */
+const READ_COMPLETED = `
+  select coalesce(bool_or(checkpoint->>'hasNothingToUndo' is distinct from 'true'), false) as "isUndoable",
+    coalesce(bool_or(checkpoint->>'hasUnsettled' = 'true'), false) as "isUnsettled"
+  from (${childrenSql('checkpoint', `= ${completed}`, 'all')}) as child`
+
+const IS_AWAITED = `parent->>'wakes' = 'always' and not ${AWAITS_PARENT_SQL}`
 
 /**
- * Selects those of the step keys in $1 that have no failed child, and whose marked child has not ended
+ * Selects those of the step keys in $1 that have no failed child, and whose marked child has neither ended nor stopped
  * (no-child-end-is-missed).
  */
 const FIND_QUIET = `
   select step_key as key
   from unnest($1::text[]) as step_key
-  where (${childrenSql(`parent->>'wakes'`, IS_AT_WORK, '1', 'step_key')}) = 'always'
+  where (${childrenSql(IS_AWAITED, IS_AT_WORK, '1', 'step_key')})
     and (${childrenSql('true', `= ${failed}`, '1', 'step_key')}) is null`
 
 const READ_RESULT = childrenSql('result::text', `= ${completed}`, '1')
@@ -236,10 +253,10 @@ export async function findQuietSteps(
 export async function stopDescendants(
   { tx, engine }: Pick<ChildLook, 'tx' | 'engine'>,
   keys: readonly string[],
-  deadlineMs?: number,
+  options: CancelOptions,
 ): Promise<Cancellation> {
   const read = await readDescendants(queryIn(tx), keys)
-  const cancellation = await cancelDescendants(queryIn(tx), read, deadlineMs)
+  const cancellation = await cancelDescendants(queryIn(tx), read, options)
   for (const name of cancellation.names) tx.afterCommit(() => engine.jobs.announce(name))
   return cancellation
 }
@@ -270,6 +287,8 @@ async function advance(look: ChildLook): Promise<StepOutcome> {
     generation: entry.generation || undefined,
   }
   if (look.isCompensation) return undo(look, access, children)
+  // A repair keeps the record of the children.
+  children.hold = undefined
   // A new generation means that an operator has repaired the step.
   if (entry.children !== undefined && children.generation !== entry.children.generation) {
     children.hasNothingToUndo = undefined
@@ -313,6 +332,19 @@ async function findUnknown(look: ChildLook, { settledAtMs = 0 }: Children): Prom
     hasUnknown: found?.hasUnknown || undefined,
     hasUnsettled: found?.hasUnsettled || undefined,
   }
+}
+
+interface CompletedChildren {
+  readonly isUndoable: boolean
+  readonly isUnsettled: boolean
+}
+
+/** Describes the completed children, or returns `undefined` if they are not compensated with their step. */
+async function readCompleted(
+  look: ChildLook,
+  { mayUndo }: Children,
+): Promise<CompletedChildren | undefined> {
+  return mayUndo ? (await query<CompletedChildren>(look, READ_COMPLETED)).rows[0] : undefined
 }
 
 interface FailedChild {
@@ -364,8 +396,10 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
       ? ((await query<{ result: string | null }>(look, READ_RESULT)).rows[0]?.result ?? '')
       : encodeResult({ completed: started + invalid - count, failed: count }, 'the counts')
   look.journalSize.add(output)
-  const hasNothingToUndo = children.mayUndo && (await query(look, FIND_UNDOABLE)).rowCount === 0
-  return { kind: 'ok', output, children: { ...children, hasNothingToUndo } }
+  const done = await readCompleted(look, children)
+  const hasNothingToUndo = done?.isUndoable === false
+  const hasCompletedUnsettled = done?.isUnsettled || undefined
+  return { kind: 'ok', output, children: { ...children, hasNothingToUndo, hasCompletedUnsettled } }
 }
 
 function describeFailure(
@@ -579,13 +613,30 @@ async function start(
   return { count, errors: [...errors, ...conflicts] }
 }
 
+/**
+ * Waits until each child workflow has ended or waits for its parent (held-children-undo-nothing in `child-holds.ts`).
+ * If they have nothing to undo, the step's compensation can end without waiting for its turn.
+ */
+async function awaitHeld(look: ChildLook, children: Children): Promise<StepOutcome> {
+  if ((await query(look, AWAIT_HELD)).rowCount > 0)
+    return { kind: 'waiting', children, seenWakes: look.wakes }
+  const done = await readCompleted(look, children)
+  const hasWorkLeft = done?.isUndoable === true || (await query(look, FIND_UNFINISHED)).rowCount > 0
+  if (!hasWorkLeft) return { kind: 'waiting', children: { ...children, hold: 'lifted' } }
+  const outcomes = done?.isUnsettled
+    ? { hasUnknown: true, hasUnsettled: true }
+    : await findUnknown(look, children)
+  return { kind: 'waiting', children: { ...children, ...outcomes, hold: 'stopped' } }
+}
+
 async function undo(look: ChildLook, access: JobAccess, children: Children): Promise<StepOutcome> {
   const isJob = look.request.workflow === undefined
   // The first look cancels all runs at once, and none can reach a pivot afterward.
   if (!isJob && look.entry.undo?.sentAtMs === undefined) {
-    const { pivot } = await stopDescendants(look, [children.key])
+    const { pivot } = await stopDescendants(look, [children.key], { holdsChildren: false })
     if (pivot !== undefined) return { kind: 'irreversible', children: { ...children, pivot } }
   }
+  if (children.hold === 'stopping') return awaitHeld(look, children)
   const isSingle = access.job.retry.maxAttempts === 1
   const parksJobs = isJob && look.request.mayStand !== true
   if (parksJobs && (await query(look, PARK_JOBS, PARENT_REASON)).rowCount > 0)
@@ -601,8 +652,15 @@ async function undo(look: ChildLook, access: JobAccess, children: Children): Pro
   }
   if (isJob && (await query(look, NOTE_CANCELLATION, PARENT_REASON)).rowCount > 0)
     return { kind: 'waiting', children }
-  if ((await query(look, isSingle ? AWAIT_LAST : AWAIT_STOPPED)).rowCount > 0)
+  const [awaited] = (
+    await query<{ isOnHold: boolean }>(look, isSingle ? AWAIT_LAST : AWAIT_STOPPED)
+  ).rows
+  if (awaited !== undefined) {
+    const mayBeOnHold = awaited.isOnHold || children.hold === 'lifted'
+    if (mayBeOnHold && (await query(look, LIFT_HOLDS)).rowCount > 0)
+      await access.onChange('enqueued', [])
     return { kind: 'waiting', children, seenWakes: look.wakes }
+  }
   const undone = !isJob && (await query(look, FIND_UNDONE)).rowCount > 0
   const stopped = { ...children, ...(await findUnknown(look, children)) }
   // Saying that such a job has paid must not start the refund.

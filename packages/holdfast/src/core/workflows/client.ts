@@ -376,8 +376,9 @@ export async function cancelRun(
   if (known.pivot === undefined && !isLeftToWorker) await lockDescendants(query, known)
   const {
     rows: [run],
-  } = await query<{ status: RunPhase; pivot: PivotState | null }>(
-    `select ${PHASE_SQL} as status, checkpoint->>'pivot' as pivot
+  } = await query<{ status: RunPhase; pivot: PivotState | null; holdsChildren: string | null }>(
+    `select ${PHASE_SQL} as status, checkpoint->>'pivot' as pivot,
+       checkpoint->>'holdsChildren' as "holdsChildren"
      from hf.job as job
      where ${HAS_KEY}
        and ${IS_VISIBLE}
@@ -394,7 +395,8 @@ export async function cancelRun(
   if (run.status !== 'running') return 'canceled'
   if (run.pivot === 'passed' || known.pivot === 'passed') return 'too-late'
   if (run.pivot === 'sent' || known.pivot === 'sent' || isLeftToWorker) return 'pending'
-  const { pivot } = await cancelDescendants(query, await readTree())
+  const holdsChildren = run.holdsChildren !== 'false'
+  const { pivot } = await cancelDescendants(query, await readTree(), { holdsChildren })
   if (pivot === undefined) return 'canceled'
   return pivot === 'sent' ? 'pending' : 'too-late'
 }

@@ -4,7 +4,7 @@
  */
 import { type Effect, EFFECT_WORDS } from '../jobs/effects.ts'
 import type { OperatorCancelResult, WorkflowDetails } from './admin.ts'
-import { timelineOf } from './timeline.ts'
+import { AWAITS_PARENT, timelineOf } from './timeline.ts'
 
 const NAMES_MAX = 10
 
@@ -57,11 +57,13 @@ export function describeCause({ failure, cancelReason }: WorkflowDetails): strin
   return `A cancellation was requested${byWhom === null ? `: ${cancelReason}` : (byWhom[1] ?? '')}`
 }
 
-function describeStatus({ status, phase, failure, steps }: WorkflowDetails): string {
+function describeStatus(run: WorkflowDetails): string {
+  const { status, phase, failure, steps, awaitsParent } = run
   const cause =
     ENDINGS[failure?.reason ?? 'failed'] + (failure?.step ? ` in '${failure.step}'` : '')
   if (status === 'completed') return 'It has completed.'
   if (status === 'failed' || status === 'compensated') return `${cause}.`
+  if (status === 'compensating' && awaitsParent) return `${cause}. ${AWAITS_PARENT}`
   if (status === 'compensating') return `${cause}, and it is being compensated.`
   if (status === 'abandoned') return 'An operator has abandoned it.'
   if (status === 'unmatched') return 'Events have arrived for it, but it has not been started.'

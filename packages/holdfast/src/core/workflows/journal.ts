@@ -42,8 +42,14 @@ export interface Header extends Payments {
   readonly heldBy?: readonly string[] | undefined
   /** True if an earlier cycle has ended with an unsettled step. */
   readonly hasEarlierUnsettled?: boolean | undefined
-  /** True if the run has ended without completing and with an unsettled step, which then holds its parent. */
+  /** True if the run has stopped or ended with an unsettled step. Unless it has completed, that holds its parent. */
   readonly hasUnsettled?: boolean | undefined
+  /** False if a cancellation need not put the child workflows that are at work on hold (`child-holds.ts`). */
+  readonly holdsChildren?: boolean | undefined
+  /** When the run has begun to wait for its parent to lift its hold. */
+  readonly stoppedAtMs?: number | undefined
+  /** The number of the last save that was made by a version which lifts the holds of children. */
+  readonly holdingSave?: number | undefined
   /** True if a child has completed with nothing that its parent could undo. */
   readonly hasNothingToUndo?: boolean | undefined
   /** The types of the events that earlier cycles have taken (`repeated-waits.ts`). */

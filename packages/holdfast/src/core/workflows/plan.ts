@@ -17,6 +17,8 @@ export interface Inbox {
    */
   readonly wakes: number
   readonly cancelReason: string | null
+  /** True if the run may undo nothing until its parent allows that (`child-holds.ts`). */
+  readonly isOnHold?: boolean
   readonly events: readonly PendingEvent[]
 }
 
@@ -57,8 +59,10 @@ export interface Circumstances {
 
 /** What becomes of the run when the journal is saved. */
 export type Next =
-  /** With `continue`, the worker keeps the run and runs its steps. With `suspend`, it releases the run to wait. */
-  | { readonly kind: 'continue' | 'suspend'; readonly wakeAtMs: number }
+  /** The worker keeps the run and runs its steps. */
+  | { readonly kind: 'continue'; readonly wakeAtMs: number }
+  /** The worker releases the run to wait. With `awaitsParent`, it is on hold (`child-holds.ts`). */
+  | { readonly kind: 'suspend'; readonly wakeAtMs: number; readonly awaitsParent?: boolean }
   /** The run has work that is due, but returns to the queue first. */
   | { readonly kind: 'yield' }
   /** The run waits in the line of a quota. `sinceMs` is its place there, and it leaves the line at `wakeAtMs`. */

@@ -27,6 +27,7 @@
  *     (`losers.ts`).
  *
  * `unsettled-steps.ts` says which steps hold a compensation back, and `payments.ts` which ones hold timers back.
+ * `child-holds.ts` extends the former to the compensations of canceled children.
  */
 import { isSameData } from '../model/serialization/same-data.ts'
 import { assert } from '../base/errors/assert.ts'
@@ -34,6 +35,7 @@ import { toDueTime } from '../base/time/delay.ts'
 import { devHooks } from '../base/world/dev-hooks.ts'
 import { toStoredText } from '../runtime/background/stored-values.ts'
 import { AttemptPlanner } from './attempt-planner.ts'
+import { ChildHolds, hasStoppedChildren, isStoppingChildren } from './child-holds.ts'
 import type { Journal } from './journal.ts'
 import { Losers, paidLoserError } from './losers.ts'
 import { halt, stateAfter } from './outcomes.ts'
@@ -121,8 +123,8 @@ function endOf({ step }: Entry): number {
  * Children that are still at work are stopped first, because one of them may have an unknown outcome
  * (unknown-outcome-holds-compensation in `unsettled-steps.ts`).
  */
-function rankForUndo({ children, step }: Entry): number {
-  return Number(children !== undefined && step.state !== 'succeeded')
+function rankForUndo(entry: Entry): number {
+  return Number(isStoppingChildren(entry))
 }
 
 /** A sleep or a wait that can end now, by its time or by an event. */
@@ -170,6 +172,9 @@ class Planner {
     const journal = this.#journal
     let end: Next | undefined
     if (journal.header.heldBy !== undefined) journal.setHeader({ heldBy: undefined })
+    // A repair has let the run go forward again.
+    if (journal.header.stoppedAtMs !== undefined && !this.#isFailed)
+      journal.setHeader({ stoppedAtMs: undefined })
     try {
       if (this.replay.misfit === undefined && !this.#isFailed) end = await this.#forward()
       if (this.replay.misfit === undefined && journal.failure)
@@ -220,11 +225,14 @@ class Planner {
   #noteSteps(): void {
     const journal = this.#journal
     const { isChanged, entries } = journal
-    const undoing = entries.filter(({ undo }) => undo !== undefined && !hasEnded(undo))
+    const undoing = entries.filter(
+      (each) => each.undo !== undefined && !hasEnded(each.undo) && !hasStoppedChildren(each),
+    )
     const open = this.#isFailed ? [] : this.#open
     journal.setHeader({
       steps: [...undoing, ...open].slice(0, STEPS_LISTED).map(({ name }) => name),
       fanOuts: summarizeFanOuts(entries, this.replay.requests),
+      holdsChildren: entries.some(isStoppingChildren) ? this.#holds.holdsChildren : undefined,
       ...findPayments(journal, this.replay.requests),
     })
     journal.isChanged = isChanged
@@ -306,6 +314,11 @@ class Planner {
       needsUndo: (entry) => this.#attempts.needsUndo(entry),
       hasHook: onCompensated !== undefined && header.hasEarlierPivot !== true,
     })
+  }
+
+  get #holds(): ChildHolds {
+    const { isOnHold = false } = this.#circumstances.inbox
+    return new ChildHolds(this.#journal, this.#unsettled, isOnHold)
   }
 
   #haltUnsettled(entry: Entry, cause: string): void {
@@ -751,8 +764,13 @@ class Planner {
     await this.#losers.assertAwaited()
     if (ending?.kind === 'returned') {
       const result = encodeResult(ending.value, "The function's result")
-      if (this.#circumstances.mayBeUndone)
-        this.#journal.setHeader({ hasNothingToUndo: !this.#unsettled.hasSomethingToUndo })
+      if (this.#circumstances.mayBeUndone) {
+        const { hasSomethingToUndo, existsAnywhere } = this.#unsettled
+        this.#journal.setHeader({
+          hasNothingToUndo: !hasSomethingToUndo,
+          hasUnsettled: existsAnywhere || undefined,
+        })
+      }
       return { kind: 'finish', result }
     }
     assert(ending?.kind === 'again', 'any other ending has failed or parked the run')
@@ -913,17 +931,22 @@ class Planner {
         (one, other) => rankForUndo(other) - rankForUndo(one) || other.position - one.position,
       )
     const unsettled = this.#unsettled
-    // Children are stopped in any case, because that undoes nothing but their own work.
+    const holds = this.#holds
+    // Children are stopped in any case. They are on hold if they must not undo their own work yet.
     const isStopping =
-      last !== undefined && (rankForUndo(last) > 0 || last.children?.mayUndo === false)
-    const held = isStopping ? undefined : unsettled.park()
+      last !== undefined &&
+      !hasStoppedChildren(last) &&
+      (isStoppingChildren(last) || last.children?.mayUndo === false)
+    const held = isStopping
+      ? undefined
+      : (unsettled.park() ?? holds.awaitParent(last, this.#circumstances.now.earliestMs))
     if (held !== undefined) return held
     const { hasEarlierUnsettled } = this.#journal.header
     const final = {
       ...failure,
       isOutcomeUnknown: entries.some(isOutcomeUnknown) || hasEarlierUnsettled,
     }
-    if (last !== undefined) await this.#attempts.undo(unsettled.spareChildren(last))
+    if (last !== undefined) await this.#attempts.undo(holds.advance(unsettled.spareChildren(last)))
     else if (!this.#attempts.startOnCompensated(final)) {
       this.#journal.setHeader({ hasUnsettled: unsettled.all.length > 0 || hasEarlierUnsettled })
       this.#journal.end(final)

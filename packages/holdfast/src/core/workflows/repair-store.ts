@@ -19,6 +19,7 @@ import { JOB_RISKS_SQL } from '../jobs/risks.ts'
 import type { JobParent } from '../jobs/enqueue.ts'
 import { RESTORE_RETENTION_SQL } from '../jobs/expiry.ts'
 import { RETRIED_CONTEXT_SQL, REVISION_SQL } from '../jobs/revisions.ts'
+import { WITHOUT_HOLD_SQL } from './child-holds-sql.ts'
 import { PHASE_SQL } from './status.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { RepairRefused } from './repair-request.ts'
@@ -146,6 +147,7 @@ const REVIVE = `
     (failures, crashes, retried_ms, retrying_since, queued_at) = (0, 0, 0, null, null),
     priority = coalesce((context ->> 'priority')::int, 0),
     context = ${RETRIED_CONTEXT_SQL} - 'repair',
+    parent = ${WITHOUT_HOLD_SQL},
     ${RESTORE_RETENTION_SQL},
     checkpoint = coalesce(given.checkpoint::json, job.checkpoint),
     input = case when given.version is null then job.input else given.input::json end,

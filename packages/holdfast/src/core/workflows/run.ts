@@ -362,7 +362,7 @@ export class WorkflowAttempt implements WorkAttempt {
       const { isCanceled, pivot, hasPaidLate } = await stopDescendants(
         { tx, engine: this.#engine },
         stepKeysOf(this.#journal),
-        deadlineMs,
+        { deadlineMs, holdsChildren: this.#journal.header.holdsChildren },
       )
       this.#proposeAtMs = this.#recheckAtMs()
       return this.#prepare((journal) => {

@@ -190,10 +190,17 @@ export interface Children {
   readonly mayHaveNewItems?: boolean | undefined
   /** Set if the step has found a pivot among its descendants. */
   readonly pivot?: PivotState | undefined
+  /**
+   * Set if the compensation of the step first lets its child workflows stop (`child-holds.ts`). With `stopped`, they
+   * have, and have something left to undo. With `lifted`, they may undo it.
+   */
+  readonly hold?: 'stopping' | 'stopped' | 'lifted' | undefined
   /** True if a child has stopped with an unknown outcome. */
   readonly hasUnknown?: boolean | undefined
   /** True if that child is a job, or a run with an unsettled step (`unsettled-steps.ts`). */
   readonly hasUnsettled?: boolean | undefined
+  /** True if a child has completed with an unsettled step. That holds the run only once the child is compensated. */
+  readonly hasCompletedUnsettled?: boolean | undefined
   /** When an operator has recorded the outcome of the step. That settles the children that had stopped by then. */
   readonly settledAtMs?: number | undefined
 }

@@ -21,6 +21,7 @@ import type { Lease } from '../queue/kind.ts'
 import type { Job } from '../model/jobs/job.ts'
 import { type FenceForm, updateGroupSql, updateHeldSql } from '../jobs/lease.ts'
 import { isFailureReason, REJECTED_CODE } from '../jobs/failures.ts'
+import { IS_ON_HOLD_SQL, LIFT_ORPHANED_HOLD, WAKE_PARENT } from './child-holds-sql.ts'
 import type { Journal } from './journal.ts'
 import { ASSERT_CHUNKS, DELETE_REPLACED_CHUNKS, END_OUTPUT_CYCLE } from './output-sql.ts'
 import { pendingEventsSql } from './pending-events.ts'
@@ -28,6 +29,7 @@ import type { Inbox, Next } from './plan.ts'
 import { listTakenTypes } from './repeated-waits.ts'
 import { toSavedBy } from './starts.ts'
 import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
+import { stepKeysOf } from './tree.ts'
 import { PRIORITY_MAX } from '../db/tables/work.ts'
 import { quotaIdOf } from '../queue/quotas.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
@@ -151,7 +153,7 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   const statements: Statement[] = []
   const add = (text: string, ...params: unknown[]): void => void statements.push({ text, params })
   const { header, takenEvents, restartedSteps, recentEntries } = journal
-  const fields = describeSave(options)
+  const fields = describeSave(journal, options)
   let checkpoint = writeCheckpoint(journal, fields)
   // Archiving cannot move the record of the input.
   const charsMax = CHECKPOINT_CHARS_MAX + JSON.stringify(header.received ?? '').length
@@ -184,6 +186,10 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
       takenEvents,
     )
   if (restartedSteps.length > 0) add(DELETE_REPLACED_CHUNKS, id, restartedSteps)
+  if (next.kind === 'suspend' && next.awaitsParent === true) {
+    add(LIFT_ORPHANED_HOLD, name, tenant, id)
+    add(WAKE_PARENT, name, tenant, id)
+  }
   const guard = {
     commits: options.commits,
     seen_wakes: inbox.wakes,
@@ -194,10 +200,13 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
   return { row, statements }
 }
 
-function describeSave({ next, startId, commits, inbox, traceparent }: SaveOptions): SaveFields {
+function describeSave(journal: Journal, options: SaveOptions): SaveFields {
+  const { next, startId, commits, inbox, traceparent } = options
+  const mayHoldChildren = journal.failure !== undefined && stepKeysOf(journal).length > 0
   const isSigned = startId !== undefined && next.kind !== 'finish'
   return {
     traceparent,
+    holdingSave: mayHoldChildren ? commits + 1 : undefined,
     parkedBySave: next.kind === 'park' ? commits + 1 : undefined,
     savedBy: isSigned ? toSavedBy(startId, commits + 1, inbox.wakes) : undefined,
   }
@@ -432,7 +441,7 @@ export function toGroupWrite({ row }: Save): string {
  * - $6: the `wakes` of the inbox that the worker has. If that is unchanged, the events are not read.
  */
 const READ_INBOX = `
-  select wakes, cancel_reason as "cancelReason",
+  select wakes, cancel_reason as "cancelReason", ${IS_ON_HOLD_SQL} as "isOnHold",
     ${pendingEventsSql('run = $3::uuid and wakes <> $6::int')} as events
   from hf.job
   where (name, tenant, id) = ($1, $2, $3::uuid)

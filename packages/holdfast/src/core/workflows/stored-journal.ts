@@ -78,7 +78,10 @@ export interface Checkpoint extends Header, StoredPhase {
 }
 
 /** The fields that a save adds to the journal. */
-export type SaveFields = Pick<Checkpoint, 'digest' | 'parkedBySave' | 'savedBy' | 'traceparent'>
+export type SaveFields = Pick<
+  Checkpoint,
+  'digest' | 'parkedBySave' | 'savedBy' | 'traceparent' | 'holdingSave'
+>
 
 /** Version 0.3 has appended this to the stored `target` of a repaired step. It is not a part of the target. */
 const REPAIRED = ' (repaired)'
@@ -115,6 +118,7 @@ export function writeCheckpoint(journal: Journal, save?: SaveFields): string {
     hasArchive: hasArchive || undefined,
     ...header,
     traceparent: save?.traceparent ?? header.traceparent,
+    holdingSave: save?.holdingSave ?? header.holdingSave,
     ...toStoredPhase(phase),
   })
   const texts = recentEntries.map((entry) => {

@@ -7,6 +7,7 @@ import { withoutMarks } from '../model/serialization/stored-json.ts'
 import { combineEffects, describeEffects, type Effect } from '../jobs/effects.ts'
 import type { WaitReason } from '../jobs/wait-reasons.ts'
 import type { WorkflowDetails } from './admin.ts'
+import { hasStoppedChildren } from './child-holds.ts'
 import type { StepChildren } from './child-summaries.ts'
 import { ON_COMPENSATED } from './journal.ts'
 import { effectsOf, wasUnknown } from './step-effects.ts'
@@ -73,6 +74,12 @@ export interface TimelineStep {
 
 const REASONS_MAX = 10
 
+/** Why a child on hold waits (`child-holds.ts`). */
+export const AWAITS_PARENT: string =
+  'Its compensation waits for its parent, which first makes sure that no other work has an unknown outcome.'
+
+const CHILDREN_STOPPED = 'Its children have stopped, and wait for this run before they are undone'
+
 /** Returns the steps of the current cycle in the order in which they began, and then the compensations. */
 export function timelineOf(run: WorkflowDetails): readonly TimelineStep[] {
   const entries = run.entries.filter(({ kind }) => kind !== 'since')
@@ -95,6 +102,7 @@ function hasCompensation(entry: Entry, run: WorkflowDetails): boolean {
 /** Says what the open steps of a run wait for, unless the run is due, running or parked. The texts have no payloads. */
 export function explainSteps(run: WorkflowDetails): WaitReason[] {
   if (!run.isAsleep) return []
+  if (run.awaitsParent) return [{ kind: 'parent', text: AWAITS_PARENT }]
   const open = timelineOf(run).filter(({ isOpen }) => isOpen)
   const reasons = open.flatMap((step) => explainStep(step) ?? []).slice(0, REASONS_MAX)
   if (reasons.length > 0) return reasons
@@ -111,6 +119,8 @@ function explainStep(step: TimelineStep): WaitReason | undefined {
   if (kind === 'sleep') return { kind: 'delay', text: `${subject} sleeps.`, untilMs }
   if (kind === 'wait') return { kind: 'event', text: `${subject} waits for an event.`, untilMs }
   if (kind !== 'child' && kind !== 'fanOut') return undefined
+  // The run waits for the children of another step.
+  if (step.isCompensation && step.status === 'waiting') return undefined
   const text = `${subject} waits for its ${kind === 'child' ? 'child' : 'children'}.`
   return { kind: 'children', text }
 }
@@ -191,9 +201,11 @@ function toCompensation(entry: Entry, { phase, childEffects }: WorkflowDetails):
   const isIncomplete = entry.children !== undefined && effect !== 'undone'
   const ended = isIncomplete ? 'incomplete' : 'compensated'
   const abandoned = effect === 'unknown' ? 'unknown' : 'interrupted'
-  const unfinished =
-    phase === 'abandoned' ? abandoned : (setbackStatusOf(setback) ?? 'compensating')
+  const isHeld = hasStoppedChildren(entry) && phase !== 'abandoned'
+  const underWay = isHeld ? 'waiting' : 'compensating'
+  const unfinished = phase === 'abandoned' ? abandoned : (setbackStatusOf(setback) ?? underWay)
   const overdue = isOverdue(task) ? task.setback?.error : undefined
+  const delay = isHeld ? CHILDREN_STOPPED : overdue
   return {
     name,
     kind,
@@ -207,6 +219,6 @@ function toCompensation(entry: Entry, { phase, childEffects }: WorkflowDetails):
     startedAtMs: undefined,
     endedAtMs: hasEnded(task) ? task.endedAtMs : undefined,
     setback,
-    note: hasEnded(task) && task.isAssumed ? 'An operator recorded that it was undone' : overdue,
+    note: hasEnded(task) && task.isAssumed ? 'An operator recorded that it was undone' : delay,
   }
 }

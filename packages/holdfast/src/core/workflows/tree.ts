@@ -19,16 +19,28 @@ import { CRASHES_PARKED } from '../queue/crashes.ts'
 import type { Rows } from '../model/executor.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES, wakeSql } from '../jobs/tables.ts'
+import { WITH_HOLD_SQL } from './child-holds-sql.ts'
 import type { Journal } from './journal.ts'
 import type { PivotState } from './states.ts'
 
 /** Runs one statement in the caller's transaction. */
 export type Query = <Row>(text: string, params: readonly unknown[]) => Promise<Rows<Row>>
 
+/** A step with which a descendant has started workflows. */
+interface DescendantStep {
+  readonly key: string
+  /** The key of the step that has started that descendant. */
+  readonly parentKey: string
+  /** The field of that descendant's header. */
+  readonly holdsChildren: boolean | null
+}
+
 /** The runs that some steps have started, directly or through other runs. */
 export interface Descendants {
   /** For each level of the tree from the top, the keys of the steps that have started it, as a JSON array. */
   readonly levels: readonly string[]
+  /** The steps with which they have started workflows, from the top. */
+  readonly steps: readonly DescendantStep[]
   readonly unfinished: number
   readonly pivot: PivotState | undefined
   /** The time of their last payment, or `Infinity` while one is in progress (`payments.ts`). It is 0 without any. */
@@ -79,7 +91,7 @@ interface LevelSummary {
   readonly isPaying: boolean
   readonly paidAtMs: number
   readonly pivots: readonly unknown[]
-  readonly keys: readonly string[]
+  readonly steps: readonly DescendantStep[]
 }
 
 /**
@@ -88,7 +100,7 @@ interface LevelSummary {
  */
 const READ_LEVEL = `
   with level as (
-    select id, checkpoint, expires_at is null as is_unfinished,
+    select id, checkpoint, parent->>'key' as parent_key, expires_at is null as is_unfinished,
       case
         when checkpoint->'hasEarlierPivot' is not null then 'passed'
         -- The outcome of the pivot of an abandoned run will never be known.
@@ -104,7 +116,10 @@ const READ_LEVEL = `
     'isPaying', exists (select from level where is_unfinished and checkpoint->'isPaying' is not null),
     'paidAtMs', (select coalesce(max((checkpoint->>'paidAtMs')::float8), 0) from level),
     'pivots', array(select distinct pivot from level),
-    'keys', array(select step.key from level as job, lateral (${STEP_KEYS_SQL}) as step)
+    'steps', array(
+      select json_build_object('key', step.key, 'parentKey', parent_key, 'holdsChildren', checkpoint->'holdsChildren')
+      from level as job, lateral (${STEP_KEYS_SQL}) as step
+    )
   )::text as summary`
 
 const LOCK_LEVEL = `
@@ -118,11 +133,18 @@ const LOCK_LEVEL = `
     for no key update
   ) as locked`
 
-/** Cancels the unfinished runs of one level for the reason $2, and selects the names of their workflows' jobs. */
+/**
+ * Cancels the unfinished runs of one level for the reason $2, and selects the names of their workflows' jobs. It puts
+ * the children of the steps whose keys are in the JSON array $3 on hold.
+ */
 const CANCEL_LEVEL = `
   with canceled as (
     update hf.job as job
-    set ${cancelSql('$2')}
+    set ${cancelSql('$2')},
+      parent = case
+        when parent->>'key' in (select json_array_elements_text($3::text::json)) then ${WITH_HOLD_SQL}
+        else parent
+      end
     where ${IS_IN_LEVEL_SQL}
       and ${CHILD_STATE_SQL} = ${CHILD_STATES.open}
     returning name
@@ -185,6 +207,7 @@ export async function readDescendants(
   only?: 'failed',
 ): Promise<Descendants> {
   const levels: string[] = []
+  const steps: (readonly DescendantStep[])[] = []
   const pivots: unknown[] = []
   let unfinished = 0
   let paidAtMs = 0
@@ -197,10 +220,12 @@ export async function readDescendants(
     paidAtMs = Math.max(paidAtMs, level.isPaying ? Infinity : level.paidAtMs)
     unfinished += level.unfinished
     pivots.push(...level.pivots)
-    keys = level.keys
+    steps.push(level.steps)
+    keys = level.steps.map(({ key }) => key)
   }
   return {
     levels,
+    steps: steps.flat(),
     unfinished,
     paidAtMs,
     pivot: (['passed', 'sent'] as const).find((each) => pivots.includes(each)),
@@ -231,6 +256,25 @@ export interface Cancellation {
   readonly names: readonly string[]
 }
 
+/** What a cancellation has to know about the run whose descendants it cancels. */
+export interface CancelOptions {
+  /** The field of its header. */
+  readonly holdsChildren: boolean | null | undefined
+  /** The deadline that it has missed. */
+  readonly deadlineMs?: number | undefined
+}
+
+/**
+ * Returns the keys of the steps whose children are put on hold (lone-children-are-not-held in `child-holds.ts`).
+ * Version 0.4 has not stored `holdsChildren`, so only `false` spares them.
+ */
+function findHeldKeys({ levels, steps }: Descendants, root: CancelOptions): ReadonlySet<string> {
+  const held = new Set<string>(root.holdsChildren === false ? [] : JSON.parse(levels[0] ?? '[]'))
+  for (const { key, parentKey, holdsChildren } of steps)
+    if (holdsChildren !== false || held.has(parentKey)) held.add(key)
+  return held
+}
+
 /**
  * Cancels descendants that have just been read, unless they have a pivot (descendants-are-canceled-together), or a
  * payment that the deadline at `deadlineMs` would overtake. Also returns the names of the jobs that have new work.
@@ -238,15 +282,19 @@ export interface Cancellation {
 export async function cancelDescendants(
   query: Query,
   read: Descendants,
-  deadlineMs?: number,
+  options: CancelOptions,
 ): Promise<Cancellation> {
+  const { deadlineMs } = options
   const tree = read.pivot === undefined ? await lockDescendants(query, read) : read
   const { pivot, levels, paidAtMs } = tree
   const isLate = deadlineMs !== undefined && paidAtMs >= deadlineMs
   const isCanceled = pivot === undefined && !isLate
   const names: string[] = []
+  const held = findHeldKeys(tree, options)
   for (const level of isCanceled ? levels : []) {
-    const { rows } = await query<{ name: string }>(CANCEL_LEVEL, [level, PARENT_REASON])
+    const keys: string[] = JSON.parse(level)
+    const params = [level, PARENT_REASON, JSON.stringify(keys.filter((key) => held.has(key)))]
+    const { rows } = await query<{ name: string }>(CANCEL_LEVEL, params)
     names.push(...rows.map(({ name }) => name))
   }
   return { isCanceled, pivot, hasPaidLate: isLate && paidAtMs < Infinity, names }

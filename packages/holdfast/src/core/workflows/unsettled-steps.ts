@@ -14,7 +14,7 @@ import type { Journal } from './journal.ts'
 import type { Next } from './plan.ts'
 import { follows } from './repair-tree.ts'
 import type { Request } from './requests.ts'
-import type { Entry } from './states.ts'
+import { type Entry, hasEnded } from './states.ts'
 import { isOutcomeUnknown } from './unknown-outcomes.ts'
 
 const NOTHING_UNDONE =
@@ -29,6 +29,11 @@ export interface Compensations {
   readonly hasHook: boolean
 }
 
+/** True for a step whose completed children will turn out to be unsettled when they are compensated. */
+export function becomesUnsettled({ children, undo }: Entry): boolean {
+  return children?.hasCompletedUnsettled === true && !hasEnded(undo)
+}
+
 /** The unsettled steps of one journal. */
 export class UnsettledSteps {
   readonly all: readonly Entry[]
@@ -39,16 +44,29 @@ export class UnsettledSteps {
     this.#journal = journal
     this.#compensations = compensations
     this.all = journal.entries.filter((entry) => {
-      const { name, children, compensation, isPivot } = entry
-      if ((compensations.requests.get(name) ?? entry).mayStand === true) return false
+      const { children, compensation, isPivot } = entry
+      if (this.mayStand(entry)) return false
       if (children !== undefined) return children.hasUnsettled === true
       return compensation === undefined && isPivot !== true && isOutcomeUnknown(entry)
     })
   }
 
+  /** True for a step with `compensate: false`. */
+  mayStand(entry: Entry): boolean {
+    return (this.#compensations.requests.get(entry.name) ?? entry).mayStand === true
+  }
+
   /** False if a compensation of the run would run none of the application's code. */
   get hasSomethingToUndo(): boolean {
     return this.#compensations.hasHook || this.#listUndoable().length > 0
+  }
+
+  /** True if the run has an unsettled step, even in an earlier cycle or in a child that has completed. */
+  get existsAnywhere(): boolean {
+    const { header, entries } = this.#journal
+    return (
+      this.all.length > 0 || header.hasEarlierUnsettled === true || entries.some(becomesUnsettled)
+    )
   }
 
   /** Those that keep the run from being compensated. */
@@ -112,11 +130,11 @@ export class UnsettledSteps {
     return this.#journal.set(entry, { children: { ...children, mayUndo: false } })
   }
 
-  /** The compensation of a step with child jobs only stops them. */
+  /** The compensation of a step with child jobs only stops them. Child workflows on hold undo their steps anyway. */
   #listUndoable(): Entry[] {
     return this.#journal.entries.filter(
       (each) =>
-        each.children?.mayUndo !== false &&
+        (each.children?.mayUndo !== false || each.children.hold === 'stopped') &&
         each.children?.hasNothingToUndo !== true &&
         this.#compensations.needsUndo(each),
     )
