@@ -5,6 +5,7 @@
 import { convertTemporal } from '../temporal-parameters.ts'
 import type { ConnectionPool } from '../connection.ts'
 import { SERVICE_SCHEMA_SQL } from '../framework-schema.ts'
+import { outsideTransaction } from '../transaction-context.ts'
 import { withTimeout } from '../../base/async/with-timeout.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Rows } from '../../model/executor.ts'
@@ -57,10 +58,13 @@ export function borrowConnection(pool: PgPoolLike): ConnectionPool {
         discard(current)
         throw error
       })
+      // The driver's guard would take the transaction's own statements for writes beside it.
+      const send: PgPoolClientLike['query'] = (query) =>
+        outsideTransaction(() => client.query(query))
       return {
         schema,
         async query<Row>(text: string, params: readonly unknown[] = []): Promise<Rows<Row>> {
-          const { rows, rowCount } = await client.query({
+          const { rows, rowCount } = await send({
             text,
             values: params.map(convertTemporal),
             types: DEFAULT_TYPES,
@@ -68,7 +72,7 @@ export function borrowConnection(pool: PgPoolLike): ConnectionPool {
           // `Row` is the type that the author of the statement declared.
           return { rows: rows as Row[], rowCount: rowCount ?? rows.length }
         },
-        script: async (text) => void (await client.query({ text })),
+        script: async (text) => void (await send({ text })),
         release: ({ broken }) => discard(broken ? current : undefined),
       }
     },
