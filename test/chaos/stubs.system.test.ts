@@ -38,20 +38,21 @@ test('the Stripe SDK reaches the stub, whose state and keys survive a restart', 
   assert.deepEqual(ids, ['pi_1', 'pi_1', 'pi_2'])
 })
 
+/** A lookup that never answers keeps the traffic on this machine. */
+const dial = (host: string) => connect({ host, port: 443, lookup() {} }).destroy()
+
 test('while a stub runs, nothing connects to the domain of its provider', async () => {
   await using folder = await createFolder()
   const config = readConfig({ PORT: '0', HOLDFAST_DIR: folder.path }, shop)
-  // A lookup that never answers keeps the traffic on this machine.
-  const open = (host: string) => connect({ host, port: 443, lookup() {} }).destroy()
 
   const stubs = await startStubs(shop, config, () => {})
   try {
-    assert.throws(() => open('api.stripe.invalid'), /stub of 'stripe' is running/)
-    open('stripe.example.invalid')
+    assert.throws(() => dial('api.stripe.invalid'), /stub of 'stripe' is running/)
+    dial('stripe.example.invalid')
   } finally {
     await stubs.stop()
   }
-  open('api.stripe.invalid')
+  dial('api.stripe.invalid')
 })
 
 test('a configured URL takes precedence, and a module without a stub is rejected', async () => {

@@ -1,7 +1,6 @@
 /** no-write-beside-the-transaction: what other connections of `pg` may do inside a Holdfast transaction. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { promisify } from 'node:util'
 import { Kysely, PostgresDialect } from 'kysely'
 import { Client, Pool } from 'pg'
 import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
@@ -61,7 +60,8 @@ test('a write is refused in a function, without an `await`, and on a client from
   await inside(async () => {
     await assert.rejects(pool.query('select place()'), REFUSED)
     await assert.rejects(client.query(INSERT), REFUSED)
-    await assert.rejects(promisify<string, unknown>(client.query.bind(client))(INSERT), REFUSED)
+    const withCallback = new Promise((_, reject) => client.query(INSERT, reject))
+    await assert.rejects(withCallback, REFUSED)
     notAwaited = assert.rejects(pool.query(INSERT), REFUSED)
   })
 

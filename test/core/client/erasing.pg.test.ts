@@ -130,15 +130,16 @@ test('a job is skipped for as long as a copy of its data cannot be erased', asyn
         emit(users.joined, text, LATER)
       }),
   })
-  const { jobs, workflows, settle } = await app.startWorker({
+  const worker = await app.startWorker({
     jobs: [mail, sync, signUp],
     workflows: [waiting],
     subscriptions: [reject],
   })
+  const { jobs, workflows } = worker
   await jobs.enqueue(signUp, 'ada-at')
-  await settle()
+  await worker.settle()
   await workflows.start(waiting, 'shared')
-  await settle()
+  await worker.settle()
   const remedies = new Map<string, () => Promise<unknown>>([
     ['is unfinished', () => jobs.cancel(mail, { input: 'ada-at' })],
     ['joined by other work', () => jobs.dismiss(sync, { input: 'ada-at' })],

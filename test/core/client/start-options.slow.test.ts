@@ -33,14 +33,15 @@ test('the options of a start', async (t) => {
   t.beforeEach(() => void seen.splice(0))
 
   await t.test('an argument that would be ignored is refused', async () => {
-    const surplus = { tenant: 'acme' }
+    // The types would reject these calls, but Node.js does not check them.
+    const surplus = [{ tenant: 'acme' }] as unknown as []
     const calls = [
-      () => Reflect.apply(jobs.enqueue, jobs, [note, undefined, {}, surplus]),
-      () => Reflect.apply(jobs.overview, jobs, [note, {}, surplus]),
-      () => Reflect.apply(workflows.start, workflows, [trial, 'a', {}, surplus]),
-      () => Reflect.apply(workflows.send, workflows, [trial, 'a', 'paid', 1, {}, surplus]),
-      () => Reflect.apply(job, undefined, [{ name: 'a', run() {} }, surplus]),
-      () => Reflect.apply(connect, undefined, [{}, surplus]),
+      () => jobs.enqueue(note, undefined, {}, ...surplus),
+      () => jobs.overview(note, {}, ...surplus),
+      () => workflows.start(trial, 'a', {}, ...surplus),
+      () => workflows.send(trial, 'a', 'paid', 1, {}, ...surplus),
+      () => job({ name: 'a', run() {} }, ...surplus),
+      () => connect({}, ...surplus),
     ]
     for (const call of calls) assert.throws(call, /arguments, but takes at most/)
     await app.settle()

@@ -124,7 +124,7 @@ const MISTAKES: readonly (readonly [string, RegExp, readonly string[], Body])[] 
     'an argument that would be ignored',
     /`w.sleep`: it got 3 arguments, but takes at most 2/,
     [],
-    async (w) => Reflect.apply(w.sleep, w, ['coolOff', '1s', { compensate: false }]),
+    (w) => w.sleep('coolOff', '1s', ...([{ compensate: false }] as unknown as [])),
   ],
   [
     'a missing await',

@@ -259,7 +259,9 @@ test('the image gets only source code, manifests, migrations and what the projec
     mkdirSync(dirname(join(folder.path, path)), { recursive: true })
     writeFileSync(join(folder.path, path), '')
   }
-  const { Dockerfile = '' } = generateDockerfile(projectWith('!ca.pem'), 'main.ts', ['views/']).files
+  const { Dockerfile = '' } = generateDockerfile(projectWith('!ca.pem'), 'main.ts', [
+    'views/',
+  ]).files
 
   execSync(/^RUN (find [^]*-delete)$/m.exec(Dockerfile)?.[1] ?? assert.fail(), { cwd: folder.path })
 

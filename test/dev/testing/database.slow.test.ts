@@ -107,7 +107,7 @@ test('the kit refuses a native driver, whether that is loaded before or after it
   copyFileSync(globSync(addons).find((each) => !each.includes('musl')) ?? addons, file)
   const refusal = /cannot redirect Prisma's Rust engine/
 
-  await using _app = await startTestSystem({ jobs: [job({ name: 'idle', run() {} })] })
+  await using _ = await startTestSystem({ jobs: [job({ name: 'idle', run() {} })] })
   assert.throws(() => process.dlopen({ exports: {} }, file), refusal)
 
   // An addon cannot be unloaded, and other test files share this process.

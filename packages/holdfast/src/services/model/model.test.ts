@@ -236,13 +236,13 @@ const bookings = (name: string, retention: '7d' | '30d') =>
     cancel: compensation('book'),
   })
 
-test('a compensation cannot call one whose keys expire before its own', () => {
-  const agencyWith = (retention: '7d' | '30d') =>
-    service(bookings('agency', '30d'), db, {
-      uses: [edge(bookings('hotel', retention), { only: 'all', deadline: '1s' })],
-      handlers: { book: () => {}, cancel: { prepare: async () => {}, run: () => {} } },
-    })
+const agencyWith = (retention: '7d' | '30d') =>
+  service(bookings('agency', '30d'), db, {
+    uses: [edge(bookings('hotel', retention), { only: 'all', deadline: '1s' })],
+    handlers: { book: () => {}, cancel: { prepare: async () => {}, run: () => {} } },
+  })
 
+test('a compensation cannot call one whose keys expire before its own', () => {
   assert.throws(() => agencyWith('7d'), {
     fix: /Give hotel.book at least the `retention` of 'book'/,
   })
