@@ -15,7 +15,7 @@
  * the server process may already belong to another client.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { HoldfastError } from '../../base/errors/error.ts'
+import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import { afterMicrotasks } from '../../base/world/node.ts'
 import { processState } from '../../base/world/process-state.ts'
 import { addressOf, type PgAddress } from '../pg-address.ts'
@@ -208,7 +208,8 @@ function addUntilIdle(clients: WeakSet<object>, client: object): void {
 
 function closeUnlessAnswered(client: object, result: unknown): Promise<unknown> {
   return Promise.resolve(result).catch((error: unknown) => {
-    if (findServerError(error) === undefined) closeIfHeld(client)
+    // Holdfast refuses a queued statement once its transaction has ended. The client may then be in the next one.
+    if (!isHoldfastError(error) && findServerError(error) === undefined) closeIfHeld(client)
     throw error
   })
 }
