@@ -33,7 +33,7 @@ export const repairMutants: readonly Mutant[] = [
   {
     number: 'M108',
     description: 'a later step is undone before the children that are still at work',
-    patches: [patch('workflows/planner.ts', 'Number(children !== undefined &&', 'Number(false &&')],
+    patches: [patch('workflows/planner.ts', 'Number(isStoppingChildren(entry))', 'Number(false)')],
     killedBy: {
       file: REPAIRS,
       test: 'undoes nothing while the only attempt of a child job has no outcome',

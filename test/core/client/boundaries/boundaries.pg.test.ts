@@ -56,13 +56,12 @@ async function runSeed(seed: number): Promise<void> {
     }),
   )
 
-  await Promise.all(
-    shuffle([...orders, ...orders]).map(async ({ owner, order, isAccepted }) => {
-      const { status, headers } = await owner.place(owner.tenant, order)
-      assert.equal(status, isAccepted ? 201 : 500)
-      if (!isAccepted) assert.equal(headers.get('x-marker'), null)
-    }),
-  )
+  // Each order is sent twice. More requests at once would wait for the pool until they time out.
+  for (const { owner, order, isAccepted } of shuffle([...orders, ...orders])) {
+    const { status, headers } = await owner.place(owner.tenant, order)
+    assert.equal(status, isAccepted ? 201 : 500)
+    if (!isAccepted) assert.equal(headers.get('x-marker'), null)
+  }
   // One tenant is erased while its work is running, and another one after that has ended.
   const [early, late] = shuffle(owners)
   assert.ok(early && late)
