@@ -421,3 +421,26 @@ test('an erasure commits or rolls back with the transaction of each client', asy
   assert.deepEqual(await tablesWith(app, 'ada-at'), [])
   assert.deepEqual(await tablesWith(app, 'bob-at'), [])
 })
+
+test('an event that a copy of the database holds back is not erased as a dead letter', async () => {
+  await using app = await openApplication()
+  const worker = await app.startWorker({ jobs: [announce], subscriptions: [reject] })
+  await worker.jobs.enqueue(announce, 'ada-at')
+  await worker.settle()
+  await app.rows(`update hf.waiting_event set error_code = 'HF_DB_RESTORED'`)
+
+  const { changed, reasons } = await worker.jobs.erase(announce, { input: 'ada-at' })
+
+  assert.equal(changed, 0)
+  assert.match(JSON.stringify(reasons), /not delivered yet/)
+})
+
+test('a transaction with an old snapshot cannot erase a tenant', async () => {
+  await using app = await openApplication()
+  const worker = await app.startWorker({ jobs: [mail] })
+  const tx = await app.session()
+
+  await tx.query('begin isolation level repeatable read')
+
+  await assert.rejects(worker.in(tx).eraseTenant('acme'), { fix: /read committed/ })
+})

@@ -132,6 +132,14 @@ export const CHANGES: readonly Change[] = [
     entry: { kind: 'override', subject: 'desk', action: 'clear' },
     request: () => ({ command: ['overrides', 'clear', 'desk'], parameters: { target: 'desk' } }),
   },
+  {
+    operation: 'tenants.erase',
+    entry: { kind: 'tenant', subject: 'gone', action: 'erase' },
+    request: () => ({
+      command: ['tenants', 'erase', 'gone', '--yes'],
+      parameters: { tenant: 'gone' },
+    }),
+  },
   { operation: 'workflows.cancel', entry: { action: 'cancel' }, request: onWorkflow('cancel') },
   {
     operation: 'workflows.abandon',

@@ -155,8 +155,8 @@ export interface HoldfastTransaction {
    * schedules, undelivered events and stored responses. A running attempt can store nothing afterward. A subscription's
    * handler that has begun is awaited. Commit soon, because the delivery of other events can wait for this transaction.
    *
-   * @throws HF_USAGE in the tenant's own job or run, for a principal of another tenant, in a sharded service, or if the
-   *   tenant keeps getting new work. Roll back then.
+   * @throws HF_USAGE in the tenant's own job or run, for a principal of another tenant, in a sharded service, above
+   *   `read committed`, or if the tenant keeps getting new work. Roll back then.
    * @example
    * const holdfast = connect()
    * await holdfast.in(tx).eraseTenant('acme')

@@ -11,7 +11,13 @@ import { ERASE_SQL } from '../changes.ts'
 import { eraseKeysSql } from '../erase-keys.ts'
 import { IS_ERASED_SQL } from '../snapshots.ts'
 import type { CallerStore } from '../store.ts'
-import { deleteWaiting, lockWaitingEdgesSql, markConsumedSql, selectWaitingSql } from './events.ts'
+import {
+  deleteWaiting,
+  lockWaitingEdgesSql,
+  markConsumedSql,
+  selectWaitingSql,
+  IS_DEAD_LETTER_SQL,
+} from './events.ts'
 import { ERASE_RESPONSE_SQL } from './responses.ts'
 import { ATTEMPT_MARK_SQL, type Copy, keyOf, Trace } from './trace.ts'
 
@@ -36,7 +42,7 @@ const LOCK_JOBS = `
   for no key update of job`
 
 const LOCK_LETTERS = `
-  select name, id::text, (status in ('parked', 'failed') and ${isHeldSql()})::text as same
+  select name, id::text, (${IS_DEAD_LETTER_SQL} and ${isHeldSql()})::text as same
   from hf.waiting_event
   where ${IS_GIVEN}
   for update`

@@ -47,7 +47,8 @@ const READ_FACTS = `
   select json_build_object(
     'hasJobs', to_regclass('hf.job') is not null,
     'hasRuns', to_regclass('hf.workflow_start') is not null,
-    'isMoving', ${IS_MOVING_SQL}
+    'isMoving', ${IS_MOVING_SQL},
+    'hasOldSnapshot', current_setting('transaction_isolation') in ('repeatable read', 'serializable')
   )::text as facts`
 
 const IS_HELD = `case when tenant = $1::text then ${isHeldSql()} end`
@@ -222,7 +223,7 @@ const FORGET_DECISIONS = `
     end
     and ${isHeldSql()}`
 
-/** Erases a tenant in one database. @throws HF_USAGE (effect none) during a move; HF_DB_* */
+/** Erases a tenant in one database. @throws HF_USAGE (effect none) during a move or above `read committed`; HF_DB_* */
 export async function eraseTenant(
   executor: Executor,
   tenant: string,
@@ -235,12 +236,10 @@ export async function eraseTenant(
   }
   const count = async (text: string, params?: string[]): Promise<number> =>
     Number((await select(text, params)).count)
-  const { hasJobs, hasRuns, isMoving } = JSON.parse((await select<'facts'>(READ_FACTS, [])).facts)
-  if (isMoving === true)
-    throw new HoldfastError('HF_USAGE', {
-      detail: 'a tenant cannot be erased while buckets are moving between shards',
-      fix: 'Repeat this after the move.',
-    })
+  const { hasJobs, hasRuns, ...obstacles } = JSON.parse(
+    (await select<'facts'>(READ_FACTS, [])).facts,
+  )
+  assertNoObstacle(obstacles)
   const idPrefix = qualifyId(tenant, '')
   const erased = { jobs: 0, runs: 0, schedules: 0, events: 0, responses: 0 }
   const isLeft = `select 1 as found where ${HAS_EVENTS_LEFT} or ${hasJobs === true ? HAS_JOBS_LEFT : 'false'}`
@@ -276,6 +275,19 @@ export async function eraseTenant(
   const { text, params } = auditStatement(operator, change)
   await executor.query(text, params)
   return erased
+}
+
+function assertNoObstacle(facts: Readonly<Record<'isMoving' | 'hasOldSnapshot', boolean>>): void {
+  if (facts.isMoving)
+    throw new HoldfastError('HF_USAGE', {
+      detail: 'a tenant cannot be erased while buckets are moving between shards',
+      fix: 'Repeat this after the move.',
+    })
+  if (facts.hasOldSnapshot)
+    throw new HoldfastError('HF_USAGE', {
+      detail: 'this transaction would not see the work that the tenant has added since it began',
+      fix: 'Erase the tenant in a transaction with the isolation level `read committed`.',
+    })
 }
 
 /** Adds up the results of several databases. */

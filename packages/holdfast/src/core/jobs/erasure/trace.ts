@@ -16,7 +16,7 @@ import { AWAITS_DECISION_SQL, IS_EXPIRED_SQL } from '../failures.ts'
 import { ORIGINS_MAX } from '../../runtime/origins.ts'
 import { IS_ERASED_SQL } from '../snapshots.ts'
 import type { CallerStore } from '../store.ts'
-import { EVENT_TENANT_SQL } from './events.ts'
+import { EVENT_TENANT_SQL, IS_DEAD_LETTER_SQL } from './events.ts'
 import { HAS_LABELS_SQL, LABELS_SQL } from './responses.ts'
 
 /** What can be erased now, and what has been. */
@@ -98,7 +98,7 @@ const SELECT_COPIES = `
         select 'undelivered', edge, id, id, headers, bucket
         from hf.outbox
         union all
-        select case when status in ('parked', 'failed') then 'dead-letter' else 'undelivered' end,
+        select case when ${IS_DEAD_LETTER_SQL} then 'dead-letter' else 'undelivered' end,
           name collate "default", id::text, event_id, headers, bucket
         from hf.waiting_event
       ) as event(state, edge, row_id, event_id, headers, bucket),
