@@ -21,6 +21,8 @@ describe('environments in one database', { concurrency: 2 }, () => {
 
       assert.deepEqual(await db.inputs('hf_pr42'), ['before its worker', 'through its worker'])
       assert.deepEqual(await db.inputs('hf'), ['only the preview lists it', 'without a database'])
+      // A client of version 0.4 refuses a job that the owners of two schemas list.
+      assert.deepEqual(await db.rows(`select from hf_pr42.owner where 'mail' = any(jobs)`), [])
     })
 
   test('production starts after its previews, and never notices one that is being dropped', async (t) => {

@@ -15,6 +15,15 @@ export const URL_SCHEMA_ENTRY = '?schema='
  */
 export const SEPARATE_COLUMN = 'is_separate'
 
+/**
+ * Begins each name of a job in a table with `SEPARATE_COLUMN`. A client of version 0.4 looks for its job in all schemas,
+ * and would otherwise find that of production in a preview too.
+ */
+export const SEPARATE_JOB_PREFIX = '+'
+
+/** The column `jobs` of `hf.owner`, without that prefix. */
+export const OWNER_JOBS_SQL: string = `array(select ltrim(entry, '${SEPARATE_JOB_PREFIX}') from unnest(jobs) as entry)`
+
 /** Returns a SQL condition: the schema with this name has a table of owners that the current role may read. */
 export const hasOwnerSql = (schema: string): string => `exists (
   select from pg_catalog.pg_class
@@ -56,7 +65,8 @@ export async function readOwners(
   const selects = schemas.map(
     (name) => `
       select json_build_object(
-        'schema', '${name}', 'service', service, 'serviceSchema', service_schema, 'jobs', jobs)::text as owner
+        'schema', '${name}', 'service', service, 'serviceSchema', service_schema,
+        'jobs', ${OWNER_JOBS_SQL})::text as owner
       from "${name}".owner`,
   )
   const { rows } = await executor.query<{ owner: string }>(selects.join(' union all '), [])

@@ -30,9 +30,11 @@ import {
 import {
   isSameEnvironment,
   otherUrlSchemaError,
+  OWNER_JOBS_SQL,
   readRelatedOwners,
   type SchemaOwner,
   SEPARATE_COLUMN,
+  SEPARATE_JOB_PREFIX,
   URL_SCHEMA_ENTRY,
   urlSchemaOf,
 } from './owner-records.ts'
@@ -47,6 +49,7 @@ interface SchemaState {
   readonly canUse: boolean
   readonly canCreate: boolean
   readonly hasOwner: boolean
+  readonly hasSeparateColumn: boolean
   /** The URL's `?schema=`. */
   readonly urlSchema: string | null
   /** True if the application has set the search path, which otherwise comes from the role or the server. */
@@ -111,7 +114,10 @@ export async function claimSchema(
     if (tx.schema !== DEFAULT_SCHEMA && service !== WORKER && newJobs.length > 0)
       await assertNotWorkers(tx, service, state, newJobs)
     const isRecorded = owner !== undefined && urlSchemaOf(owner) !== undefined
-    const added = newJobs.concat(isRecorded ? [] : urlEntriesOf(tx.schema, state))
+    const prefix = isSeparate(tx, service, state) ? SEPARATE_JOB_PREFIX : ''
+    const added = newJobs
+      .map((job) => prefix + job)
+      .concat(isRecorded ? [] : urlEntriesOf(tx.schema, state))
     // Another role runs the migrations, and will record the owner.
     if (dryRun || !(state.canCreate || state.hasOwner)) return
     // The owner's row may still arrive, and this one would make its restore fail.
@@ -139,8 +145,13 @@ async function createOwnerTable(
 ): Promise<void> {
   await assertOnOwnSchema(tx, service, state)
   await tx.script(qualify(OWNER_TABLE, tx.schema))
-  if (tx.schema !== DEFAULT_SCHEMA && isNamed(tx, service, state))
-    await tx.script(qualify(MARK_SEPARATE, tx.schema))
+  if (isSeparate(tx, service, state)) await tx.script(qualify(MARK_SEPARATE, tx.schema))
+}
+
+/** True if the table of the owner has `SEPARATE_COLUMN`, or is about to get it. */
+function isSeparate(tx: Transaction, service: string, state: SchemaState): boolean {
+  if (state.hasOwner) return state.hasSeparateColumn
+  return tx.schema !== DEFAULT_SCHEMA && isNamed(tx, service, state)
 }
 
 /** An operator confirms a second copy by creating Holdfast's schema for it. Anything else may be a renamed schema. */
@@ -365,6 +376,9 @@ const SELECT_STATE = `
     coalesce(has_schema_privilege(n.oid, 'create'),
       has_database_privilege(current_database(), 'create')) as "canCreate",
     exists (select from pg_class where relnamespace = n.oid and relname = 'owner') as "hasOwner",
+    exists (
+      select from pg_class join pg_attribute on attrelid = pg_class.oid
+      where relnamespace = n.oid and relname = 'owner' and attname = '${SEPARATE_COLUMN}') as "hasSeparateColumn",
     nullif(current_setting('${URL_SCHEMA_SETTING}', true), '') as "urlSchema",
     exists (
       select from pg_settings
@@ -374,7 +388,9 @@ const SELECT_STATE = `
     nullif(current_schemas(false)::text[], '{}') as path
   from (select) as one left join pg_namespace n on nspname = $1`
 
-const SELECT_OWNER = `select $1::text as schema, service, service_schema as "serviceSchema", jobs from hf.owner`
+const SELECT_OWNER = `
+  select $1::text as schema, service, service_schema as "serviceSchema", ${OWNER_JOBS_SQL} as jobs
+  from hf.owner`
 
 const SELECT_SESSION = `
   select quote_ident(session_user) as role, current_setting('search_path') as path,
