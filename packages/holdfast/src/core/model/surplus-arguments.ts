@@ -47,21 +47,21 @@ export function assertNoSurplus(
   if (given > max) refuse(where, `it got ${given} arguments, but takes at most ${max}`)
 }
 
-/** Returns a copy of `members` whose functions check their number of arguments, if `limits` has it. */
+/** Makes each function of a new object check its number of arguments, if `limits` has it. Returns that object. */
 export function refusingSurplus<Members extends object>(
   owner: string,
   members: Members,
   limits: Readonly<Record<string, number>> = VERB_ARGUMENTS,
   refuse?: Refuse,
 ): Members {
-  const checked = { ...members }
-  for (const [name, member] of Object.entries(members)) {
+  for (const name in members) {
     const max = limits[name]
-    if (max === undefined) continue
-    Reflect.set(checked, name, (...args: unknown[]): unknown => {
+    const member = members[name]
+    if (max === undefined || typeof member !== 'function') continue
+    Reflect.set(members, name, (...args: unknown[]): unknown => {
       if (args.length > max) assertNoSurplus(`${owner}.${name}`, args.length, max, refuse)
       return member(...args)
     })
   }
-  return checked
+  return members
 }

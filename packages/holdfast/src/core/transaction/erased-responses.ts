@@ -23,10 +23,19 @@ export const LABEL_LENGTH = 22
 /** A response is labeled with at most this many tenants, and this many jobs and runs. */
 const LABELS_MAX = 100
 
+/** Each command of a tenant needs its label. */
+const labelsByTenant = new Map<string, string>()
+const CACHED_MAX = 1_000
+
 const started = new AsyncLocalStorage<Readonly<Record<'tenants' | 'ids', Set<string>>>>()
 
 /** Returns the label of a tenant. It is a hash, because a route's caller can be an email address. */
 export function labelOf(tenant: string): string {
+  if (labelsByTenant.size >= CACHED_MAX) labelsByTenant.clear()
+  return labelsByTenant.getOrInsertComputed(tenant, computeLabel)
+}
+
+function computeLabel(tenant: string): string {
   return hash('sha256', tenant, 'base64url').slice(0, LABEL_LENGTH)
 }
 

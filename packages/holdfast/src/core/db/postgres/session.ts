@@ -187,14 +187,12 @@ export function toCommands(
   const limitsMs = transactionTimeoutsMs(statements, transactionTimeoutMs)
   const limits = limitsMs.map((ms) => `set local transaction_timeout = ${ms}`)
   if (first.isBegin === true) {
-    const [begin = '', ...timeouts] = first.text.split('; ')
+    // Each transaction passes here, and `concat` needs no iterators.
+    const own = first.text.split('; ')
     // The transaction's own timeouts replace those of the settings.
-    const kept = timeouts.length === 0 ? settings : settings.filter((each) => !TIMEOUT.test(each))
-    const texts = [begin, ...kept, ...limits, ...timeouts]
-    return [
-      ...texts.map((text, at) => toCommand(text, at < texts.length - 1)),
-      ...commands.slice(1),
-    ]
+    const kept = own.length === 1 ? settings : settings.filter((each) => !TIMEOUT.test(each))
+    const texts = own.slice(0, 1).concat(kept, limits, own.slice(1))
+    return texts.map((text, at) => toCommand(text, at < texts.length - 1)).concat(commands.slice(1))
   }
   const needsTransaction =
     statements.length === 1
