@@ -164,6 +164,7 @@ async function erase(
 ): Promise<ChangeReport> {
   const isById = typeof target === 'string'
   const selection = toChangeSelection(call, target, options)
+  await assertOwnWork(call.store, selection)
   const { eraseJobs } = await import('./erasure/erase-jobs.ts')
   const report = await eraseJobs(call.store, selection, isById ? target : undefined)
   if (report.changed + report.skipped === 0)

@@ -289,6 +289,7 @@ async function erase(
   const selection = { ...given, kind: RUNS_AND_UNMATCHED, tenant: place?.tenant ?? given.tenant }
   const named =
     isById && place ? { key: toKey(place.name, place.tenant, target), id: target } : undefined
+  await assertOwnWork(call.store, selection)
   const report = await (await import('./erase-runs.ts')).eraseRuns(call, selection, named)
   if (report.changed + report.skipped === 0)
     await assertTenantNotMissing(call, selection, isById ? options : target)
