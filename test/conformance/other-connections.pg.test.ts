@@ -1,8 +1,9 @@
 /** no-write-beside-the-transaction: what other connections of `pg` may do inside a Holdfast transaction. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { after, test } from 'node:test'
 import { Kysely, PostgresDialect } from 'kysely'
-import { Client, Pool } from 'pg'
+import { Client, Pool, Query } from 'pg'
 import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
 import {
   nodeClock,
@@ -22,6 +23,11 @@ const bounds = { timeoutMs: 120_000 }
 
 const [url, otherUrl] = [await freshPostgresUrl(), await freshPostgresUrl()]
 await queryOnce(url, `${ORDERS}; create function place() returns void language sql as '${INSERT}'`)
+await queryOnce(
+  url,
+  `create function plan_of(text) returns text stable language sql as 'select $1';
+  create function "Überweisen"() returns void language sql as '${INSERT}'`,
+)
 await queryOnce(otherUrl, ORDERS)
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const database = openDatabase(connectPostgres({ url }), world)
@@ -40,7 +46,7 @@ for (const name of ['pg', 'Drizzle over pg', 'Kysely', 'Knex', 'Sequelize', 'Typ
     t.after(() => Promise.all([own.close(), late.close()]))
 
     await late.transaction(bounds, async () => {
-      await own.run(undefined, 'select count(*) from orders')
+      await own.run(undefined, 'select count(plan_of(id)) from orders')
       for (const write of Object.values(own.ways))
         await assert.rejects(async () => write(undefined, 'beside'))
       await assert.rejects(async () =>
@@ -55,18 +61,65 @@ test('a write is refused in a function, without an `await`, and on a client from
   const client = new Client(url)
   await client.connect()
   t.after(() => client.end())
-  let notAwaited: Promise<void> | undefined
+  let notAwaited: Promise<unknown> | undefined
 
   await inside(async () => {
     await assert.rejects(pool.query('select place()'), REFUSED)
     await assert.rejects(client.query(INSERT), REFUSED)
     const withCallback = new Promise((_, reject) => client.query(INSERT, reject))
     await assert.rejects(withCallback, REFUSED)
-    notAwaited = assert.rejects(pool.query(INSERT), REFUSED)
+    notAwaited = Promise.all(
+      [INSERT, 'select place()'].map((text) => assert.rejects(pool.query(text), REFUSED)),
+    )
   })
 
   await notAwaited
   assert.equal(await takeOrders(), 0)
+})
+
+test('a query is refused only for a function that can write, which the error names', async (t) => {
+  const client = new Client(url)
+  await client.connect()
+  t.after(() => client.end())
+  const read = `select lpad(plan_of('7'), 2, '0') as id, stddev(n) from unnest(array[1]) t(n)`
+  const writes = {
+    place: "select lpad('7', 2), public.PLACE()",
+    Überweisen: 'select "Überweisen"()',
+    setval: "select setval('missing', 1)",
+  }
+
+  await inside(async () => {
+    for (const other of [pool, client]) {
+      assert.equal((await other.query(read)).rows[0].id, '07')
+      const calledBack = await new Promise((resolve) =>
+        other.query(read, (error, result) => resolve(error ?? result.rowCount)),
+      )
+      assert.equal(calledBack, 1)
+      for (const [name, text] of Object.entries(writes))
+        await assert.rejects(other.query(text), { ...REFUSED, message: new RegExp(`'${name}'`) })
+    }
+  })
+
+  assert.equal(await takeOrders(), 0)
+})
+
+test('a client keeps the order of its statements while their functions are looked up', async (t) => {
+  const client = new Client(url)
+  await client.connect()
+  t.after(() => client.end())
+  const order: string[] = []
+  const note = (name: string) => () => void order.push(name)
+
+  await inside(() =>
+    Promise.all([
+      client.query("select plan_of('a')").then(note('read')),
+      once(client.query(new Query("select plan_of('a')")), 'end').then(note('stream')),
+      assert.rejects(once(client.query(new Query('select place()')), 'end'), REFUSED),
+      client.query('select 1').then(note('plain')),
+    ]),
+  )
+
+  assert.deepEqual(order, ['read', 'stream', 'plain'])
 })
 
 test('an instance that Kysely has derived is refused, also if `db` has another address', async (t) => {

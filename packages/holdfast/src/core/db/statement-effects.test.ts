@@ -12,8 +12,8 @@ const EXPECTED: Record<string, string> = {
   'with gone as (delete from t returning a) table gone': 'mayWrite',
   'select 1; /* then */ UPDATE t\nSET a = 1': 'mayWrite',
   'create temp table t (a int) on commit drop': 'mayWrite',
-  'select "app"."transfer"($1)': 'mayWrite mayChangeSession',
-  'select * from transfer(1) as t(a)': 'mayWrite mayChangeSession',
+  'select "app"."transfer"($1)': 'calls mayChangeSession',
+  'select * from transfer(1) as t(a)': 'calls mayChangeSession',
   'call transfer()': 'mayWrite mayChangeSession',
   '/* why */ SET ROLE guest': 'mayChangeSession setsSession',
   'select 1; reset all': 'mayChangeSession setsSession',
@@ -26,8 +26,16 @@ const EXPECTED: Record<string, string> = {
 
 test('the effects of a statement are found outside its literals and comments', () => {
   for (const [text, expected] of Object.entries(EXPECTED)) {
-    const found = Object.entries(effectsOf(text)).filter(([, isTrue]) => isTrue)
+    const found = Object.entries(effectsOf(text)).filter(([, value]) =>
+      Array.isArray(value) ? value.length > 0 : value,
+    )
 
     assert.equal(found.map(([name]) => name).join(' '), expected, text)
   }
+})
+
+test('a call has the name under which PostgreSQL stores its function', () => {
+  const { calls } = effectsOf('select App.Pay(1), "App"."Pay.""Now"(2), Ändern(3), count(*)')
+
+  assert.deepEqual(calls, ['pay', 'Pay."Now', 'Ändern'])
 })

@@ -1,15 +1,18 @@
 /**
  * Finds what a statement of the application can do, from its text.
  *
- * The text does not show what a function does. So each function that is not known to be harmless may do anything, and
- * `session-routines.ts` covers those that the text does not name, such as triggers.
+ * The text does not show what a function does. So each function that is not known to be harmless may change the
+ * session, and `selectWritingFunction` asks the database whether it can write. `session-routines.ts` covers the
+ * functions that the text does not name, such as triggers.
  */
 import { sanitizeSql } from './statement-span.ts'
 
 /** What a statement, or any statement of a script, can do. */
 export interface StatementEffects {
-  /** It may change rows or the schema. */
+  /** It may change rows or the schema, whatever its `calls` do. */
   readonly mayWrite: boolean
+  /** The functions that it calls and that are not known to be harmless. A keyword or an alias can be among them. */
+  readonly calls: readonly string[]
   /** It may leave something in its session, by itself or through a function that it calls. */
   readonly mayChangeSession: boolean
   /** It changes a setting beyond the end of its transaction. */
@@ -37,7 +40,22 @@ const HARMLESS_CALLS = new RegExp(
 
 /** Matches a name before a parenthesis, unless it names a table or an alias whose columns follow. */
 const CALL =
-  /(?<!\b(?:into|as|with|recursive) |[\w$."])((?:[\w$.]|"[^"]*")+) ?\((?![^()]*\) as ?\()/g
+  /(?<!\b(?:into|as|with|recursive) |[\w$."\P{ASCII}])((?:[\w$.\P{ASCII}]|"[^"]*")+) ?\((?![^()]*\) as ?\()/gu
+
+/** Matches a name without its schema. The first group is the content of a quoted one. */
+const LAST_NAME = /"((?:[^"]|"")*)"$|[^."]*$/
+
+/**
+ * Selects a function that can write and has one of the names in $1. PostgreSQL lets only a volatile function write. Of
+ * its own, which have the lower numbers, only those for sequences and large objects do.
+ */
+const SELECT_WRITING_FUNCTION = `
+  select proname::text as name
+  from pg_catalog.pg_proc
+  where proname = any($1::name[])
+    and provolatile = 'v'
+    and (oid >= 16384 or proname ~ '^(setval|lowrite|lo_(creat|from|import|export|put|truncate|unlink))')
+  limit 1`
 
 const ROWS = /^[( ]*(?:select|with|values|table|insert|update|delete|merge|explain|declare)\b/
 const RUNS_CODE = /^(?:call|do|execute)\b/
@@ -64,26 +82,44 @@ export function effectsOf(text: string): StatementEffects {
   return effects
 }
 
+/** Returns a query for the `name` of one of the `calls` that can write. It has no row if all of them only read. */
+export function selectWritingFunction(calls: readonly string[]): {
+  readonly text: string
+  readonly values: readonly unknown[]
+} {
+  return { text: SELECT_WRITING_FUNCTION, values: [calls] }
+}
+
 function analyze(text: string): StatementEffects {
-  const statements = sanitizeSql(text, Infinity).toLowerCase().split(/ ?; ?/)
-  const runsCode = statements.some((each) => RUNS_CODE.test(each) || callsUnknownFunction(each))
+  const statements = foldCase(sanitizeSql(text, Infinity)).split(/ ?; ?/)
+  const calls = [...new Set(statements.flatMap(listUnknownCalls))]
+  const runsCode = statements.some((each) => RUNS_CODE.test(each))
   const setsSession = statements.some((each) => SETS.test(each) || setsConfigOfSession(each))
   const holdsResource = statements.some((each) => HOLDS.test(each))
   const holdsLock = statements.some((each) => LOCKS.test(each))
   return {
     mayWrite: runsCode || statements.some((each) => WRITES.test(each)),
-    mayChangeSession: runsCode || setsSession || holdsResource || holdsLock,
+    calls,
+    mayChangeSession: runsCode || calls.length > 0 || setsSession || holdsResource || holdsLock,
     setsSession,
     holdsResource,
     holdsLock,
   }
 }
 
-function callsUnknownFunction(statement: string): boolean {
-  if (!ROWS.test(statement)) return false
-  return statement
-    .matchAll(CALL)
-    .some(([, name = '']) => !HARMLESS_CALLS.test(name.replace(/^pg_catalog\./, '')))
+/** PostgreSQL folds only ASCII letters, and only outside of quotes. */
+function foldCase(text: string): string {
+  return text.replaceAll(/"[^"]*"|[A-Z]+/g, (part) => (part[0] === '"' ? part : part.toLowerCase()))
+}
+
+function listUnknownCalls(statement: string): readonly string[] {
+  if (!ROWS.test(statement)) return []
+  return Array.from(statement.matchAll(CALL), ([, name = '']) => name)
+    .filter((name) => !HARMLESS_CALLS.test(name.replace(/^pg_catalog\./, '')))
+    .map((name) => {
+      const [plain = '', quoted] = LAST_NAME.exec(name) ?? []
+      return quoted?.replaceAll('""', '"') ?? plain
+    })
 }
 
 /** Returns true if the statement calls `set_config` with a last argument other than the keyword `true`. */

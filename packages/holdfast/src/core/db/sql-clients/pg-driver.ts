@@ -5,7 +5,9 @@
  * Invariants:
  *   no-write-beside-the-transaction: Inside a Holdfast transaction, no other connection to its database sends a
  *     statement that may write, because that write would commit again with each retry. Reads, other databases, and
- *     tasks that run after the transaction are not affected.
+ *     tasks that run after the transaction are not affected. If that depends on a function, the connection first looks
+ *     the function up. The answer is not kept, because a migration can change it at any time.
+ *   lookups-keep-the-order: While a client looks up a function, its later statements wait for their turn.
  *   unanswered-rollback-closes-the-connection: If `abortTransaction` gets no answer, the connection is closed. With the
  *     `query_timeout` of pg, the ROLLBACK would expire in the queue too, and the next caller would join the transaction.
  *   lost-transaction-ends-no-process: The client of a transaction that Holdfast opens has a listener for errors. Its
@@ -19,10 +21,11 @@ import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import { afterMicrotasks } from '../../base/world/node.ts'
 import { processState } from '../../base/world/process-state.ts'
 import { addressOf, type PgAddress } from '../pg-address.ts'
-import { effectsOf } from '../statement-effects.ts'
+import { effectsOf, selectWritingFunction } from '../statement-effects.ts'
 import {
   captureTransaction,
   currentTransaction,
+  insideTransaction,
   outsideTransaction,
 } from '../transaction-context.ts'
 import { findServerError } from './client-errors.ts'
@@ -55,6 +58,9 @@ const { patched, exempt, opening, begun, held, unrelated, aliases } = processSta
     aliases: new Map<string, string>(),
   }),
 )
+
+/** Settles when the last waiting statement of a client has been sent or refused (lookups-keep-the-order). */
+const turns = new WeakMap<object, Promise<void>>()
 
 const PG_ENTRY = /[\\/]node_modules[\\/]pg[\\/]lib[\\/]index\.js$/
 
@@ -109,23 +115,80 @@ function wrapQuery(query: Method): Method {
     // The statement is sent once Holdfast has verified the client's database.
     if (text === DECLARE) noteAlias(this)
     if (held.has(this)) return query.apply(this, args)
-    if (text.includes(OPEN_MARKER)) addUntilIdle(held, this)
-    else if (isWriteInTransaction(text) && !unrelated.has(this) && isSameDatabase(this))
-      return refuse(args, besideError())
+    const isOpening = text.includes(OPEN_MARKER)
+    const isSuspect =
+      !isOpening && mayWriteInTransaction(text) && !unrelated.has(this) && isSameDatabase(this)
+    if (isSuspect && effectsOf(text).mayWrite) return refuse(args, besideError())
+    if (isOpening) addUntilIdle(held, this)
     else if (BEGIN.test(text)) noteBegin(this, args[0])
     if (begun.has(this) && effectsOf(text).setsSession)
       return refuse(args, sessionSettingError('HF_CONFIG_INVALID'))
-    return query.apply(this, args)
+    if (isSuspect) return sendInTurn(this, query, args, effectsOf(text).calls)
+    return turns.has(this) ? sendInTurn(this, query, args, []) : query.apply(this, args)
   }
+}
+
+/** Sends a statement after those that wait, unless one of `calls` can write. Returns what `query` would. */
+function sendInTurn(
+  client: object,
+  query: Method,
+  args: readonly unknown[],
+  calls: readonly string[],
+): unknown {
+  const checked = Promise.resolve(turns.get(client)).then(() =>
+    assertOnlyReads(client, query, calls),
+  )
+  const sent = checked.then(() => query.call(client, ...args))
+  const turn: Promise<void> = checked
+    .catch(ignore)
+    .then(() => void (turns.get(client) === turn && turns.delete(client)))
+  turns.set(client, turn)
+  const [first, respond] = [args[0], args.at(-1)]
+  const isStream = hasMethods(first, 'submit')
+  if (typeof respond !== 'function' && !isStream) return sent
+  void sent.catch((error: unknown) =>
+    typeof respond === 'function'
+      ? callBack(respond, error)
+      : invoke(first, 'handleError', error, member(client, 'connection')),
+  )
+  return isStream ? first : undefined
+}
+
+async function assertOnlyReads(
+  client: object,
+  query: Method,
+  calls: readonly string[],
+): Promise<void> {
+  if (calls.length === 0) return
+  const found = await query.call(client, selectWritingFunction(calls))
+  const name = member(found, 'rows', '0', 'name')
+  if (typeof name === 'string') throw besideError(name)
+}
+
+/** What the callback throws is an uncaught exception, as with the driver itself. */
+function callBack(respond: unknown, ...args: readonly unknown[]): void {
+  afterMicrotasks(() => Reflect.apply(Object(respond), undefined, args))
 }
 
 /** The transaction may have ended by the time that the pool has a client for a statement which is not awaited. */
 function wrapPoolQuery(query: Method): Method {
   return function (...args) {
-    if (!isWriteInTransaction(textOf(args[0]))) return query.apply(this, args)
+    const text = textOf(args[0])
+    if (!mayWriteInTransaction(text)) return query.apply(this, args)
     // A client resolves the URL, the options and the environment. It does not connect by itself.
     const client = Reflect.construct(Object(member(this, 'Client')), [member(this, 'options')])
-    return isSameDatabase(Object(client)) ? refuse(args, besideError()) : query.apply(this, args)
+    if (!isSameDatabase(Object(client))) return query.apply(this, args)
+    if (effectsOf(text).mayWrite) return refuse(args, besideError())
+    // The pool's client looks up the functions, in a scope that lasts until the statement has ended.
+    const respond = args.at(-1)
+    const given = typeof respond === 'function' ? args.slice(0, -1) : args
+    const send = async (): Promise<unknown> => query.apply(this, given)
+    const sent = insideTransaction(send, currentTransaction()?.address)
+    if (typeof respond !== 'function') return sent
+    return void sent.then(
+      (result) => callBack(respond, undefined, result),
+      (error: unknown) => callBack(respond, error),
+    )
   }
 }
 
@@ -146,8 +209,10 @@ function textOf(query: unknown): string {
   return typeof text === 'string' ? text : ''
 }
 
-function isWriteInTransaction(text: string): boolean {
-  return currentTransaction() !== undefined && effectsOf(text).mayWrite
+function mayWriteInTransaction(text: string): boolean {
+  if (currentTransaction() === undefined) return false
+  const { mayWrite, calls } = effectsOf(text)
+  return mayWrite || calls.length > 0
 }
 
 /** An embedded or a simulated database has no address. It stands in for whichever database the application uses. */
@@ -171,12 +236,21 @@ function noteAlias(client: PgAddress): void {
   if (address !== undefined) aliases.set(addressOf(client), address)
 }
 
-function besideError(): HoldfastError {
+/** `volatile` names the function that makes the statement a write. */
+function besideError(volatile?: string): HoldfastError {
+  const [cause, step] =
+    volatile === undefined
+      ? ['', '']
+      : [
+          `, because it calls the volatile function '${volatile}'`,
+          'If the function only reads, declare it `stable`. ',
+        ]
   return new HoldfastError('HF_DB_OUTSIDE_TRANSACTION', {
     detail:
-      'another pg client was used inside a Holdfast transaction, for a statement that may write. ' +
+      `another pg client was used inside a Holdfast transaction, for a statement that may write${cause}. ` +
       'It would commit separately, and again with each retry',
     fix:
+      step +
       'Use the `tx` that the callback receives, or move the statement out of the transaction. ' +
       'To get a `tx` of your ORM or pool, pass that as the option `db`.',
   })
