@@ -1,6 +1,7 @@
 /** A transaction of `db` leaves nothing in the application's connection. Each pool has only one. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { sql } from 'kysely'
 import { Pool } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { CLIENTS, clientNamed } from '../../support/own-clients/clients.ts'
@@ -60,6 +61,24 @@ for (const { name } of CLIENTS) {
     await assertRestored(own, plainUrl, [...RESOURCE_STATEMENTS, 'truncate own'])
   })
 
+  test(`${name}: \`reset role\` passes unless the session has a role to lose`, async () => {
+    await using own = await open(name, plainUrl)
+    const local = ["select set_config('app.tenant', 'acme', 't')", 'set local role pg_monitor']
+
+    await assertRestored(own, plainUrl, [...local, 'reset role'])
+    await own.run(undefined, 'set role pg_write_all_data')
+    await assert.rejects(
+      transact(own.db, async (tx) => own.run(tx, 'reset role')),
+      (error: Error) =>
+        /set local role to default/.test(
+          Object(error.cause ?? Object(error).original ?? error).fix,
+        ),
+    )
+    await transact(own.db, async (tx) => {
+      for (const text of [...local, 'set local role to default']) await own.run(tx, text)
+    })
+  })
+
   test(`${name}: what a function or a trigger leaves is restored`, async () => {
     await using own = await open(name, routinesUrl)
 
@@ -77,6 +96,28 @@ test('a template of postgres.js may call `set_config` only for the transaction',
     REFUSED,
   )
 })
+
+const BOUND = 'select set_config($1, $2, $3)'
+const BINDING: Record<string, (tx: unknown, isLocal: boolean) => PromiseLike<unknown>> = {
+  pg: (tx, isLocal) => Object(tx).query({ text: BOUND, values: ['app.tenant', 'acme', isLocal] }),
+  TypeORM: (tx, isLocal) => Object(tx).query(BOUND, ['app.tenant', 'acme', isLocal]),
+  Kysely: (tx, isLocal) =>
+    sql`select set_config('app.tenant', ${'acme'}, ${isLocal})`.execute(Object(tx)),
+  Prisma: (tx, isLocal) => Object(tx).$executeRawUnsafe(BOUND, 'app.tenant', 'acme', isLocal),
+  'postgres.js': (tx, isLocal) =>
+    Object(tx)`select set_config('app.tenant', ${'acme'}, ${isLocal})`,
+}
+
+for (const [name, bind] of Object.entries(BINDING))
+  test(`${name}: the last argument of \`set_config\` can be a parameter that is true`, async () => {
+    await using own = await open(name, plainUrl)
+
+    await transact(own.db, (tx) => bind(tx, true))
+    await assert.rejects(
+      transact(own.db, (tx) => bind(tx, false)),
+      { ...REFUSED, fix: /`true` as the last argument/ },
+    )
+  })
 
 test('a function of `db` cannot make a setting for the session either', async () => {
   await using own = await open('Kysely', plainUrl)

@@ -7,6 +7,9 @@
  */
 import { sanitizeSql } from './statement-span.ts'
 
+/** A way to change a setting. */
+export type SessionCommand = 'set' | 'reset' | 'set_config'
+
 /** What a statement, or any statement of a script, can do. */
 export interface StatementEffects {
   /** It may change rows or the schema, whatever its `calls` do. */
@@ -15,8 +18,12 @@ export interface StatementEffects {
   readonly calls: readonly string[]
   /** It may leave something in its session, by itself or through a function that it calls. */
   readonly mayChangeSession: boolean
-  /** It changes a setting beyond the end of its transaction. */
-  readonly setsSession: boolean
+  /** The command with which it changes a setting beyond the end of its transaction, apart from the next two cases. */
+  readonly sessionCommand: SessionCommand | undefined
+  /** It runs RESET ROLE, which changes the session only if that has a role. */
+  readonly resetsRole: boolean
+  /** The indexes of the parameters that must be true for its calls of `set_config` to be local. */
+  readonly localFlags: readonly number[]
   /** It listens, or creates a temporary object or a cursor that a commit keeps. */
   readonly holdsResource: boolean
   /** It takes an advisory lock for the session, which even a rollback keeps. */
@@ -61,10 +68,17 @@ const ROWS = /^[( ]*(?:select|with|values|table|insert|update|delete|merge|expla
 const RUNS_CODE = /^(?:call|do|execute)\b/
 const WRITES =
   /^(?:truncate|create|alter|drop|refresh|copy [^(].* from)\b|\b(?:into|delete from|(?<!for |key |")update)\b/
-const SETS = /^(?:set (?!local |transaction |constraints )|reset )/
+const SETS = /^set (?!local |transaction |constraints )/
+const RESETS = /^reset (?!role$)/
 const HOLDS =
   /^(?:listen |declare .*\bwith hold\b)|\b(?:(?:create|replace|into|local|global) temp(?:orary)?|pg_temp)\b(?!.* on commit drop\b)/
 const LOCKS = /\bpg_(?:try_)?advisory_lock/
+
+/** Matches a quoted `true` as the last argument of a call, which `sanitizeSql` would hide. */
+const QUOTED_TRUE = /(?<=,\s*)'(?:t|true|on|y|yes|1)'(?=\s*(?:::\s*bool(?:ean)?\s*)?\))/gi
+
+/** Matches a last argument that is `true`, or a parameter whose number is the first group. */
+const LOCAL_FLAG = /(?:,|\bis_local ?=>) ?(?:true|\$(\d+))(?: ?:: ?bool(?:ean)?)? ?$/
 
 /** Longer texts usually contain their values, and do not repeat. */
 const CACHED_CHARS_MAX = 10_000
@@ -91,17 +105,25 @@ export function selectWritingFunction(calls: readonly string[]): {
 }
 
 function analyze(text: string): StatementEffects {
-  const statements = foldCase(sanitizeSql(text, Infinity)).split(/ ?; ?/)
+  const statements = foldCase(sanitizeSql(text.replaceAll(QUOTED_TRUE, 'true'), Infinity)).split(
+    / ?; ?/,
+  )
   const calls = [...new Set(statements.flatMap(listUnknownCalls))]
   const runsCode = statements.some((each) => RUNS_CODE.test(each))
-  const setsSession = statements.some((each) => SETS.test(each) || setsConfigOfSession(each))
+  const flags = statements.flatMap(listLocalFlags)
+  const localFlags = flags.filter((each) => typeof each === 'number')
+  const sessionCommand = findSessionCommand(statements, flags)
+  const resetsRole = statements.includes('reset role')
+  const setsSession = sessionCommand !== undefined || resetsRole || localFlags.length > 0
   const holdsResource = statements.some((each) => HOLDS.test(each))
   const holdsLock = statements.some((each) => LOCKS.test(each))
   return {
     mayWrite: runsCode || statements.some((each) => WRITES.test(each)),
     calls,
     mayChangeSession: runsCode || calls.length > 0 || setsSession || holdsResource || holdsLock,
-    setsSession,
+    sessionCommand,
+    resetsRole,
+    localFlags,
     holdsResource,
     holdsLock,
   }
@@ -122,11 +144,21 @@ function listUnknownCalls(statement: string): readonly string[] {
     })
 }
 
-/** Returns true if the statement calls `set_config` with a last argument other than the keyword `true`. */
-function setsConfigOfSession(statement: string): boolean {
-  return statement
-    .matchAll(/\bset_config"? ?\(/g)
-    .some((call) => !/[,>] ?true ?$/.test(argumentsAt(statement, call.index + call[0].length)))
+function findSessionCommand(
+  statements: readonly string[],
+  flags: readonly (boolean | number)[],
+): SessionCommand | undefined {
+  if (statements.some((each) => SETS.test(each))) return 'set'
+  if (statements.some((each) => RESETS.test(each))) return 'reset'
+  return flags.includes(false) ? 'set_config' : undefined
+}
+
+/** Returns, for each call of `set_config`, whether it is local, or the index of the parameter that says so. */
+function listLocalFlags(statement: string): readonly (boolean | number)[] {
+  return Array.from(statement.matchAll(/\bset_config"? ?\(/g), (call) => {
+    const flag = LOCAL_FLAG.exec(argumentsAt(statement, call.index + call[0].length))
+    return flag?.[1] === undefined ? flag !== null : Number(flag[1]) - 1
+  })
 }
 
 /** Returns the text from `start` to the parenthesis that closes the one before it. */

@@ -16,6 +16,7 @@ import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import type { Rows } from '../../model/executor.ts'
 import { type Connection, NO_ROWS } from '../connection.ts'
 import { findServerError } from './client-errors.ts'
+import type { ClientSession } from './client-session.ts'
 import { EndedByCallbackError } from './commit-guard.ts'
 import type { ClientLimits } from './library.ts'
 import { type ClientTransaction, openTransaction } from './open-transaction.ts'
@@ -41,6 +42,8 @@ export class ClientConnection implements Connection {
   readonly address: string | undefined
   /** Rejects with the library's error if the transaction could not begin. */
   readonly opened: Promise<Opened>
+  /** Set once the transaction has begun. */
+  session: ClientSession | undefined
   /** Runs after Holdfast's last write. */
   beforeCommit: (() => Promise<unknown>) | undefined
   /** Asks the server for the outcome (server-decides-the-commit). Without it, the library is believed. */
@@ -68,6 +71,7 @@ export class ClientConnection implements Connection {
     this.address = address
     this.opened = opened.promise
     this.#ended = openTransaction(db, limits, async (transaction) => {
+      this.session = transaction.gate.session
       opened.resolve({ ...transaction, inCallback: AsyncLocalStorage.snapshot() })
       if ((await this.#decision.promise) === 'rollback') throw new Error('Holdfast rolls back')
       await this.beforeCommit?.()

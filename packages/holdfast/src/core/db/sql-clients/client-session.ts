@@ -6,13 +6,14 @@
  *
  * Invariants:
  *   client-settings-are-local: A statement that changes a setting beyond the transaction is refused. It could not be
- *     undone, because PostgreSQL does not list the custom settings that the pool's own hook has made.
+ *     undone, because PostgreSQL does not list the custom settings that the pool's own hook has made. RESET ROLE
+ *     passes if the transaction has begun without a role, because it then changes nothing that lasts.
  *   client-sessions-are-restored: The settings that a routine names get their earlier values, and the temporary tables,
  *     cursors, advisory locks and LISTEN of the transaction end with it.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
 import { selectSessionRoutines } from '../session-routines.ts'
-import { effectsOf } from '../statement-effects.ts'
+import { effectsOf, type SessionCommand } from '../statement-effects.ts'
 
 /** The name of each setting that a routine changes, with its value. The name is empty for any other state. */
 export type RoutineSettings = Readonly<Record<string, string | null>>
@@ -24,15 +25,44 @@ export function selectRoutineSettings(pattern: string): string {
     from (${selectSessionRoutines(pattern)}) as changed)`
 }
 
-/** Creates the error of `client-settings-are-local`. For a statement of a function of `db`, the configuration is wrong. */
-export function sessionSettingError(
+const FIXES: Readonly<Record<SessionCommand | 'reset role', string>> = {
+  set: 'Write `set local`.',
+  reset: 'Write `set local NAME to default` for each setting.',
+  'reset role': 'Write `set local role to default`.',
+  set_config:
+    'Pass `true` as the last argument, directly or as a boolean parameter, or write `set local`.',
+}
+
+/**
+ * Returns the error of `client-settings-are-local`, if the statement deserves it. For a statement of a function of
+ * `db`, the configuration is wrong.
+ *
+ * @param values - The parameters. Only a boolean counts, because postgres.js sends the text 'true' as false.
+ * @param mayHaveRole - False if the session is known to have no role.
+ */
+export function findSessionSettingError(
   code: 'HF_DB_OUTSIDE_TRANSACTION' | 'HF_CONFIG_INVALID',
-): HoldfastError {
+  text: string,
+  values: unknown,
+  mayHaveRole: boolean,
+): HoldfastError | undefined {
+  const { sessionCommand, resetsRole, localFlags } = effectsOf(text)
+  let command: keyof typeof FIXES | undefined = sessionCommand
+  if (resetsRole && mayHaveRole) command ??= 'reset role'
+  if (localFlags.length > 0 && !areTrue(values, localFlags)) command ??= 'set_config'
+  if (command === undefined) return undefined
   return new HoldfastError(code, {
     detail:
-      'a statement changes a setting beyond its transaction, so the next user of the connection would inherit it',
-    fix: 'Write `set local`, or `set_config(name, value, true)` with the keyword `true`.',
+      `this \`${command}\` can change a setting beyond its transaction, ` +
+      'so the next user of the connection would inherit it',
+    fix: FIXES[command],
   })
+}
+
+function areTrue(values: unknown, indexes: readonly number[]): boolean {
+  // Prisma keeps the parameters as JSON.
+  const list: unknown = typeof values === 'string' ? JSON.parse(values) : values
+  return Array.isArray(list) && indexes.every((index) => list[index] === true)
 }
 
 /** What one transaction may have left in its session. */
@@ -42,6 +72,7 @@ export class ClientSession {
   #routineSettings: RoutineSettings = {}
   #mayHoldResources = false
   #mayHoldLocks = false
+  #mayHaveRole = true
 
   constructor(isFromFunction: boolean) {
     this.#isFromFunction = isFromFunction
@@ -52,6 +83,11 @@ export class ClientSession {
     return this.#mayHoldLocks
   }
 
+  /** Takes the role with which the transaction has begun. A function of `db` may have set it locally. */
+  noteRole(role: string): void {
+    this.#mayHaveRole = role !== 'none'
+  }
+
   noteRoutines(settings: RoutineSettings): void {
     this.#routineSettings = settings
     this.#mayHoldResources ||= '' in settings
@@ -59,11 +95,17 @@ export class ClientSession {
   }
 
   /** @throws HF_DB_OUTSIDE_TRANSACTION (effect none), under client-settings-are-local. */
-  noteStatement(text: string): void {
-    const { setsSession, holdsResource, holdsLock } = effectsOf(text)
+  noteStatement(text: string, values: unknown): void {
+    const { holdsResource, holdsLock } = effectsOf(text)
     this.#mayHoldResources ||= holdsResource
     this.#mayHoldLocks ||= holdsLock
-    if (setsSession) throw sessionSettingError('HF_DB_OUTSIDE_TRANSACTION')
+    const error = findSessionSettingError(
+      'HF_DB_OUTSIDE_TRANSACTION',
+      text,
+      values,
+      this.#mayHaveRole,
+    )
+    if (error !== undefined) throw error
   }
 
   /** Returns the PL/pgSQL that must run before COMMIT, which is usually empty. */

@@ -314,7 +314,8 @@ class ClientPool implements ConnectionPool {
     const { routines } = setup
     if (routines !== undefined)
       withoutRoutinesUntilMs.set(db, routines === null ? nowMs + ROUTINES_KNOWN_MS : 0)
-    if (routines) (await connection.opened).gate.session.noteRoutines(routines)
+    connection.session?.noteRole(setup.role)
+    if (routines) connection.session?.noteRoutines(routines)
     return setup
   }
 }

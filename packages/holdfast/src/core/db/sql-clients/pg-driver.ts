@@ -29,7 +29,7 @@ import {
   outsideTransaction,
 } from '../transaction-context.ts'
 import { findServerError } from './client-errors.ts'
-import { sessionSettingError } from './client-session.ts'
+import { findSessionSettingError } from './client-session.ts'
 import { ABORT, DECLARE, OPEN_MARKER } from './commit-guard.ts'
 import { hasMethods, invoke, member } from './members.ts'
 
@@ -107,6 +107,12 @@ export function ignoreErrorEvents(client: object): void {
   invoke(client, 'on', 'error', ignore)
 }
 
+/** Returns the parameters of a call of `query`, from its first two arguments. */
+export function valuesOf(query: unknown, values: unknown): unknown {
+  if (Array.isArray(values)) return values
+  return typeof query === 'object' && query !== null ? Reflect.get(query, 'values') : undefined
+}
+
 function wrapQuery(query: Method): Method {
   return function (...args) {
     if (exempt.has(this)) return query.apply(this, args)
@@ -121,8 +127,10 @@ function wrapQuery(query: Method): Method {
     if (isSuspect && effectsOf(text).mayWrite) return refuse(args, besideError())
     if (isOpening) addUntilIdle(held, this)
     else if (BEGIN.test(text)) noteBegin(this, args[0])
-    if (begun.has(this) && effectsOf(text).setsSession)
-      return refuse(args, sessionSettingError('HF_CONFIG_INVALID'))
+    const error = begun.has(this)
+      ? findSessionSettingError('HF_CONFIG_INVALID', text, valuesOf(args[0], args[1]), true)
+      : undefined
+    if (error !== undefined) return refuse(args, error)
     if (isSuspect) return sendInTurn(this, query, args, effectsOf(text).calls)
     return turns.has(this) ? sendInTurn(this, query, args, []) : query.apply(this, args)
   }

@@ -27,8 +27,8 @@ export class StatementGate {
     return this.#phase === 'ended'
   }
 
-  /** Receives a statement just before it is queued, and throws to refuse it. */
-  pass(text: string): void {
+  /** Receives a statement and its parameters just before it is queued, and throws to refuse it. */
+  pass(text: string, values?: unknown): void {
     const controls = listControls(text)
     // A library sends ROLLBACK after a COMMIT that has failed, so this passes even after the end.
     if (controls.join() === 'end') return this.end()
@@ -37,7 +37,7 @@ export class StatementGate {
     const isRollback = controls.includes('rollback to') && !OWN_SAVEPOINT.test(text)
     if (this.#phase === 'sealed' && (isRollback || controls.includes('savepoint')))
       throw openNestedError()
-    this.session.noteStatement(text)
+    this.session.noteStatement(text, values)
     this.#hasLateRollback ||= isRollback && this.#phase === 'returned'
     this.#listener?.(text)
   }

@@ -13,7 +13,8 @@ interface Result {
 }
 
 const CONNECTION = {
-  executeQuery: method<(query: { readonly sql: string }) => Promise<Result>>(),
+  executeQuery:
+    method<(query: { readonly sql: string; readonly parameters: unknown }) => Promise<Result>>(),
 }
 
 /** The methods that return another executor with the same connections. */
@@ -117,9 +118,9 @@ function observe(value: unknown): Observed {
   const state: Observed = { watch: new TransactionWatch(), gate: undefined }
   observed.set(connection, state)
   replaceMethod(connection, 'executeQuery', async (executeQuery, ...args) => {
-    const [{ sql }] = args
+    const [{ sql, parameters }] = args
     const { gate } = state
-    gate?.pass(sql)
+    gate?.pass(sql, parameters)
     state.watch.noteStatement(sql)
     if (gate?.hasEnded !== true) return executeQuery(...args)
     // The statements that wait in the queue are refused meanwhile.

@@ -12,7 +12,7 @@ import {
   optional,
   replaceMethod,
 } from '../members.ts'
-import { ignoreErrorEvents, observePgClient } from '../pg-driver.ts'
+import { ignoreErrorEvents, observePgClient, valuesOf } from '../pg-driver.ts'
 import type { StatementGate } from '../statement-gate.ts'
 import { TransactionWatch } from '../transaction-watch.ts'
 
@@ -62,7 +62,7 @@ const UNPARSED = { getTypeParser: () => String }
 const watches = new WeakMap<object, TransactionWatch>()
 
 /** The check of the transaction that has last held each client. */
-const checks = new WeakMap<object, (text: string) => void>()
+const checks = new WeakMap<object, (text: string, values: unknown) => void>()
 
 /** A client is a pool, and a transaction is one connection after BEGIN. */
 export const pg: Library = {
@@ -129,13 +129,13 @@ export function gateConnection(
   const client = expectMembers(library, connection, CLIENT)
   observePgClient(client)
   if (!checks.has(client))
-    intercept(client, 'query', (query) => {
+    intercept(client, 'query', (query, values) => {
       if (isDetached()) throw notOpenError(library)
       const text = member(query, 'text') ?? query
-      checks.get(client)?.(typeof text === 'string' ? text : '')
+      checks.get(client)?.(typeof text === 'string' ? text : '', valuesOf(query, values))
     })
-  checks.set(client, (text) => {
-    if (!gate.hasEnded || isHeld()) gate.pass(text)
+  checks.set(client, (text, values) => {
+    if (!gate.hasEnded || isHeld()) gate.pass(text, values)
   })
 }
 

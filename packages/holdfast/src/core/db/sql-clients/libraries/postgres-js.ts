@@ -115,7 +115,7 @@ const { scopes, watches, backends, nestedScopes, observed, guarded, ending, chec
     /** The transactions whose COMMIT or ROLLBACK has been issued. */
     ending: new WeakSet<Span>(),
     /** The check of each guarded client and of each gated transaction, by its handler. */
-    checks: new WeakMap<object, (text: string) => void>(),
+    checks: new WeakMap<object, (text: string, values: unknown) => void>(),
     /** What to do at the last moment at which one of Holdfast's queries can still be changed. */
     ownQueries: new WeakMap<object, () => void>(),
   }))
@@ -166,7 +166,7 @@ function gateTransaction(outermost: unknown, gate: StatementGate): GatedTransact
   const gateScope = (value: unknown): unknown => {
     const sql = expectMembers(NAME, value, TRANSACTION)
     guarded.add(handlerOf(sql))
-    checks.set(handlerOf(sql), (text) => gate.pass(text))
+    checks.set(handlerOf(sql), (text, values) => gate.pass(text, values))
     replaceMethod(sql, 'savepoint', nest)
     intercept(sql, 'file', refuseFile)
     if (queryOf(sql, '').build === undefined) return sql
@@ -226,10 +226,14 @@ function handlerOf(sql: typeof SQL): object {
   return queryOf(sql, '').handler
 }
 
+function joinWithParameter(before: string, after: string, position: number): string {
+  return `${before}$${position}${after}`
+}
+
 /** Runs when a query is issued, and returns false to refuse it. */
 function admit(query: Query, handler: object): boolean {
   const text = String(query.strings[0])
-  checks.get(handler)?.(query.strings.join('$1'))
+  checks.get(handler)?.(query.strings.reduce(joinWithParameter), query.args)
   const controls = listControls(text)
   let found = scopes.get(handler)
   // A reserved connection has one handler for all of its transactions.

@@ -51,7 +51,7 @@ const RUST_ENGINES: readonly unknown[] = ['LibraryEngine', 'BinaryEngine']
 /** One call of a model's method, or one raw query. */
 interface Request {
   readonly transaction?: { readonly kind: 'itx' | 'batch'; readonly id: unknown }
-  /** The SQL of a raw query is in `query.arguments.query`. */
+  /** The SQL of a raw query is in `query.arguments.query`, beside its `parameters`. */
   readonly protocolQuery: unknown
 }
 
@@ -201,10 +201,13 @@ function sendRequest(
   if (transaction?.kind !== 'itx' && state.isGuarded) assertMayConnect(NAME)
   const gated = state.gated.get(transaction?.id)
   if (gated === undefined) return send(request)
-  const sql = member(protocolQuery, 'query', 'arguments', 'query')
+  const raw: { query?: unknown; parameters?: unknown } = Object(
+    member(protocolQuery, 'query', 'arguments'),
+  )
+  const sql = raw.query
   const text = typeof sql === 'string' ? sql : ''
   if (hasEnding(text)) gated.gate.refuseEnding()
-  gated.gate.pass(text)
+  gated.gate.pass(text, raw.parameters)
   const result = send(request).finally(() => gated.requests.delete(result))
   gated.requests.add(result)
   return result
