@@ -119,19 +119,28 @@ for (const [name, bind] of Object.entries(BINDING))
     )
   })
 
-test('a function of `db` cannot make a setting for the session either', async () => {
-  await using own = await open('Kysely', plainUrl)
-  const db = async (work: (tx: unknown, client: unknown) => Promise<void>): Promise<unknown> =>
-    own.begin(async (tx) => {
-      await own.run(tx, "select set_config('app.tenant', 'acme', false)")
-      await work(tx, own.db)
-    })
+// Most of these libraries replace the driver's error with their own.
+for (const name of ['Kysely', 'Prisma', 'Drizzle over pg', 'Sequelize', 'TypeORM'])
+  test(`${name}: a function of \`db\` cannot make a setting for the session either`, async () => {
+    await using own = await open(name, plainUrl)
+    const set = (tx: unknown) => own.run(tx, "select set_config('app.tenant', 'acme', false)")
 
-  await assert.rejects(
-    transact(db, async () => {}),
-    { ...REFUSED, code: 'HF_CONFIG_INVALID' },
-  )
-})
+    for (const isBefore of [true, false]) {
+      const db = async (work: (tx: unknown, client: unknown) => Promise<void>): Promise<unknown> =>
+        own.begin(async (tx) => {
+          if (isBefore) await set(tx)
+          await work(tx, own.db)
+          await set(tx)
+        })
+
+      await assert.rejects(
+        transact(db, async () => {}),
+        isBefore
+          ? { ...REFUSED, code: 'HF_CONFIG_INVALID' }
+          : { code: 'HF_DB_STATEMENT_FAILED', message: /beyond its transaction.*set local/ },
+      )
+    }
+  })
 
 test("the local setting of a function of `db` does not become the session's", async (t) => {
   const pool = new Pool({ connectionString: routinesUrl, max: 1 })

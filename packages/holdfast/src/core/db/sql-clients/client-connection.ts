@@ -146,7 +146,8 @@ export class ClientConnection implements Connection {
       throw abortedError(
         'a statement that was not awaited has failed, so the server has rolled back',
       )
-    if (isHoldfastError(failure.error)) throw abortedError(failure.error.message)
+    if (isHoldfastError(failure.error))
+      throw abortedError(`${failure.error.message}. ${failure.error.fix}`)
     throw this.findServerError(failure.error) ?? connectionLostError(failure.error)
   }
 }

@@ -65,16 +65,23 @@ function areTrue(values: unknown, indexes: readonly number[]): boolean {
   return Array.isArray(list) && indexes.every((index) => list[index] === true)
 }
 
+/** Receives each error of `client-settings-are-local`, which most libraries replace with their own. */
+export interface RefusalListener {
+  noteRefusal(error: HoldfastError): void
+}
+
 /** What one transaction may have left in its session. */
 export class ClientSession {
   /** True if a function of `db` has run first. The values that it has set locally must not become the session's. */
   readonly #isFromFunction: boolean
+  readonly #listener: RefusalListener
   #routineSettings: RoutineSettings = {}
   #mayHoldResources = false
   #mayHoldLocks = false
   #mayHaveRole = true
 
-  constructor(isFromFunction: boolean) {
+  constructor(isFromFunction: boolean, listener: RefusalListener) {
+    this.#listener = listener
     this.#isFromFunction = isFromFunction
   }
 
@@ -105,7 +112,9 @@ export class ClientSession {
       values,
       this.#mayHaveRole,
     )
-    if (error !== undefined) throw error
+    if (error === undefined) return
+    this.#listener.noteRefusal(error)
+    throw error
   }
 
   /** Returns the PL/pgSQL that must run before COMMIT, which is usually empty. */

@@ -21,6 +21,7 @@ import { HoldfastError } from '../../base/errors/error.ts'
 import { afterMicrotasks } from '../../base/world/node.ts'
 import { currentActor } from '../../telemetry/context.ts'
 import type { Executor } from '../connection.ts'
+import { findServerError } from './client-errors.ts'
 import { ClientSession } from './client-session.ts'
 import {
   abortTransaction,
@@ -35,7 +36,7 @@ import { runStatement } from './executor.ts'
 import { findLibrary, LIBRARY_NAMES } from './find-library.ts'
 import { openWithPrismaLimits, PrismaLimitsError } from './libraries/prisma.ts'
 import type { ClientLimits, Library } from './library.ts'
-import { observeBegin } from './pg-driver.ts'
+import { observeBegin, type Opener } from './pg-driver.ts'
 import { StatementGate } from './statement-gate.ts'
 
 /** A transaction that `db` has opened. */
@@ -73,7 +74,7 @@ export async function openTransaction(
 }
 
 /** One call of the client or the function. */
-class Opening {
+class Opening implements Opener {
   /** See `PrismaLimitsError`. */
   lacksLimits = false
   readonly #db: unknown
@@ -82,6 +83,8 @@ class Opening {
   readonly #work: (transaction: ClientTransaction) => Promise<void>
   #phase: 'opening' | 'working' | 'failed' | 'done' = 'opening'
   #hasLibraryEnded = false
+  /** The error for a statement that a function of `db` has issued before or after its callback. */
+  #refusal: HoldfastError | undefined
   #open: { readonly gate: StatementGate; readonly unchecked: Executor } | undefined
 
   constructor(
@@ -96,14 +99,20 @@ class Opening {
     this.#work = work
   }
 
+  get isOpening(): boolean {
+    return this.#phase === 'opening' && !this.#hasLibraryEnded
+  }
+
+  noteRefusal(error: HoldfastError): void {
+    if (this.#phase === 'opening' || this.#phase === 'done') this.#refusal = error
+  }
+
   async run(): Promise<void> {
     try {
-      await observeBegin(
-        () => this.#phase === 'opening' && !this.#hasLibraryEnded,
-        () => this.#transact(),
-      )
+      await observeBegin(this, () => this.#transact())
       await this.#assertEnded()
     } catch (error) {
+      if (this.#refusal !== undefined && findServerError(error) === undefined) throw this.#refusal
       throw error instanceof PrismaLimitsError ? joinedError() : explainCommit(error)
     } finally {
       this.#hasLibraryEnded = true
@@ -126,11 +135,11 @@ class Opening {
   }
 
   async #callback(library: Library, own: unknown): Promise<void> {
-    if (this.#phase !== 'opening' || this.#hasLibraryEnded)
-      throw functionError('has called its callback twice, or too late')
+    if (!this.isOpening) throw functionError('has called its callback twice, or too late')
     this.#phase = 'working'
+    this.#refusal = undefined
     const send = library.sender(own)
-    const gate = new StatementGate(library.name, new ClientSession(this.#isFunction))
+    const gate = new StatementGate(library.name, new ClientSession(this.#isFunction, this))
     const unchecked: Executor = { query: (text, params = []) => runStatement(send, text, params) }
     const executor: Executor = {
       query: async (text, params) => {

@@ -29,11 +29,17 @@ import {
   outsideTransaction,
 } from '../transaction-context.ts'
 import { findServerError } from './client-errors.ts'
-import { findSessionSettingError } from './client-session.ts'
+import { findSessionSettingError, type RefusalListener } from './client-session.ts'
 import { ABORT, DECLARE, OPEN_MARKER } from './commit-guard.ts'
 import { hasMethods, invoke, member } from './members.ts'
 
 type Method = (this: object, ...args: unknown[]) => unknown
+
+/** The call of `db` that opens a transaction. */
+export interface Opener extends RefusalListener {
+  /** True until `db` has called back. */
+  readonly isOpening: boolean
+}
 
 /** All copies of Holdfast share one patch, and therefore its state. */
 const { patched, exempt, opening, begun, held, unrelated, aliases } = processState(
@@ -44,9 +50,9 @@ const { patched, exempt, opening, begun, held, unrelated, aliases } = processSta
     /** Holdfast's own clients. */
     exempt: new WeakSet<object>(),
     /** Says whether a BEGIN is the one for which Holdfast has asked `db`. */
-    opening: new AsyncLocalStorage<() => boolean>(),
+    opening: new AsyncLocalStorage<Opener>(),
     /** The clients that have sent such a BEGIN. A function of `db` can run statements before Holdfast's first one. */
-    begun: new WeakSet<object>(),
+    begun: new WeakMap<object, Opener>(),
     /** The clients that are in a transaction which Holdfast has opened through `db`. */
     held: new WeakSet<object>(),
     /**
@@ -91,9 +97,9 @@ export function exemptPgClient(client: object): void {
   exempt.add(client)
 }
 
-/** Runs the call of `db` that begins a transaction. `isOpening` is true until that has called back. */
-export function observeBegin<T>(isOpening: () => boolean, open: () => T): T {
-  return opening.run(isOpening, open)
+/** Runs the call of `db` that begins a transaction. */
+export function observeBegin<T>(opener: Opener, open: () => T): T {
+  return opening.run(opener, open)
 }
 
 /** Closes a client if it is still in a transaction that Holdfast has opened. */
@@ -130,7 +136,10 @@ function wrapQuery(query: Method): Method {
     const error = begun.has(this)
       ? findSessionSettingError('HF_CONFIG_INVALID', text, valuesOf(args[0], args[1]), true)
       : undefined
-    if (error !== undefined) return refuse(args, error)
+    if (error !== undefined) {
+      begun.get(this)?.noteRefusal(error)
+      return refuse(args, error)
+    }
     if (isSuspect) return sendInTurn(this, query, args, effectsOf(text).calls)
     return turns.has(this) ? sendInTurn(this, query, args, []) : query.apply(this, args)
   }
@@ -234,9 +243,10 @@ function noteBegin(client: object, query: unknown): void {
   // Only Prisma asks for the rows of a BEGIN as arrays.
   const isPrisma = member(query, 'rowMode') === 'array'
   if (isPrisma && currentTransaction() === undefined) addUntilIdle(unrelated, client)
-  if (opening.getStore()?.() !== true) return
+  const opener = opening.getStore()
+  if (opener?.isOpening !== true) return
   ignoreErrorEvents(client)
-  addUntilIdle(begun, client)
+  if (deleteWhenIdle(begun, client)) begun.set(client, opener)
 }
 
 function noteAlias(client: PgAddress): void {
@@ -275,10 +285,14 @@ function refuse(args: readonly unknown[], error: HoldfastError): Promise<never> 
 
 /** Keeps a client in a set until its transaction has ended. */
 function addUntilIdle(clients: WeakSet<object>, client: object): void {
+  if (deleteWhenIdle(clients, client)) clients.add(client)
+}
+
+/** Removes a client once its transaction has ended. Returns false if that cannot be observed. */
+function deleteWhenIdle(clients: Pick<WeakSet<object>, 'delete'>, client: object): boolean {
   // The native binding has no such connection, and `gateConnection` refuses it.
   const connection = member(client, 'connection')
-  if (!hasMethods(connection, 'prependListener')) return
-  clients.add(client)
+  if (!hasMethods(connection, 'prependListener')) return false
   const onReady = ({ status }: { readonly status: string }): void => {
     if (status !== 'I') return
     clients.delete(client)
@@ -286,6 +300,7 @@ function addUntilIdle(clients: WeakSet<object>, client: object): void {
   }
   // The client's own listener completes the statement.
   invoke(connection, 'prependListener', 'readyForQuery', onReady)
+  return true
 }
 
 function closeUnlessAnswered(client: object, result: unknown): Promise<unknown> {
