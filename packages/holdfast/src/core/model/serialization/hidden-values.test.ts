@@ -24,6 +24,8 @@ test('a value that its schema masks or drops is refused, if only the unmasked fo
     [z.email().transform((email) => email.replace(/^.*@/, '***@')), 'ada@example.com'],
     [z.object({ password: z.string().transform(btoa) }), { password: 'tulip77' }],
     [user.transform(({ id }) => ({ id })), { id: 1, note: 'is in debt' }],
+    [user.transform(({ id }) => ({ userId: id })), { id: 1, note: 'is in debt' }],
+    [user.transform(({ id }) => ({ owner: id })), { id: 1, note: 'is in debt' }],
   ]
   for (const [schema, value] of hiding)
     for (const destination of ['stored', 'event'] as const) {
@@ -43,11 +45,19 @@ test('a mask that accepts its own result is stored masked, and a schedule refuse
 test('a transform that only converts a value is accepted', async () => {
   const text = z.string()
   const name = z.object({ first: text, last: text })
+  const named = z.object({ nick: text.optional(), full: text })
   const tagged = z.object({ type: z.literal('user'), id: z.int() })
   const converting: [Schema, unknown][] = [
     [text.transform((each) => each.split(',')), 'a,b'],
     [text.transform((each) => each.replace('+49 ', '0')), '+49 171 1234567'],
     [text.transform(BigInt), CARD],
+    [text.transform((each) => `${each}/**/*.csv`), 'exports'],
+    [text.transform((each) => `**${each.trim().toUpperCase()}**`), 'invoice '],
+    [
+      name.transform(({ first, last }) => ({ given: first, family: last })),
+      { first: 'Ada', last: 'King' },
+    ],
+    [named.transform(({ nick, full }) => ({ label: nick ?? full })), { nick: 'Ada', full: 'King' }],
     [text.transform((each) => each.slice(0, 4)), '2027-01-08'],
     [z.object({ pin: text.transform(Number) }), { pin: '0042' }],
     [z.object({ password: text.trim() }), { password: ' tulip77 ' }],

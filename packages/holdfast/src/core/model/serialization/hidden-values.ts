@@ -3,8 +3,9 @@
  * so the database would keep what the application believes to be gone.
  *
  * Most transforms lose something, as `trim` does, and a refusal that depended on such details would first occur in
- * production. Only these count: a field that is dropped while nothing else changes, a text that gets a mask, a long
- * number of which only the end remains, and a field with the name of a secret whose value does not remain.
+ * production. Only these count: a field that is dropped while the others are at most renamed, a text of which a mask
+ * replaces a part, a long number of which only the end remains, and a field with the name of a secret whose value does
+ * not remain.
  *
  * Rejected alternatives: storing the parsed result, which no schema or upcaster could read again; and storing a made-up
  * input with the same result, which a later schema would take for the real one.
@@ -12,7 +13,16 @@
 import type { Issue } from '../schema.ts'
 import { isSameData } from './same-data.ts'
 import { isSecretName, isSecretValue } from './secrets.ts'
-import { ANY, candidates, fieldShape, isPlainObject, itemShape, type Shape } from './shape.ts'
+import {
+  ANY,
+  candidates,
+  fieldShape,
+  isPlainObject,
+  itemShape,
+  type ObjectShape,
+  type Shape,
+} from './shape.ts'
+import { isAccepted } from './text-fields.ts'
 
 type Path = readonly (string | number)[]
 
@@ -60,7 +70,8 @@ class Search {
   }
 
   #isHidden(text: string, result: unknown, path: Path): boolean {
-    if (typeof result === 'string' && MASK.test(result) && !MASK.test(text)) return true
+    const hasMask = typeof result === 'string' && MASK.test(result) && !MASK.test(text)
+    if (hasMask && !normalize(result).includes(normalize(text))) return true
     const name = String(path.at(-1) ?? '')
     if (isSecretName(name) && isSecretValue(name, text)) return !this.#isKept(text)
     if (typeof result === 'number' || !LONG_NUMBER.test(text)) return false
@@ -81,10 +92,15 @@ class Search {
         const hasText = typeof part === 'string' || isContainer(part)
         return hasText && !isFixed && !listTexts(part).every((text) => this.#isKept(text))
       }) ?? []
+    if (key === undefined) return undefined
+    const renamed = Object.entries(data).filter(
+      ([name]) => !Object.hasOwn(result, name) && isRequired(shape, name),
+    )
     // If another field has changed, this one may have become a part of it.
     const isUnchanged = ([name, part]: [string, unknown]): boolean =>
-      isSameData(part, Reflect.get(data, name))
-    return key !== undefined && Object.entries(result).every(isUnchanged) ? key : undefined
+      isSameData(part, Reflect.get(data, name)) ||
+      renamed.some(([, given]) => isSameData(part, given))
+    return Object.entries(result).every(isUnchanged) ? key : undefined
   }
 
   /** True if a part of a text is anywhere in the parsed value, whatever its case and punctuation. */
@@ -97,6 +113,12 @@ class Search {
     if (this.#kept.texts.has(normalize(whole))) return true
     return this.#kept.joined.includes(normalize(part).replace(/^0+/, ''))
   }
+}
+
+/** An optional field counts as no rename, because `nick ?? name` drops a field only for some values. */
+function isRequired({ fields }: ObjectShape, key: string): boolean {
+  const parse = fields.get(key)?.parse
+  return parse !== undefined && ![undefined, null].some((none) => isAccepted(() => parse(none)))
 }
 
 function partShape(shape: Shape, data: object, key: string | number): Shape {

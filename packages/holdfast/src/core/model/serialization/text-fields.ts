@@ -148,7 +148,7 @@ function chooseOption<T>({ options }: UnionShape, decodeAs: (shape: Shape) => T)
 }
 
 /** An asynchronous schema counts as accepting, because its result is not available yet. */
-function isAccepted(parse: () => object): boolean {
+export function isAccepted(parse: () => object): boolean {
   try {
     return Reflect.get(parse(), 'issues') === undefined
   } catch {
