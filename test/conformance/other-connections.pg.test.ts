@@ -145,6 +145,13 @@ test('an instance that Kysely has derived is refused, also if `db` has another a
   assert.equal(await takeOrders(), 0)
 })
 
+test('the refusal says where the call of a session store goes, which cannot use `tx`', async () => {
+  await assert.rejects(
+    inside(() => pool.query(INSERT)),
+    { fix: /`req.session.regenerate\(\)` before `respondOnce`/ },
+  )
+})
+
 test('a write to another database is not refused', async (t) => {
   const other = new Pool({ connectionString: otherUrl })
   t.after(() => other.end())

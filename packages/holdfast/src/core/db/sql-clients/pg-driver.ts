@@ -270,7 +270,9 @@ function besideError(volatile?: string): HoldfastError {
     fix:
       step +
       'Use the `tx` that the callback receives, or move the statement out of the transaction. ' +
-      'To get a `tx` of your ORM or pool, pass that as the option `db`.',
+      'To get a `tx` of your ORM or pool, pass that as the option `db`. ' +
+      'A session store cannot use `tx`: call `req.session.regenerate()` before `respondOnce`, ' +
+      'and leave `save()` to its middleware.',
   })
 }
 
