@@ -27,6 +27,9 @@ const BUCKETS_MAX = 3
 /** The first statements are likelier to start a move, so that short workloads get one too. */
 const EARLY = { statements: 8, weight: 3 }
 
+/** A deploy can add a projection just before the faults end. The refusal then lasts only until that is live. */
+const AWAITS_PROJECTION = /the projection \S+ (?:has not started|is being built)/
+
 /** The parts of a run that moves involve. */
 export interface MoveNemesisOptions {
   readonly service: string
@@ -94,6 +97,7 @@ export class MoveNemesis {
       return await mover.start({ buckets, to, actor: 'simulator', reason: name })
     } catch (error) {
       if (!isHoldfastError(error, 'HF_MOVE_REFUSED') || wasDisturbed || isDisturbed()) throw error
+      if (AWAITS_PROJECTION.test(error.detail)) throw error
       onRefused(error.detail)
       return undefined
     }
