@@ -4,14 +4,19 @@ import { describe, test } from 'node:test'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { job } from 'holdfast'
+import { Hono } from 'hono'
 import { holdfast as withoutDatabase } from '../../support/holdfast.ts'
 import { PrismaClient } from '../../support/own-clients/prisma-client.ts'
 import { enqueueOn, LATER, mail, openEnvironments } from './environments-rig.ts'
 
-/** Returns a client whose adapter has the schema `pr42`. */
-function openPrisma(db: Awaited<ReturnType<typeof openEnvironments>>, query: string) {
+/** Returns a client whose adapter has the schema `pr42`, unless it gets other options. */
+function openPrisma(
+  db: Awaited<ReturnType<typeof openEnvironments>>,
+  query: string,
+  options: { schema?: string } = { schema: 'pr42' },
+) {
   const prisma = new PrismaClient({
-    adapter: new PrismaPg({ connectionString: db.url + query }, { schema: 'pr42' }),
+    adapter: new PrismaPg({ connectionString: db.url + query }, options),
     transactionOptions: { maxWait: 60_000, timeout: 60_000 },
   })
   return db.stack.adopt(prisma, (each) => each.$disconnect())
@@ -52,6 +57,43 @@ describe('the schema of a connection', { concurrency: 2 }, () => {
     await assert.rejects(enqueue('?schema=public'), refusal)
 
     assert.deepEqual(await db.inputs('hf'), ['?schema=public'])
+  })
+
+  test("a preview with tables of its own refuses a connection that leads to production's", async () => {
+    await using db = await openEnvironments()
+    await db.worker()
+    const [preview, withPath] = ['?schema=pr42', '?options=-csearch_path=pr42']
+    const start = (client: ReturnType<typeof openPrisma>) =>
+      db.worker(preview, { jobs: [job({ name: 'mail', db: client, run() {} })] })
+    const enqueue = (prisma: ReturnType<typeof openPrisma>, client = db.client(preview)) =>
+      prisma.$transaction((tx: object) => client.in(tx).jobs.enqueue(mail, 'prisma', LATER))
+    const refusal = { code: 'HF_CONFIG_INVALID', fix: /options=-csearch_path%3Dpr42/ }
+    const ofPrisma = { code: 'HF_CONFIG_INVALID', fix: /\{ schema: 'pr42' \}/ }
+    await start(db.pool(preview))
+    await db.rows('create table pr42.orders ()')
+
+    await assert.rejects(start(db.pool(preview)), refusal)
+    await assert.rejects(enqueueOn(db.pool(preview), db.client(preview), 'pool'), refusal)
+    const web = new Hono().post('/', async (context) => {
+      const options = { db: db.pool(preview), caller: 'ada' }
+      const responding = db.client(preview).respondOnce(context, options, () => ({ status: 204 }))
+      await assert.rejects(responding, refusal)
+      return context.text('refused')
+    })
+    const headers = { 'idempotency-key': 'one-key' }
+    assert.equal(await (await web.request('/', { method: 'POST', headers })).text(), 'refused')
+    // The statements of its models name `public`, whatever the URL says.
+    for (const query of [preview, withPath]) {
+      await assert.rejects(start(openPrisma(db, query, {})), ofPrisma)
+      await assert.rejects(enqueue(openPrisma(db, query, {})), ofPrisma)
+      await assert.rejects(enqueue(openPrisma(db, query, {}), withoutDatabase), ofPrisma)
+    }
+
+    await start(db.pool(withPath))
+    await start(openPrisma(db, preview))
+    await enqueueOn(db.pool(withPath), db.client(preview), 'pool')
+    await enqueue(openPrisma(db, preview))
+    assert.deepEqual(await db.inputs('hf_pr42'), ['pool', 'prisma'])
   })
 
   test("a pool's hook names the schema, and a tenant's search path does not", async () => {

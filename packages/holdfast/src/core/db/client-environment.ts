@@ -1,10 +1,15 @@
 /**
  * Refuses a worker whose `db` belongs to another environment. It would run the jobs of production on the tables of a
- * preview (two-environments-are-refused in `schema-choice.ts`).
+ * preview, or the reverse (two-environments-are-refused and own-tables-are-not-bypassed in `schema-choice.ts`).
  */
 import type { Database, Transaction } from './database.ts'
 import { DEFAULT_SCHEMA, FIRST_SCHEMA_SQL, URL_SCHEMA_SETTING } from './framework-schema.ts'
-import { type Candidate, readCandidates, twoEnvironmentsError } from './schema-choice.ts'
+import {
+  assertReachesTables,
+  type Candidate,
+  readCandidates,
+  twoEnvironmentsError,
+} from './schema-choice.ts'
 import { toExecutor } from './sql-clients/executor.ts'
 import { findLibrary } from './sql-clients/find-library.ts'
 
@@ -31,15 +36,20 @@ export async function assertInEnvironment(
   worker: WorkerEnvironment,
 ): Promise<void> {
   const given = tx.client?.tx
-  const { own, connection } = await readCandidates(toExecutor(given), {
+  const executor = toExecutor(given)
+  const request = {
     config: { followsSearchPath: false },
     librarySchema: findLibrary(given)?.schemaOf?.(given),
     service: undefined,
-  })
+  }
+  const { own, connection } = await readCandidates(executor, request)
   const isElsewhere = ({ name, schema }: Candidate): boolean =>
     name !== worker.name && schema !== DEFAULT_SCHEMA && schema !== tx.schema
   const isNamed = worker.hasUrlSchema || tx.schema !== DEFAULT_SCHEMA
   if (isElsewhere(own) && !isNamed) throw twoEnvironmentsError(own.name, worker.name)
   if (isElsewhere(connection) && connection.isUsable)
     throw twoEnvironmentsError(connection.name, worker.name)
+  if (tx.schema === DEFAULT_SCHEMA) return
+  const ofWorker = { ...request, config: { urlSchema: worker.name, followsSearchPath: false } }
+  await assertReachesTables(executor, ofWorker, await readCandidates(executor, ofWorker))
 }

@@ -45,6 +45,16 @@ export const frameworkSchemaSql = (name: string): string => `case
 export const SERVICE_SCHEMA_SQL: string = `(
   select ${frameworkSchemaSql('name')} from (select ${FIRST_SCHEMA_SQL}) as first(name))`
 
+/** Returns the name of a schema as an element of the `search_path` in startup options. */
+export function toPathElement(name: string): string {
+  return /^[a-z\d_]+$/.test(name) ? name : escapeOption(`"${name.replaceAll('"', '""')}"`)
+}
+
+/** Escapes a value for startup options. */
+export function escapeOption(value: string): string {
+  return value.replaceAll(/[\\\s]/g, '\\$&')
+}
+
 /** Replaces `hf.` in one of Holdfast's own statements or channel names. */
 export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
   if (schema === DEFAULT_SCHEMA) return text

@@ -11,6 +11,9 @@
  *     the plain URL. They are used there only by a URL with the value that their owner has recorded.
  *   two-environments-are-refused: If the connection belongs to another schema that has Holdfast's tables, the call
  *     would mix the work of one environment with the data of another, and is refused.
+ *   own-tables-are-not-bypassed: A connection to the default schema can serve a client that only wants a separate
+ *     queue. If the client's schema has tables of the application, its work is meant for those, and that connection is
+ *     refused.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { WORKER } from '../model/worker-name.ts'
@@ -21,6 +24,7 @@ import {
   firstOnPathSql,
   frameworkSchemaSql,
   outdatedSchemaError,
+  toPathElement,
 } from './framework-schema.ts'
 import {
   hasOwnerSql,
@@ -42,6 +46,14 @@ export interface SchemaConfig {
   readonly followsSearchPath: boolean
 }
 
+/** What the configuration of a SQL library says about its schema, if the search path does not show it. */
+export interface LibrarySchema {
+  /** The schema that its options or its URL name. */
+  readonly named: string | undefined
+  /** The schema that it writes into the statements of its models. */
+  readonly ofModels: string | undefined
+}
+
 /** The service whose tables a call needs. */
 export interface WantedService {
   readonly name: string
@@ -56,6 +68,8 @@ export interface Candidate {
   /** The schema of the application. */
   readonly name: string
   readonly schema: string
+  /** True if the schema of the application has a table. */
+  readonly hasApplicationTables: boolean
   readonly exists: boolean
   /** True if it has Holdfast's tables, and either the current role or that of the session may use them. */
   readonly isUsable: boolean
@@ -74,6 +88,8 @@ export interface Candidates {
   readonly own: Candidate
   /** The one to which the connection's statements lead now. */
   readonly connection: Candidate
+  /** The one to which the statements of its library's models lead. Without such models, it equals `connection`. */
+  readonly models: Candidate
   /** That of the wanted service. */
   readonly declared: Candidate
 }
@@ -96,6 +112,13 @@ const candidateSql = (name: string): string => `(
   select json_build_object(
     'name', name,
     'schema', schema,
+    -- Unlike pg_class, pg_depend has an index that begins with the schema.
+    'hasApplicationTables', exists (
+      select from pg_catalog.pg_depend
+      where refclassid = 'pg_catalog.pg_namespace'::regclass
+        and refobjid = to_regnamespace(quote_ident(name))
+        and classid = 'pg_catalog.pg_class'::regclass
+        and (select relkind from pg_catalog.pg_class where oid = objid) in ('r', 'p')),
     'exists', namespace is not null,
     'isUsable', coalesce(
       is_usable or has_tables and has_schema_privilege(session_user, namespace, 'usage'), false),
@@ -116,9 +139,10 @@ const candidateSql = (name: string): string => `(
  * Selects the `Candidates` as JSON text, because an application's driver can have its own type parsers.
  *
  * - $1: the schema that the client's configuration names.
- * - $2: the schema that the connection's library adds to its statements.
+ * - $2: the schema that the connection's library names.
  * - $3: `followsSearchPath`.
  * - $4: the schema of the wanted service.
+ * - $5: the schema of the library's models.
  */
 const SELECT_CANDIDATES = `
   select json_build_object(
@@ -126,7 +150,8 @@ const SELECT_CANDIDATES = `
     'searchPath', current_setting('search_path'),
     'own', candidates[1],
     'connection', candidates[2],
-    'declared', candidates[3])::text as found
+    'declared', candidates[3],
+    'models', candidates[4])::text as found
   from (
     select array_agg(${candidateSql('wanted')} order by position)
     from (select ${FIRST_SCHEMA_SQL} offset 0) as path(current),
@@ -134,14 +159,14 @@ const SELECT_CANDIDATES = `
         coalesce($1::text::name::text, $2::text::name::text,
           case when $3::boolean then current end, ${INITIAL_SCHEMA_SQL}),
         coalesce($2::text, current, $1::text),
-        $4::text]) with ordinality as names(wanted, position)
+        $4::text,
+        coalesce($5::text, current, $1::text)]) with ordinality as names(wanted, position)
   ) as list(candidates)`
 
 /** What a choice depends on, besides the database. */
 export interface SchemaRequest {
   readonly config: SchemaConfig
-  /** The schema that the connection's library adds to its statements, as Prisma's driver adapters do. */
-  readonly librarySchema: string | undefined
+  readonly librarySchema: LibrarySchema | undefined
   readonly service: WantedService | undefined
 }
 
@@ -152,9 +177,10 @@ export async function readCandidates(
 ): Promise<Candidates> {
   const { rows } = await executor.query<{ found: string }>(SELECT_CANDIDATES, [
     config.urlSchema ?? config.pathSchema ?? null,
-    librarySchema ?? null,
+    librarySchema?.named ?? null,
     config.followsSearchPath,
     service?.schemaName ?? null,
+    librarySchema?.ofModels ?? null,
   ])
   return JSON.parse(rows[0]?.found ?? 'null')
 }
@@ -185,7 +211,32 @@ export async function chooseSchema(
     throw otherUrlSchemaError(owner, request.config.urlSchema)
   const isElsewhere = ![DEFAULT_SCHEMA, own.schema, chosen.schema].includes(connection.schema)
   if (isElsewhere && connection.isUsable) throw twoEnvironmentsError(connection.name, own.name)
+  if (chosen === own) await assertReachesTables(executor, request, { ...candidates, own })
   return chosen
+}
+
+/** Implements `own-tables-are-not-bypassed`. @throws HF_CONFIG_INVALID (effect none) */
+export async function assertReachesTables(
+  executor: Executor,
+  { librarySchema }: SchemaRequest,
+  { own, models }: Candidates,
+): Promise<void> {
+  if (!own.hasApplicationTables || !models.isUsable || models.schema === own.schema) return
+  const serviceOf = async ({ schema, hasOwner }: Candidate): Promise<string> =>
+    (await readOwners(executor, hasOwner ? [schema] : []))[0]?.service ?? WORKER
+  // The schemas of two services belong to one environment.
+  const service = await serviceOf(own)
+  if (service !== WORKER && service !== (await serviceOf(models))) return
+  const path = encodeURIComponent(`-csearch_path=${toPathElement(own.name)}`)
+  const forPrisma = `Pass \`{ schema: '${own.name}' }\` as the second argument of Prisma's adapter. For raw SQL, also add`
+  throw new HoldfastError('HF_CONFIG_INVALID', {
+    detail:
+      `the application has tables in the schema ${own.name}, but its connection uses ${models.name}, ` +
+      'which is another environment',
+    fix:
+      `${librarySchema?.ofModels === undefined ? 'Add' : forPrisma} \`options=${path}\` ` +
+      "to the URL of the application's connections, because their driver ignores `?schema=`.",
+  })
 }
 
 /** Keys that an earlier version has stored there must not be forgotten silently, so the schema is not replaced. */

@@ -9,6 +9,7 @@ import { DEFAULT_SCHEMA, qualify } from './framework-schema.ts'
 import {
   type Candidate,
   chooseSchema,
+  type LibrarySchema,
   readCandidates,
   type SchemaConfig,
   type WantedService,
@@ -18,8 +19,7 @@ import {
 export interface Origin {
   /** An object that outlives the executor's transaction, and that always leads to the same database. */
   readonly client: object
-  /** The schema that the client's library adds to its statements. */
-  readonly schemaName?: string | undefined
+  readonly librarySchema?: LibrarySchema | undefined
 }
 
 /** The configuration of one of Holdfast's clients. */
@@ -74,7 +74,7 @@ export class SchemaLookup {
   /** Implements `locateSchema`. */
   async locate(executor: Placed, name: string | undefined): Promise<Candidate> {
     const source = this.#source
-    const librarySchema = executor['~origin']?.schemaName
+    const librarySchema = executor['~origin']?.librarySchema
     const request = { config: source.config(), librarySchema, service: source.service?.(name) }
     const candidates = await readCandidates(executor, request)
     if (!candidates.own.isUsable && candidates.own.schema !== DEFAULT_SCHEMA)

@@ -11,6 +11,7 @@
 import { Socket } from 'node:net'
 import { addAbortSignal } from 'node:stream'
 import pg, { type ClientConfig } from 'pg'
+import { toPathElement } from '../framework-schema.ts'
 import { noteServerEncoding } from '../server-encoding.ts'
 import { assert } from '../../base/errors/assert.ts'
 import { isHoldfastError } from '../../base/errors/error.ts'
@@ -29,7 +30,7 @@ import {
 } from './session.ts'
 import { SELECT_SESSION_SETTINGS, SessionCleaner, type SessionSetting } from './session-cleaner.ts'
 import { describeServer, isAmbiguous, parseUrl } from './url.ts'
-import { resolveUrlSchema, toPathElement, toUrlSchemaOption, type UrlSchema } from './url-schema.ts'
+import { resolveUrlSchema, toUrlSchemaOption, type UrlSchema } from './url-schema.ts'
 import { PreparedStatements, trackingProbe } from './prepared-statements.ts'
 
 /** The timeout for a connection that no caller's deadline limits. */

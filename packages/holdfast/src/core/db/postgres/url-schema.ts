@@ -5,9 +5,8 @@
  * unless the owner of the tables on that other path has recorded this very value (recorded-tables-stay-in-place in
  * `../schema-choice.ts`).
  */
-import { escapeIdentifier } from 'pg'
 import { assert } from '../../base/errors/assert.ts'
-import { SERVICE_SCHEMA_SQL, URL_SCHEMA_SETTING } from '../framework-schema.ts'
+import { escapeOption, SERVICE_SCHEMA_SQL, URL_SCHEMA_SETTING } from '../framework-schema.ts'
 import { hasOwnerSql, readOwners, urlSchemaOf } from '../owner-records.ts'
 import type { PgConnection } from './connection.ts'
 
@@ -52,13 +51,4 @@ export async function resolveUrlSchema(connection: PgConnection, name: string): 
 /** Returns the startup option from which the server can tell the URL's `?schema=`. */
 export function toUrlSchemaOption(name: string): string {
   return `-c ${URL_SCHEMA_SETTING}=${escapeOption(name)}`
-}
-
-/** Returns the name of a schema as an element of the `search_path` in startup options. */
-export function toPathElement(name: string): string {
-  return /^[a-z\d_]+$/.test(name) ? name : escapeOption(escapeIdentifier(name))
-}
-
-function escapeOption(value: string): string {
-  return value.replaceAll(/[\\\s]/g, '\\$&')
 }

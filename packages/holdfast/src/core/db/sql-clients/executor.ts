@@ -55,7 +55,10 @@ export function toExecutor(tx: unknown): SqlExecutor {
     },
   }
   executors.add(executor)
-  return withOrigin(executor, { client: library.sharedBy(tx), schemaName: library.schemaOf?.(tx) })
+  return withOrigin(executor, {
+    client: library.sharedBy(tx),
+    librarySchema: library.schemaOf?.(tx),
+  })
 }
 
 /** Runs one of Holdfast's statements (row-count-means-affected-rows, library-parsers-change-no-result). */

@@ -5,6 +5,7 @@
  * connection where a library exposes it. The library's placeholders, hooks and result mapping then do not apply.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
+import type { LibrarySchema } from '../schema-choice.ts'
 import { currentTransaction, isDetached } from '../transaction-context.ts'
 import type { JsonStatement } from './json-rows.ts'
 import { intercept, replaceMethod } from './members.ts'
@@ -47,7 +48,7 @@ export interface Library {
   /** Returns an object that the transactions of one client share, for which Holdfast's schema is remembered. */
   sharedBy(tx: unknown): object
   /** Returns the schema for which the client is configured, if the search path does not show it. */
-  schemaOf?(tx: unknown): string | undefined
+  schemaOf?(tx: unknown): LibrarySchema | undefined
   /** Makes the client call `assertMayConnect` before it uses a connection outside a transaction. It can be repeated. */
   guard(client: unknown): void
   /** True if `guard` also accepts a transaction, because that leads to its client. */
