@@ -128,6 +128,11 @@ async function checkVerbs(
   assert.equal((await workflows.count(trip, filter)).count, 1)
   assert.equal((await workflows.get(trip, name, option))?.tenant, own)
   for (const [tenant, id] of ids) {
+    if (tenant === undefined && option.tenant === undefined) {
+      await assert.rejects(jobs.get(idle, id, option), { fix: /`tenant: null`/ })
+      await assert.rejects(jobs.cancel(idle, id, option), { fix: /`tenant: null`/ })
+      continue
+    }
     assert.equal((await jobs.get(idle, id, option)) !== undefined, tenant === own)
     if (tenant !== own) assert.equal(await jobs.cancel(idle, id, option), 'not-found')
   }
@@ -223,6 +228,35 @@ test('a call without a tenant is refused if only a tenant has its ID, unless it 
   assert.equal(await workflows.get(trip, 'of nobody'), undefined)
   assert.equal((await workflows.get(trip, 'owned', { tenant: 'a' }))?.status, 'waiting')
   assert.equal(await jobs.unschedule(idle, 'owned', { tenant: 'a' }), true)
+})
+
+test('a call that inherits its tenant is refused if only work without a tenant has its ID', async () => {
+  await holdfast.workflows.start(trip, 'global', LATER)
+  await holdfast.jobs.schedule(idle, 'global', { every: '24h', input: '' })
+  const calls: ((verbs: Verbs, option: Option) => Promise<unknown>)[] = [
+    ({ workflows }, option) => workflows.send(trip, 'global', 'go', '', option),
+    ({ workflows }, option) => workflows.get(trip, 'global', option),
+    ({ workflows }, option) => workflows.cancel(trip, 'global', option),
+    ({ workflows }, option) => workflows.retry(trip, 'global', option),
+    ({ jobs }, option) => jobs.unschedule(idle, 'global', option),
+  ]
+
+  for (const call of calls) {
+    const inheriting = inJob('a', (verbs) => call(verbs, {}))
+    await assert.rejects(inheriting, { fix: /`tenant: null`/ }, String(call))
+    await inJob('a', (verbs) => call(verbs, { tenant: 'a' }))
+  }
+
+  const send = (id: string, option = {}) =>
+    inJob('a', ({ workflows }) => workflows.send(trip, id, 'go', '', option))
+  assert.equal(await send('global', { tenant: null }), 'sent')
+  assert.equal(await send('of nobody yet'), 'not-started')
+  const principal = z.object({ id: z.string(), tenant: z.string() })
+  const owned = { ...trip, job: { ...trip.job, principal } }
+  await transact(async ({ workflows }) => {
+    assert.equal(await workflows.send(owned, 'global', 'go', ''), 'not-started')
+    assert.equal(await workflows.get(owned, 'global'), undefined)
+  }, 'a')
 })
 
 test("an event reaches the run of the tenant for which it was emitted, and no other's", async () => {

@@ -25,7 +25,7 @@ import { assertNotErased } from '../db/erasure-fence.ts'
 import { currentOrigins } from '../runtime/origins.ts'
 import { forTenant, storedPrincipalOf } from './actor.ts'
 import type { JobAccess } from './enqueue.ts'
-import { isInRequest, missingTenantError } from './missing-tenant.ts'
+import { inheritedTenantError, missingTenantError, omitsTenant } from './missing-tenant.ts'
 import { REPLACED_TIMING_SQL } from './replaced-timing.ts'
 import { jobValues } from './values.ts'
 
@@ -91,6 +91,8 @@ const SELECT_OF_TENANT = `
     and id = $2
   limit 1`
 
+const SELECT_WITHOUT_TENANT = `select 1 as found from hf.job_schedule where name = $1 and tenant = '' and id = $2`
+
 /** Creates or replaces a schedule. @throws the error of `values` (effect none) */
 export async function scheduleJob(
   given: ScheduleAccess,
@@ -148,10 +150,10 @@ export async function unscheduleJob(
   const text = `delete from hf.job_schedule where ${IS_SELECTED} returning id`
   const [name, tenant, storedId] = select(access, id, values)
   if ((await access.executor.query(text, [name, tenant, storedId])).rows.length > 0) return true
-  if (access.principal !== undefined || options.tenant === null || isInRequest()) return false
-  const owned = await access.executor.query(SELECT_OF_TENANT, [name, storedId])
-  if (owned.rows.length > 0) throw missingTenantError(values, 'the schedule')
-  return false
+  if (!omitsTenant(access, options)) return false
+  const other = tenant === '' ? SELECT_OF_TENANT : SELECT_WITHOUT_TENANT
+  if ((await access.executor.query(other, [name, storedId])).rows.length === 0) return false
+  throw (tenant === '' ? missingTenantError : inheritedTenantError)(values, 'the schedule')
 }
 
 /** Validates the input of a schedule, and returns the key and the input that each slot gets. */

@@ -38,6 +38,7 @@ import { checkStart, type JobAccess, type JobParent } from '../jobs/enqueue.ts'
 import { RETAIN_CANCELED_SQL } from '../jobs/expiry.ts'
 import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
+import { inheritedTenantError, omitsTenant } from '../jobs/missing-tenant.ts'
 import { isOfOtherUser, OtherUserError } from '../jobs/own-work.ts'
 import { STARTER_SQL } from '../jobs/selection.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
@@ -98,6 +99,14 @@ const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_
 
 /** Matches the run whose `RunKey` is in $1, $2 and $3. */
 const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::text::uuid)'
+
+async function hasRunWithoutTenant(
+  { workflow, executor }: RunAccess,
+  id: string,
+): Promise<boolean> {
+  const text = `select 1 as found from hf.job as job where ${HAS_KEY} and ${IS_VISIBLE}`
+  return (await executor.query(text, keyOf({ workflow, principal: undefined }, id))).rowCount > 0
+}
 
 /** A run to start. */
 export interface NewRun {
@@ -419,7 +428,8 @@ export async function send(
   const serialized = await serializeBounded(schema, payload, `the event '${type}'`)
   const event = { type, payload: serialized.text ?? STORED_UNDEFINED, version: 1 }
   checkIdentifier(id, `the ID of '${name}'`)
-  const target = { id, isWithoutTenant: options.tenant === null }
+  const inheritsTenant = access.principal?.tenant !== undefined && omitsTenant(access, options)
+  const target = { id, isWithoutTenant: options.tenant === null, inheritsTenant }
   if (options.idempotencyKey === undefined) return storeEvent(access, target, event)
   const key = checkKey(options.idempotencyKey, '`idempotencyKey`')
   const fingerprint = await fingerprintOf(schema, serialized, `${id}\0${key}\0${type}\0`)
@@ -504,6 +514,8 @@ interface EventTarget {
   readonly id: string
   /** True if the sender has said that the run has no tenant. */
   readonly isWithoutTenant: boolean
+  /** True if the sender has named no tenant, and has that of the current job, run or event. */
+  readonly inheritsTenant?: boolean
 }
 
 const MISSING_TENANT_FIX =
@@ -516,7 +528,7 @@ const MISSING_TENANT_FIX =
  */
 export async function storeEvent(
   access: RunAccess,
-  { id, isWithoutTenant }: EventTarget,
+  { id, isWithoutTenant, inheritsTenant = false }: EventTarget,
   event: StoredEvent,
   eventKey?: EventKey,
 ): Promise<SendResult> {
@@ -561,6 +573,11 @@ export async function storeEvent(
       `the event '${type}' has no tenant, but '${workflow.name}' has runs of tenants. ` +
         'Pass `tenant` to `on` or to `send`',
       { fix: MISSING_TENANT_FIX },
+    )
+  if (run.status === 'unmatched' && inheritsTenant && (await hasRunWithoutTenant(access, id)))
+    throw inheritedTenantError(
+      workflowValues,
+      `the run of '${workflow.name}' that '${type}' is for`,
     )
   const mayBeNeeded = run.status === 'running' || run.status === 'unmatched'
   const result = run.status === 'running' ? 'sent' : mayBeNeeded ? 'not-started' : 'too-late'

@@ -26,7 +26,8 @@ export interface TenantOption {
   /**
    * 1 to 255 characters. Tenants take turns, and each has its own jobs, keys and IDs of runs. Code that runs for a
    * tenant selects that tenant's work unless it names another. Code that runs for a principal cannot name another.
-   * `null` means the work without a tenant. A call that names none is refused if only a tenant has its ID.
+   * `null` means the work without a tenant. A call that names none is refused if only a tenant has its ID,
+   * or if it inherits a tenant and only work without one has its ID.
    *
    * @defaultValue the tenant of the current principal, job or run, or else none
    */
