@@ -96,7 +96,7 @@ async function prepare(name: string): Promise<Map<string | undefined, string>> {
   const ids = new Map<string | undefined, string>()
   for (const tenant of TENANTS) {
     ids.set(tenant, (await holdfast.jobs.enqueue(idle, name, { ...LATER, tenant })).id)
-    await holdfast.workflows.start(trip, name, { ...LATER, tenant })
+    await holdfast.workflows.start(trip, name, { ...LATER, tenant: tenant ?? null })
     await holdfast.jobs.schedule(idle, name, { every: '24h', input: name, tenant })
     await holdfast.workflows.schedule(trip, name, { every: '24h', input: name, tenant })
   }
@@ -259,8 +259,23 @@ test('a call that inherits its tenant is refused if only work without a tenant h
   }, 'a')
 })
 
+test('a start without a tenant is refused if only a tenant has its ID, and stores nothing', async () => {
+  const { workflows } = holdfast
+  await workflows.start(trip, 'twice', { tenant: 'a' })
+
+  for (const options of [{}, LATER]) {
+    const starting = transact((tx) => tx.workflows.start(trip, 'twice', options))
+    await assert.rejects(starting, { fix: /`tenant: null`/ })
+  }
+
+  assert.equal((await workflows.start(trip, 'twice', { tenant: null })).isNew, true)
+  assert.equal((await workflows.start(trip, 'twice')).isNew, false)
+  assert.equal((await workflows.start(trip, 'once')).isNew, true)
+})
+
 test("an event reaches the run of the tenant for which it was emitted, and no other's", async () => {
-  for (const tenant of TENANTS) await worker.workflows.start(invoice, 'i1', { tenant })
+  for (const tenant of TENANTS)
+    await worker.workflows.start(invoice, 'i1', { tenant: tenant ?? null })
 
   await worker.emit(bank.paid, 'i1', { tenant: 'a' })
   await worker.settle()

@@ -38,8 +38,9 @@ import { checkStart, type JobAccess, type JobParent } from '../jobs/enqueue.ts'
 import { RETAIN_CANCELED_SQL } from '../jobs/expiry.ts'
 import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
-import { inheritedTenantError, omitsTenant } from '../jobs/missing-tenant.ts'
+import { inheritedTenantError, missingTenantError, omitsTenant } from '../jobs/missing-tenant.ts'
 import { isOfOtherUser, OtherUserError } from '../jobs/own-work.ts'
+import { findPage } from '../jobs/search.ts'
 import { STARTER_SQL } from '../jobs/selection.ts'
 import { IS_ERASED_SQL } from '../jobs/snapshots.ts'
 import { storedPrincipalOf } from '../jobs/actor.ts'
@@ -50,6 +51,7 @@ import {
   insertKeyedEventSql,
   type SendResult,
 } from './event-keys.ts'
+import { RUNS } from './snapshots.ts'
 import { PHASE_SQL, type RunPhase } from './status.ts'
 import type { PivotState } from './states.ts'
 import type { Checkpoint } from './stored-journal.ts'
@@ -194,6 +196,19 @@ const INSERT_ONE = `${insertSql(ONE_RUN)} do nothing returning id::text`
 const INSERT_MANY = `${insertSql(MANY_RUNS)} do nothing returning id::text`
 
 /**
+ * True if a start without a tenant must look for its ID among the tenants of the workflow whose job is named $1. `max`
+ * reads the end of the primary key, where `exists` could get a plan that scans the table. At SERIALIZABLE, that read
+ * would make concurrent starts abort each other.
+ */
+const NEEDS_TENANT_CHECK = `case
+  when current_setting('transaction_isolation') = 'serializable' then false
+  else coalesce((select max(tenant) from hf.job where name = $1::text) > '', false)
+end`
+
+const unlessCheckIsNeeded = (insert: string): string =>
+  insert.replace(PRODUCER_CONDITION, (found) => `not ${NEEDS_TENANT_CHECK} and ${found}`)
+
+/**
  * Like `insertSql` for `MANY_RUNS`, with the options of a start. A delayed run has its start in its checkpoint,
  * because an event wakes it earlier.
  *
@@ -262,12 +277,37 @@ const DELETE_EXPIRED = `
     and ${IS_EXPIRED_SQL}
   returning hf.delete_run(id)::text`
 
-/** Starts runs, and returns those whose IDs are in use. */
+/** Like `DELETE_EXPIRED`, and selects a row if `NEEDS_TENANT_CHECK` holds. */
+const DELETE_EXPIRED_AND_CHECK = `
+  with expired as (${DELETE_EXPIRED})
+  select 1 as found
+  where ${NEEDS_TENANT_CHECK}`
+
+/** Refuses a start that names no tenant if only a tenant has a run with its ID, because the work would be done twice. */
+async function assertNotOfTenant(access: RunAccess, id: string): Promise<void> {
+  const { job, name } = access.workflow
+  const { items } = await findPage<{ readonly tenant: string }>(
+    access.executor,
+    { kind: RUNS, bucketSql: IN_CURRENT_BUCKET, names: [job.name], ids: [id] },
+    { columns: () => 'tenant', limit: 1 },
+  )
+  if (items[0]?.tenant && !(await hasRunWithoutTenant(access, id)))
+    throw missingTenantError(
+      workflowValues,
+      `the run of '${name}' with the ID '${toStoredText(id)}'`,
+    )
+}
+
+/**
+ * Starts runs, and returns those whose IDs are in use. With `checkTenants`, a workflow that has runs of tenants gets no
+ * new run until that function has passed.
+ */
 export async function insertRuns(
   access: RunAccess,
   rows: readonly NewRun[],
   parent?: JobParent,
   start?: ReturnType<typeof checkStart>,
+  checkTenants?: () => Promise<void>,
 ): Promise<{ readonly taken: readonly NewRun[] }> {
   const { workflow, principal, executor, plannedOnce = executor } = access
   const { name, version, retentionMs } = workflow.job
@@ -295,13 +335,13 @@ export async function insertRuns(
   noteStarted(tenant, rows)
   const pending = new Map(rows.toReversed().map((row) => [row.id, row]))
   const started = new Set<NewRun>()
-  const insert = async (text: string): Promise<void> => {
+  const insert = async (text: string, isOne = false): Promise<void> => {
     const given = [...pending.values()].toReversed().map((row) => {
       const { idempotencyKey, fingerprint } = row
       const context = JSON.stringify({ ...common, idempotencyKey, fingerprint })
       return [row.id, row.run_id, row.key, row.input ?? null, context]
     })
-    const params = [...shared, ...(text === INSERT_ONE ? given.flat() : [JSON.stringify(given)])]
+    const params = [...shared, ...(isOne ? given.flat() : [JSON.stringify(given)])]
     if (start !== undefined)
       params.push(start.priority, start.due?.inMs ?? null, start.due?.atMs ?? null)
     const inserted = await plannedOnce.query<{ id: string; hasEvents?: boolean }>(text, params)
@@ -312,10 +352,14 @@ export async function insertRuns(
       pending.delete(id)
     }
   }
-  if (start === undefined) await insert(pending.size === 1 ? INSERT_ONE : INSERT_MANY)
-  else await insert(`${INSERT_WITH_OPTIONS} do nothing returning id::text`)
+  const plain = pending.size === 1 ? INSERT_ONE : INSERT_MANY
+  const first = start ? `${INSERT_WITH_OPTIONS} do nothing returning id::text` : plain
+  await insert(checkTenants ? unlessCheckIsNeeded(first) : first, first === INSERT_ONE)
   if (pending.size > 0) {
-    await executor.query(DELETE_EXPIRED, [name, tenant, JSON.stringify([...pending.keys()])])
+    const params = [name, tenant, JSON.stringify([...pending.keys()])]
+    if (checkTenants === undefined) await executor.query(DELETE_EXPIRED, params)
+    else if ((await executor.query(DELETE_EXPIRED_AND_CHECK, params)).rowCount > 0)
+      await checkTenants()
     await insert(`${start ? INSERT_WITH_OPTIONS : insertSql(MANY_RUNS)} ${REPLACE_UNMATCHED}`)
   }
   if (started.size > 0)
@@ -337,7 +381,9 @@ export async function startRun(
   const start = priority === 0 && due === undefined ? undefined : { priority, due }
   const row = await toRunRow(access, input)
   const id = unqualifyId(row.run_id)
-  if ((await insertRuns(access, [row], undefined, start)).taken.length === 0)
+  const mayLackTenant = access.principal === undefined && omitsTenant(access, options)
+  const checkTenants = mayLackTenant ? () => assertNotOfTenant(access, id) : undefined
+  if ((await insertRuns(access, [row], undefined, start, checkTenants)).taken.length === 0)
     return { id, isNew: true }
   const same = await access.executor.query(
     `select 1
