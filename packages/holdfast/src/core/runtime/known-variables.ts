@@ -2,6 +2,7 @@
  * Refuses a variable that begins with `HOLDFAST_` and that no part of Holdfast reads, because its setting would
  * silently keep its default. Workers, services and tools often share an environment, so each accepts all names.
  */
+import { editDistance } from '../base/edit-distance.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import type { Environment } from '../model/dependency.ts'
 
@@ -71,19 +72,4 @@ function findNearest(name: string): string {
     }
   }
   return nearest.name
-}
-
-/** The Levenshtein distance. */
-function editDistance(one: string, other: string): number {
-  let row = Array.from({ length: other.length + 1 }, (_, index) => index)
-  for (let line = 0; line < one.length; line += 1) {
-    let [diagonal, left] = [line, line + 1]
-    row = row.map((above, column) => {
-      if (column === 0) return left
-      left = Math.min(above + 1, left + 1, diagonal + Number(one[line] !== other[column - 1]))
-      diagonal = above
-      return left
-    })
-  }
-  return row.at(-1) ?? 0
 }
