@@ -60,6 +60,17 @@ describe('environments in one database', { concurrency: 2 }, () => {
     assert.deepEqual(await db.inputs('hf'), [])
   })
 
+  test('a URL with a misspelled `schema` or `options` is refused', async () => {
+    await using db = await openEnvironments()
+    await db.worker('?sslmode=disable&application_name=schema')
+    const refusal = { code: 'HF_CONFIG_INVALID', message: /misspells `(?:schema|options)`/ }
+
+    for (const query of ['?shema=a', '?Schema=a', '?option=-cx.y=z', '?a=b?schema=a']) {
+      await assert.rejects(db.worker(query), refusal, query)
+      await assert.rejects(enqueueOn(db.pool(), db.client(query), query), refusal, query)
+    }
+  })
+
   test('each environment has its own stored responses, keys and commands', async () => {
     await using db = await openEnvironments()
     const pool = db.pool()

@@ -34,6 +34,13 @@ test('the error names the nearest variable, and never the value', () => {
     })
 })
 
+test('a misspelled variable of the database is refused, unless other tools have such names', () => {
+  assert.throws(() => assertKnownVariables({ DATABASE_LISTEN_ULR: 'a' }), /DATABASE_LISTEN_URL/)
+  assert.throws(() => assertKnownVariables({ DATABASE_PASSWORDFILE: 'a' }), /_PASSWORD_FILE/)
+  for (const name of ['URI', 'REPLICA_URLS', 'PASSWORD', 'LISTEN_URL', 'LISTEN_URL_A'])
+    assertKnownVariables({ [`DATABASE_${name}`]: 'a' })
+})
+
 test('the variables that Kubernetes and Docker generate are accepted', () => {
   assertKnownVariables({
     HOLDFAST_SERVICE_HOST: '10.0.0.1',

@@ -4,6 +4,7 @@
  */
 import type { SchemaConfig, WantedService } from '../db/schema-choice.ts'
 import type { SchemaSource } from '../db/schema-lookup.ts'
+import { assertParameterSpelling } from '../db/url-parameters.ts'
 import { schemaNameOf } from '../model/executor.ts'
 import { WORKER } from '../model/worker-name.ts'
 import type { Application } from '../runtime/work.ts'
@@ -61,6 +62,7 @@ function readConfig({ pool, environment = process.env }: SchemaOptions): SchemaC
 }
 
 function toConfig(url: string, driverOptions: string | undefined): SchemaConfig {
+  assertParameterSpelling(url)
   const parameters = new URLSearchParams(/\?([^#]*)/.exec(url)?.[1])
   // As in `pg`, the last of several values counts.
   const read = (name: string): string | undefined => parameters.getAll(name).at(-1) || undefined

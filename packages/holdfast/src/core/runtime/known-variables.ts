@@ -22,11 +22,15 @@ const NAMES = `
 /** Names that an operator may write with the prefix by mistake. */
 const UNPREFIXED = ['DATABASE_URL', 'DATABASE_LISTEN_URL', 'DATABASE_PASSWORD_FILE', 'HOST', 'PORT']
 
+/** Other tools have no names near these. They do near the rest, such as `DATABASE_URI` and `DATABASE_REPLICA_URLS`. */
+const DISTINCTIVE = ['DATABASE_LISTEN_URL', 'DATABASE_PASSWORD_FILE']
+
 /** Kubernetes and the links of Docker derive these from the name of a service, such as `holdfast-console`. */
 const GENERATED = /_SERVICE_(?:HOST|PORT(?:_\w+)?)$|_PORT_\d+_(?:TCP|UDP|SCTP)(?:_[A-Z_]+)?$/
 
 /** Checks the names of the variables that have a value. @throws HF_CONFIG_INVALID (effect none) */
 export function assertKnownVariables(environment: Environment): void {
+  assertSpelling(environment)
   const unknown = Object.keys(environment).filter(
     (name) =>
       name.startsWith(PREFIX) &&
@@ -41,6 +45,22 @@ export function assertKnownVariables(environment: Environment): void {
       .join('; '),
     fix: `Correct or remove it. If your own code reads it, give it a name that does not begin with ${PREFIX}.`,
   })
+}
+
+function assertSpelling(environment: Environment): void {
+  const given = Object.keys(environment).filter((name) => name.startsWith('DATABASE_'))
+  for (const wanted of DISTINCTIVE.filter((name) => !environment[name])) {
+    // The name of a service can follow.
+    const near = given.find(
+      (name) =>
+        environment[name] && !name.startsWith(`${wanted}_`) && editDistance(name, wanted) <= 2,
+    )
+    if (near !== undefined)
+      throw new HoldfastError('HF_CONFIG_INVALID', {
+        detail: `${near} is unknown (the nearest name is ${wanted})`,
+        fix: 'Correct or remove it. If your own code reads it, give it a less similar name.',
+      })
+  }
 }
 
 function isKnown(name: string): boolean {

@@ -13,6 +13,7 @@ import { addAbortSignal } from 'node:stream'
 import pg, { type ClientConfig } from 'pg'
 import { toPathElement } from '../framework-schema.ts'
 import { noteServerEncoding } from '../server-encoding.ts'
+import { assertParameterSpelling } from '../url-parameters.ts'
 import { assert } from '../../base/errors/assert.ts'
 import { isHoldfastError } from '../../base/errors/error.ts'
 import { nodeTimers } from '../../base/world/node.ts'
@@ -97,6 +98,7 @@ export class Connector {
     this.description = describeServer(options.url, isHidden)
     this.#isHidden = isHidden
     this.#options = options
+    assertParameterSpelling(options.url)
     const { schema } = parseUrl(options.url)
     this.#urlSchemaName = typeof schema === 'string' && schema !== '' ? schema : undefined
   }
