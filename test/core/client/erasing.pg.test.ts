@@ -444,3 +444,19 @@ test('a transaction with an old snapshot cannot erase a tenant', async () => {
 
   await assert.rejects(worker.in(tx).eraseTenant('acme'), { fix: /read committed/ })
 })
+
+test('a run that is canceled and has not ended is skipped with that reason, until a worker has ended it', async () => {
+  await using app = await openApplication()
+  const { workflows } = app.connect()
+  await workflows.start(waiting, 'w1')
+  await workflows.cancel(waiting, 'w1')
+
+  assert.match(
+    JSON.stringify(await workflows.erase(waiting, 'w1')),
+    /is canceled, but has not ended/,
+  )
+
+  await app.startWorker({ workflows: [waiting] })
+  await workflows.wait(waiting, 'w1')
+  assert.equal((await workflows.erase(waiting, 'w1')).changed, 1)
+})

@@ -456,8 +456,15 @@ export function eraseRun(
     lockChildren: async (query, row) =>
       hasRunEnded(row) && lockLevels(query, (await readTree(query, row, { locks: false })).levels),
     async apply(query, row, tx) {
-      if (!hasRunEnded(row) || row.isHeld)
-        throw refuse(run, 'has not ended', 'Cancel it, or wait for it.')
+      const hasEnded = hasRunEnded(row) && !row.isHeld
+      if (!hasEnded && row.cancelReason !== null)
+        throw refuse(
+          run,
+          'is canceled, but has not ended',
+          'Commit the cancellation, wait until a worker has ended the run, and then erase it.',
+        )
+      if (!hasEnded)
+        throw refuse(run, 'has not ended', 'Wait until it has. To end it sooner, cancel it first.')
       if (row.isNeeded)
         throw refuse(run, 'is still needed by its parent', 'Erase that run when it has ended.')
       const reason = await eraseCopies(tx.executor)

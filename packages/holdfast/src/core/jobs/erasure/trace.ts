@@ -43,7 +43,7 @@ end)`
 
 const OBSTACLES = {
   unfinished: (what: string) =>
-    `has started ${what}, which is unfinished. Cancel that, or wait for it.`,
+    `has started ${what}, which is unfinished. Wait until that has ended, also if you cancel it.`,
   shared: (what: string) =>
     `has started ${what}, which has failed and may have been joined by other work. Retry, dismiss or erase that.`,
   undelivered: (what: string) =>
