@@ -145,3 +145,15 @@ test("a service's own schema serves only the `?schema=` with which it has starte
   await assert.rejects(claim('?schema=pr42', 'orders'), { code: 'HF_DB_SHARED' })
   await assert.rejects(claim('', 'ledger'), { code: 'HF_DB_SHARED' })
 })
+
+test("`holdfast migrate` names the schema of Holdfast's tables, which can be a hash", async () => {
+  const environment = { DATABASE_URL: `${await createDatabase()}?schema=pr-42` }
+  const migrate = async (...flags: string[]) =>
+    (await runCli(['migrate', ...flags], environment, 'test/support/greeter')).out
+
+  const text = await migrate()
+  const [{ schema }] = JSON.parse(await migrate('--dry-run', '--json')).services
+
+  assert.ok(text.includes(`schema ${schema}`), text)
+  assert.deepEqual(await queryOnce(environment.DATABASE_URL, `select from ${schema}.job`), [])
+})

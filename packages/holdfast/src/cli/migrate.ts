@@ -14,6 +14,7 @@ import type { System } from '../services/model/system.ts'
 import { WORKER } from '../core/model/worker-name.ts'
 import { auditStatement } from '../core/db/audit.ts'
 import type { Database } from '../core/db/database.ts'
+import { DEFAULT_SCHEMA } from '../core/db/framework-schema.ts'
 import { migrate } from '../core/db/migrations/migrate.ts'
 import { REINITIALIZED_MESSAGE } from '../core/db/emptied-schema.ts'
 import { joinShards } from '../extensions/sharding/routing/membership.ts'
@@ -31,6 +32,8 @@ interface Result {
   readonly service: string
   /** Present for a sharded service, which has one result per shard. */
   readonly shard?: string
+  /** The schema of a worker's tables, unless it is `hf`. */
+  readonly schema?: string
   /** Holdfast's own migrations, which come first. */
   readonly holdfastFiles: readonly string[]
   /** The service's migrations. */
@@ -90,8 +93,13 @@ export async function migrateAll(folder: string, options: Options): Promise<void
         })
     const filesOf = (scope: 'hf' | 'service'): string[] =>
       applied.filter((each) => each.scope === scope).map(({ fileName }) => fileName)
+    const schema =
+      service.name === WORKER
+        ? await database.transaction({ timeoutMs: 30_000, readOnly: true }, async (tx) => tx.schema)
+        : DEFAULT_SCHEMA
     return {
       service: service.name,
+      ...(schema === DEFAULT_SCHEMA ? {} : { schema }),
       ...(shard === undefined ? {} : { shard }),
       holdfastFiles: filesOf('hf'),
       files: filesOf('service'),
@@ -106,9 +114,10 @@ export async function migrateAll(folder: string, options: Options): Promise<void
   if (!options.dryRun) await initializeShards(system, results)
   if (options.json) return printJson({ dryRun: options.dryRun === true, services: results })
   const verb = options.dryRun ? 'pending' : 'applied'
-  for (const { service, shard, holdfastFiles, files, adopted } of results) {
+  for (const { service, shard, schema, holdfastFiles, files, adopted } of results) {
     const subject = shard === undefined ? service : `${service}/${shard}`
     print(`${paint('cyan', subject.padEnd(12))} ${holdfastFiles.length + files.length} ${verb}`)
+    if (schema !== undefined) print(`  Holdfast's tables are in the schema ${schema}`)
     if (holdfastFiles.length > 0) print(`  Holdfast's: ${holdfastFiles.join(', ')}`)
     if (files.length > 0) print(`  the service's: ${files.join(', ')}`)
     if (adopted !== undefined) print(`  recorded without running: ${adopted.join(', ')}`)
