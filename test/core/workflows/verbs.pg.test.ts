@@ -55,6 +55,22 @@ test('a run leaves the line of a quota when an operator records the result of it
   assert.equal((await app.worker.workflows.wait(pay, 'p'))?.status, 'completed')
 })
 
+test('the command that is printed for a result that cannot be stored works as it is', async () => {
+  const notify = workflow({
+    ...quick,
+    name: 'notify',
+    run: async (w) => void (await w.step('post', () => new Response())),
+  })
+  await using app = await startRepairs([notify])
+  await app.worker.workflows.start(notify, 'n')
+  await app.worker.settle()
+  const [, command = ''] = /`holdfast (.*?)`/.exec(await app.cli('workflows show notify n')) ?? []
+
+  await app.cli(command.replace('NAME ID', 'notify n').replace('JSON', 'null'))
+
+  assert.equal((await app.worker.workflows.wait(notify, 'n'))?.status, 'completed')
+})
+
 test('erasing a run removes the payloads of its tree, and keeps its status and its ID', async () => {
   const input = z.object({ id: z.string(), email: z.string() })
   const mail = job({ name: 'mail', input, result: z.string(), run: (each) => each.input.email })

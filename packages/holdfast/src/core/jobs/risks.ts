@@ -70,7 +70,8 @@ export function describeRisks(found: readonly FoundRisk[]): { problem: string; f
   const names = RISKS.filter((name) => found.some(({ risk }) => risk === name))
   const options = names.map((name) => `--allow ${name}`).join(' ')
   const assume = names.includes('duplicate')
-    ? ' To record an unknown outcome instead, use `--assume succeeded` or `--assume failed`.'
+    ? ' To record an unknown outcome instead, ' +
+      'use `--assume succeeded --result JSON` or `--assume failed`, with `--reason`.'
     : ''
   return {
     problem: found.map(({ problem }) => problem).join(', and '),

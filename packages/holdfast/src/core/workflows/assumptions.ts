@@ -8,7 +8,7 @@ import { follows, hasPivot, isTimerEntry } from './repair-tree.ts'
 import { type Entry, hasEnded, taskOf } from './states.ts'
 import { asSettled } from './unknown-outcomes.ts'
 
-const BY_HAND = 'Do the work by hand, and use `--assume succeeded`.'
+const BY_HAND = 'Do the work by hand, and use `--assume succeeded --result JSON --reason TEXT`.'
 
 /** True if the function of a step has run, but the step was halted for a mistake such as an unstorable result. */
 export function hasRunUnrecorded(entry: Entry): boolean {

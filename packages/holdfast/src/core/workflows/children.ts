@@ -381,7 +381,7 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
   if (children.pivot !== undefined && count > 0 && (await findPivot(look, 'failed')) !== undefined)
     return fail(
       '. The pivot of a child that did not complete may have taken effect. ' +
-        'Settle it by hand, and record the result of this step with `--assume succeeded`',
+        'Settle it by hand, and record the result of this step with `--assume succeeded --result JSON --reason TEXT`',
     )
   if (count > maxFailures)
     return fail(
@@ -389,7 +389,7 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
         ? ''
         : '. Other children have passed their pivots, so nothing can be undone. ' +
             'Run the failed ones again with `holdfast workflows retry`, or go on without them with ' +
-            '`--assume succeeded`. To accept failures in later runs, set `maxFailures`',
+            '`--assume succeeded --result JSON --reason TEXT`. To accept failures in later runs, set `maxFailures`',
     )
   const output =
     kind === 'child'

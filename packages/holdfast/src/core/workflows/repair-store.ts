@@ -40,7 +40,7 @@ export function explainHeld({ isStillRunning }: StoredRow): { problem: string; f
       problem: 'has a step whose function has ignored `signal` and is still running',
       fix:
         'Restart the worker that `holdfast workflows show` names, and the run continues. ' +
-        'To give the run up instead, use `holdfast workflows abandon`.',
+        'To give the run up instead, use `holdfast workflows abandon NAME ID --reason TEXT`.',
     }
   return {
     problem: IN_FLIGHT,

@@ -376,7 +376,7 @@ export class WorkflowAttempt implements WorkAttempt {
         lease: { ...this.lease, commits: this.#commits },
         timeoutMs: TRANSACTION_MS.max,
         subject: 'the cancellation of its children',
-        advice: 'Cancel them with `holdfast workflows cancel --all`',
+        advice: 'Cancel them with `holdfast workflows cancel NAME --all --yes`',
         work,
         save: ({ save }, form) => this.#statementsOf(save, form),
       })

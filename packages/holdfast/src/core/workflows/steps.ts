@@ -228,7 +228,7 @@ async function toDeclaredSuccess(
 function toUnstorable(error: unknown): StepOutcome {
   const message =
     `${describeProblem(error)}. The step has run, ` +
-    `so record that with \`holdfast workflows retry --assume succeeded --result JSON\``
+    `so record that with \`holdfast workflows retry NAME ID --assume succeeded --result JSON --reason TEXT\``
   return { kind: 'mistake', message }
 }
 

@@ -617,8 +617,8 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     status: 500,
     title: 'the work may or may not have taken effect',
     fix:
-      'Run `holdfast jobs retry` or `holdfast workflows retry` with `--assume succeeded` if it has, ' +
-      'and with `--allow duplicate` or `--assume failed` if it has not.',
+      'Run `holdfast jobs retry` or `holdfast workflows retry` with `--assume succeeded --result JSON` if it has, ' +
+      'and with `--allow duplicate` or `--assume failed` if it has not. `--assume` needs `--reason`.',
   },
   HF_FAIL_REQUESTED: {
     effect: 'none',
