@@ -31,12 +31,14 @@ function createDatabase(): Promise<string> {
 
 async function start(url: string) {
   const errors: unknown[] = []
+  const lines: string[] = []
   const worker = await startWorker({
     ...WORK,
     environment: { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' },
     onError: (error) => void errors.push(error),
+    onLog: (record) => void lines.push(JSON.stringify(record)),
   })
-  return { ...worker, errors, [Symbol.asyncDispose]: () => worker.drain() }
+  return { ...worker, errors, lines, [Symbol.asyncDispose]: () => worker.drain() }
 }
 
 async function openClient(
@@ -118,6 +120,9 @@ test('copied-work-never-starts: a copy runs only new work, and says how to relea
   const repaired = await restored(copy, '--yes')
   assert.match(repaired.out, /Held: 3 jobs, 1 run, 2 schedules, 3 events/)
   assert.equal(repaired.code, 1)
+  assert.match(worker.lines.join(), /holdfast restored --release/)
+  assert.doesNotMatch((await restored(copy)).out, /Add --yes to repair/)
+  assert.match((await restored(copy, '--discard')).out, /Add --yes to discard/)
 })
 
 test('holding-loses-nothing: the copy of a copy runs everything once it is released, and events in order', async () => {
@@ -151,6 +156,7 @@ test('discarding ends the copied work, and keeps what was added to the copy', as
   // The script that makes a copy has no declarations.
   const discarded = await runCli(['restored', 'docs', '--discard', '--yes'], { DATABASE_URL: copy })
   assert.equal(discarded.code, 0, discarded.errors)
+  assert.match(discarded.out, /Discarded: 3 jobs, 1 run, 2 schedules, \d events/)
   await using worker = await start(copy)
 
   assert.deepEqual(await worker.settle(), { remaining: 'none' })

@@ -22,8 +22,8 @@ export async function countHeldWork(database: Database): Promise<HeldWork> {
   return database.transaction({ timeoutMs: 600_000, readOnly: true }, count)
 }
 
-/** Lets the held work continue, and returns the number of items. */
-export function releaseWork(tx: Transaction): Promise<number> {
+/** Lets the held work continue, and returns what was held. */
+export function releaseWork(tx: Transaction): Promise<HeldWork> {
   return endHold(tx, RELEASE_JOBS, async () => {
     await tx.query(
       `update hf.outbox set due_at = due_at - ${HELD_DELAY_SQL} where ${IS_HELD_DELAY_SQL}`,
@@ -32,8 +32,8 @@ export function releaseWork(tx: Transaction): Promise<number> {
   })
 }
 
-/** Ends the held work without running any of the application's code, and returns the number of items. */
-export function discardWork(tx: Transaction): Promise<number> {
+/** Ends the held work without running any of the application's code, and returns what was held. */
+export function discardWork(tx: Transaction): Promise<HeldWork> {
   return endHold(tx, DISCARD_JOBS, async () => {
     await tx.query(`delete from hf.outbox where ${IS_HELD_DELAY_SQL}`)
     await tx.query(`delete from hf.waiting_event where ${IS_HELD_EVENT}`)
@@ -45,13 +45,13 @@ async function endHold(
   tx: Transaction,
   jobStatements: readonly string[],
   changeEvents: () => Promise<void>,
-): Promise<number> {
-  const { jobs, runs, schedules, events } = await count(tx)
+): Promise<HeldWork> {
+  const held = await count(tx)
   await tx.query(lockEdgesSql('select name from hf.waiting_event'))
   await changeEvents()
   if (await hasJobTables(tx)) for (const text of jobStatements) await tx.query(text)
   await tx.query('update hf.restore set held_at = null')
-  return jobs + runs + schedules + events
+  return held
 }
 
 async function count(tx: Transaction): Promise<HeldWork> {

@@ -38,11 +38,11 @@ interface Options {
   readonly hold?: boolean
 }
 
-/** What each flag does to the unfinished work. It returns the number of items for the audit log. */
+/** What each flag does to the unfinished work. It returns the items whose hold it has ended. */
 const DECISIONS = {
   release: releaseWork,
   discard: discardWork,
-  hold: (tx: Transaction) => holdWork(tx).then(() => 0),
+  hold: (tx: Transaction) => holdWork(tx).then(() => undefined),
 }
 
 type Decision = keyof typeof DECISIONS
@@ -62,8 +62,10 @@ export async function runRestored(folder: string, options: Options): Promise<voi
       // The backup may be older than some of Holdfast's tables.
       const features = featureTablesOf(service, projectConfig(system))
       if (options.yes) await migrate(database, [], { features })
+      let decided: HeldWork | undefined
       const finish = async (tx: Transaction): Promise<void> => {
-        const count = decision === undefined ? 0 : await DECISIONS[decision](tx)
+        decided = decision && (await DECISIONS[decision](tx))
+        const count = Object.values(decided ?? {}).reduce((sum, each) => sum + each, 0)
         tx.beforeCommit(auditStatement(operator, { kind: 'database', name, action, count }))
       }
       const sequences = options.yes ? await repair(database, skipIds, finish) : []
@@ -71,7 +73,7 @@ export async function runRestored(folder: string, options: Options): Promise<voi
       const lostEvents =
         status.state === 'incomplete' ? undefined : await findLostEvents(system, service, database)
       const held = status.state === 'repaired' ? await countHeldWork(database) : undefined
-      return { service: name, shard, ...status, held, sequences, lostEvents }
+      return { service: name, shard, ...status, held, decided, sequences, lostEvents }
     },
     selectService(system, options.service),
   )
@@ -93,6 +95,10 @@ export async function runRestored(folder: string, options: Options): Promise<voi
   for (const each of services) {
     const subject = each.shard === undefined ? each.service : `${each.service}/${each.shard}`
     print(`${paint('cyan', subject.padEnd(12))} ${describe(each)}`)
+    if (each.decided !== undefined)
+      print(
+        `  ${decision === 'release' ? 'Released' : 'Discarded'}: ${describeHeld(each.decided) || 'nothing'}`,
+      )
     const held = describeHeld(each.held)
     if (held !== '') print(`  Held: ${held}`)
     for (const { name, lastValue } of each.sequences)
@@ -105,7 +111,11 @@ export async function runRestored(folder: string, options: Options): Promise<voi
   }
   for (const problem of shardProblems) print(problem)
   if (isHolding || services.some(({ state }) => state === 'restored')) print(RELEASE_OR_DISCARD)
-  if (!options.yes) print('Nothing was changed. Add --yes to repair these databases.')
+  if (options.yes) return
+  const needsRepair = skipIds !== undefined || services.some(({ state }) => state !== 'repaired')
+  if (decision !== undefined)
+    print(`Nothing was changed. Add --yes to ${decision} the copied work.`)
+  else print(`Nothing was changed.${needsRepair ? ' Add --yes to repair these databases.' : ''}`)
 }
 
 /** Returns the incoming edges whose broker deletes what it has delivered, and when this database last recorded an event. */

@@ -4,8 +4,9 @@
  * Invariants:
  *   sensitive-fields-are-removed: A field is removed at any depth if its name indicates a secret or a payload. A number
  *     or a boolean can be a secret, but is not a payload.
- *   logged-errors-keep-known-fields: An error keeps only its type, code, message, stack frames and causes. If it is a
- *     SQL error or wraps one, `sql-errors.ts` decides its message, because a wrapper can quote parameters.
+ *   logged-errors-keep-known-fields: An error keeps only its type, code, message, stack frames and causes, and one of
+ *     Holdfast's also its `fix`. If it is a SQL error or wraps one, `sql-errors.ts` decides its message, because a
+ *     wrapper can quote parameters.
  *   redacted-size-is-bounded: The result has at most `VALUES_MAX` values and about `CHARS_MAX` characters, whatever the
  *     input is.
  */
@@ -179,6 +180,7 @@ function describeError(error: Error): object {
     type,
     code: typeof code === 'string' ? code : undefined,
     message: redactMessage(error),
+    ...(isHoldfastError(error) && { fix: error.fix }),
     stack: frames.slice(0, FRAMES_MAX).join('\n'),
     cause,
     errors: errors.length === 0 ? undefined : errors,

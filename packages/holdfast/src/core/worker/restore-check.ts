@@ -39,7 +39,7 @@ interface State {
 }
 
 const WORK_HELD = {
-  detail: 'the database is a copy, so the unfinished work that it was copied with is held',
+  detail: 'the unfinished work that it was copied with is held',
   fix: RELEASE_OR_DISCARD,
 }
 
