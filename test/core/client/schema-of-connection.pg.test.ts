@@ -96,6 +96,20 @@ describe('the schema of a connection', { concurrency: 2 }, () => {
     assert.deepEqual(await db.inputs('hf_pr42'), ['pool', 'prisma'])
   })
 
+  test('a preview refuses a connection to `public` if that has the same tables, even without a worker', async () => {
+    await using db = await openEnvironments()
+    const preview = '?schema=pr42'
+    const start = () =>
+      db.worker(preview, { jobs: [job({ name: 'mail', db: db.pool(), run() {} })] })
+    await db.rows('create schema pr42; create table pr42.orders (); create table public.other ()')
+    await start()
+
+    await db.rows('create table public.orders ()')
+
+    await assert.rejects(start(), { fix: /csearch_path/ })
+    await assert.rejects(enqueueOn(db.pool(), db.client(preview), ''), { fix: /csearch_path/ })
+  })
+
   test("a pool's hook names the schema, and a tenant's search path does not", async () => {
     await using db = await openEnvironments()
     await db.worker()

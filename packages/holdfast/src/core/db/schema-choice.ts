@@ -12,8 +12,8 @@
  *   two-environments-are-refused: If the connection belongs to another schema that has Holdfast's tables, the call
  *     would mix the work of one environment with the data of another, and is refused.
  *   own-tables-are-not-bypassed: A connection to the default schema can serve a client that only wants a separate
- *     queue. If the client's schema has tables of the application, its work is meant for those, and that connection is
- *     refused.
+ *     queue. If the client's schema has tables of the application, its work is meant for those. The connection is then
+ *     refused if its schema has Holdfast's tables too, or a table with the same name.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { WORKER } from '../model/worker-name.ts'
@@ -215,20 +215,34 @@ export async function chooseSchema(
   return chosen
 }
 
+/** Selects a row if the schema $1 and `public` have a table with the same name. */
+const SELECT_ALSO_IN_PUBLIC = `
+  select 1 as found
+  from pg_catalog.pg_class as own
+  join pg_catalog.pg_class as other using (relname)
+  where own.relnamespace = to_regnamespace(quote_ident($1::text))
+    and own.relkind in ('r', 'p')
+    and other.relnamespace = to_regnamespace('public')
+  limit 1`
+
 /** Implements `own-tables-are-not-bypassed`. @throws HF_CONFIG_INVALID (effect none) */
 export async function assertReachesTables(
   executor: Executor,
   { librarySchema }: SchemaRequest,
   { own, models }: Candidates,
 ): Promise<void> {
-  if (!own.hasApplicationTables || !models.isUsable || models.schema === own.schema) return
+  if (!own.hasApplicationTables || models.schema === own.schema) return
+  // Any other schema without Holdfast's tables may be that of a tenant.
+  if (!models.isUsable && models.name !== 'public') return
+  if (!models.isUsable && (await executor.query(SELECT_ALSO_IN_PUBLIC, [own.name])).rowCount === 0)
+    return
   const serviceOf = async ({ schema, hasOwner }: Candidate): Promise<string> =>
     (await readOwners(executor, hasOwner ? [schema] : []))[0]?.service ?? WORKER
   // The schemas of two services belong to one environment.
   const service = await serviceOf(own)
   if (service !== WORKER && service !== (await serviceOf(models))) return
   const path = encodeURIComponent(`-csearch_path=${toPathElement(own.name)}`)
-  const forPrisma = `Pass \`{ schema: '${own.name}' }\` as the second argument of Prisma's adapter. For raw SQL, also add`
+  const forPrisma = `Pass \`{ schema: '${own.name}' }\` to Prisma's adapter. For raw SQL, also add`
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail:
       `the application has tables in the schema ${own.name}, but its connection uses ${models.name}, ` +
