@@ -113,7 +113,10 @@ export async function migrateAll(folder: string, options: Options): Promise<void
   })
   if (!options.dryRun) await initializeShards(system, results)
   if (options.json) return printJson({ dryRun: options.dryRun === true, services: results })
-  const verb = options.dryRun ? 'pending' : 'applied'
+  printResults(results, options.dryRun ? 'pending' : 'applied')
+}
+
+function printResults(results: readonly Result[], verb: string): void {
   for (const { service, shard, schema, holdfastFiles, files, adopted } of results) {
     const subject = shard === undefined ? service : `${service}/${shard}`
     print(`${paint('cyan', subject.padEnd(12))} ${holdfastFiles.length + files.length} ${verb}`)

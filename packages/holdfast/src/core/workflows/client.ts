@@ -283,7 +283,7 @@ const DELETE_EXPIRED_AND_CHECK = `
   select 1 as found
   where ${NEEDS_TENANT_CHECK}`
 
-/** Refuses a start that names no tenant if only a tenant has a run with its ID, because the work would be done twice. */
+/** Refuses a start without a tenant if only a tenant has a run with its ID, because the work would be done twice. */
 async function assertNotOfTenant(access: RunAccess, id: string): Promise<void> {
   const { job, name } = access.workflow
   const { items } = await findPage<{ readonly tenant: string }>(
@@ -568,17 +568,43 @@ const MISSING_TENANT_FIX =
   "Pass the run's `tenant` to `send`, or return it from the `tenant` of `on`. For a run without a tenant, use `null`."
 
 /**
+ * Refuses an event that has found no run, if it may have needed another tenant. It would otherwise wait for a run that
+ * never starts, while the run that it is meant for times out.
+ */
+async function assertTenantIsMeant(
+  access: RunAccess,
+  { id, isWithoutTenant, inheritsTenant = false }: EventTarget,
+  type: string,
+): Promise<void> {
+  const { workflow, executor } = access
+  const [name, tenant] = keyOf(access, id)
+  const mayLackTenant = tenant === '' && !isWithoutTenant
+  if (mayLackTenant && (await executor.query(`select where ${HAS_TENANTS}`, [name])).rowCount > 0)
+    throw invalidValue(
+      `the event '${type}' has no tenant, but '${workflow.name}' has runs of tenants. ` +
+        'Pass `tenant` to `on` or to `send`',
+      { fix: MISSING_TENANT_FIX },
+    )
+  if (inheritsTenant && (await hasRunWithoutTenant(access, id)))
+    throw inheritedTenantError(
+      workflowValues,
+      `the run of '${workflow.name}' that '${type}' is for`,
+    )
+}
+
+/**
  * Keeps an event for a run, and wakes the run.
  *
  * @throws HF_WORKFLOW_EVENTS_FULL (needed-events-are-never-dropped), HF_WORKFLOW_CONFLICT, HF_WORKFLOW_INVALID
  */
 export async function storeEvent(
   access: RunAccess,
-  { id, isWithoutTenant, inheritsTenant = false }: EventTarget,
+  target: EventTarget,
   event: StoredEvent,
   eventKey?: EventKey,
 ): Promise<SendResult> {
   const { workflow, executor, principal } = access
+  const { id } = target
   const { type, version, payload } = event
   const [key, runId] = [keyOf(access, id), qualifyId(principal?.tenant, id)]
   const lock = async (): Promise<{
@@ -611,20 +637,7 @@ export async function storeEvent(
     )
   // No repair can continue an erased run, and a repeated webhook would bring its data back.
   if (run.isErased) return 'too-late'
-  // Refuse an event without a tenant if it may have needed one. The event would otherwise wait for a run that
-  // never starts, while the run that it is meant for times out.
-  const mayLackTenant = run.status === 'unmatched' && key[1] === '' && !isWithoutTenant
-  if (mayLackTenant && (await executor.query(`select where ${HAS_TENANTS}`, [key[0]])).rowCount > 0)
-    throw invalidValue(
-      `the event '${type}' has no tenant, but '${workflow.name}' has runs of tenants. ` +
-        'Pass `tenant` to `on` or to `send`',
-      { fix: MISSING_TENANT_FIX },
-    )
-  if (run.status === 'unmatched' && inheritsTenant && (await hasRunWithoutTenant(access, id)))
-    throw inheritedTenantError(
-      workflowValues,
-      `the run of '${workflow.name}' that '${type}' is for`,
-    )
+  if (run.status === 'unmatched') await assertTenantIsMeant(access, target, type)
   const mayBeNeeded = run.status === 'running' || run.status === 'unmatched'
   const result = run.status === 'running' ? 'sent' : mayBeNeeded ? 'not-started' : 'too-late'
   const subject = `'${workflow.name}' with the ID '${toStoredText(id)}'`

@@ -661,7 +661,8 @@ class RepairPlanner {
     )
       throw new RepairRefused(
         `has children in step '${entry.name}' that are no longer retained`,
-        'Do their work by hand, and record the result of the step with `--assume succeeded --result JSON --reason TEXT`.',
+        'Do their work by hand, and record the result of the step with ' +
+          '`--assume succeeded --result JSON --reason TEXT`.',
       )
     const count = this.#repairChildren(entry, children)
     if (children.others > 0 && this.#standing.includes(entry)) this.#repair.kept.push(entry)
