@@ -5,9 +5,10 @@ import type { Client } from 'pg'
 export const holdfast: Holdfast = connect({ environment: {} })
 
 /** Stands in for an interactive transaction of Prisma, on a `pg` connection. */
-export function asPrismaTransaction(client: Pick<Client, 'query'>): object {
+export function asPrismaTransaction(client: Pick<Client, 'query'>, adapterSchema?: string): object {
+  const adapter = adapterSchema && { options: { schema: adapterSchema } }
   return {
-    _engine: { transaction() {} },
+    _engine: { transaction() {}, config: { adapter } },
     _requestHandler: { request() {} },
     $queryRawUnsafe: async (text: string, ...values: unknown[]) =>
       (await client.query(text, values)).rows,

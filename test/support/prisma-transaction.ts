@@ -9,6 +9,7 @@ export async function withPrismaJobs(
   work: (jobs: JobWriter) => Promise<unknown>,
   schema?: string,
   producer: Holdfast = holdfast,
+  adapterSchema?: string,
 ): Promise<void> {
   const client = new Client({ connectionString: url })
   await client.connect()
@@ -16,7 +17,7 @@ export async function withPrismaJobs(
     await client.query('begin')
     if (schema !== undefined)
       await client.query(`set local search_path = ${escapeIdentifier(schema)}`)
-    await work(producer.in(asPrismaTransaction(client)).jobs)
+    await work(producer.in(asPrismaTransaction(client, adapterSchema)).jobs)
     await client.query('commit')
   } finally {
     await client.end()

@@ -32,10 +32,11 @@ async function createDatabase(...schemas: readonly string[]): Promise<string> {
 const enqueue = (url: string, name: string, schema?: string) =>
   withPrismaJobs(url, (jobs) => jobs.enqueue(greet, name), schema)
 
-/** Enqueues with a client that has the URL, on a connection with the default search path. */
+/** Enqueues with a client that has the URL, through an adapter with the default search path. */
 async function enqueueWithUrl(url: string, name: string): Promise<void> {
   const client = connect({ environment: { DATABASE_URL: url } })
-  await withPrismaJobs(url, (jobs) => jobs.enqueue(greet, name), undefined, client)
+  const schema = new URL(url).searchParams.get('schema') ?? undefined
+  await withPrismaJobs(url, (jobs) => jobs.enqueue(greet, name), undefined, client, schema)
   await client.close()
 }
 
