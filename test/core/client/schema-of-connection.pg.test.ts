@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { drizzle } from 'drizzle-orm/node-postgres'
-import { job } from 'holdfast'
+import { type Holdfast, job } from 'holdfast'
 import { Hono } from 'hono'
 import { holdfast as withoutDatabase } from '../../support/holdfast.ts'
 import { PrismaClient } from '../../support/own-clients/prisma-client.ts'
@@ -65,8 +65,10 @@ describe('the schema of a connection', { concurrency: 2 }, () => {
     const [preview, withPath] = ['?schema=pr42', '?options=-csearch_path=pr42']
     const start = (client: ReturnType<typeof openPrisma>) =>
       db.worker(preview, { jobs: [job({ name: 'mail', db: client, run() {} })] })
-    const enqueue = (prisma: ReturnType<typeof openPrisma>, client = db.client(preview)) =>
-      prisma.$transaction((tx: object) => client.in(tx).jobs.enqueue(mail, 'prisma', LATER))
+    const enqueue = (
+      prisma: ReturnType<typeof openPrisma>,
+      client: Holdfast = db.client(preview),
+    ) => prisma.$transaction((tx: object) => client.in(tx).jobs.enqueue(mail, 'prisma', LATER))
     const refusal = { code: 'HF_CONFIG_INVALID', fix: /options=-csearch_path%3Dpr42/ }
     const ofPrisma = { code: 'HF_CONFIG_INVALID', fix: /\{ schema: 'pr42' \}/ }
     await start(db.pool(preview))
