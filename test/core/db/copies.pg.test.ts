@@ -209,7 +209,9 @@ test('discarding spares a database that is no copy, unless an operator has held 
   await openClient(url, (client) => client.jobs.enqueue(wire, 'own'))
   const statuses = () => queryOnce(url, 'select status from hf.job')
 
-  await restored(url, '--discard', '--yes')
+  const { code, out } = await restored(url, '--discard', '--yes')
+  assert.equal(code, 1)
+  assert.match(out, /is not held, and will run.*--hold/)
   assert.deepEqual(await statuses(), [{ status: 'ready' }])
   assert.match((await restored(url, '--hold', '--discard', '--yes')).errors, /exclude each other/)
   await restored(url, '--hold', '--yes')

@@ -22,6 +22,17 @@ export async function countHeldWork(database: Database): Promise<HeldWork> {
   return database.transaction({ timeoutMs: 600_000, readOnly: true }, count)
 }
 
+/** Returns true if a job, a run or an event has yet to end, whether or not it is held. */
+export async function hasUnfinishedWork(database: Database): Promise<boolean> {
+  return database.transaction({ timeoutMs: 600_000, readOnly: true }, async (tx) => {
+    const jobs = (await hasJobTables(tx))
+      ? [`select from hf.job_schedule where id <> ''`, selectUnfinished('job')]
+      : []
+    const all = [...jobs, 'select from hf.outbox', selectUnfinished('waiting_event')]
+    return (await tx.query(`${all.join(' union all ')} limit 1`)).rows.length > 0
+  })
+}
+
 /** Lets the held work continue, and returns what was held. */
 export function releaseWork(tx: Transaction): Promise<HeldWork> {
   return endHold(tx, RELEASE_JOBS, async () => {
@@ -68,6 +79,9 @@ async function count(tx: Transaction): Promise<HeldWork> {
 async function hasJobTables(tx: Transaction): Promise<boolean> {
   return (await tx.query(HAS_JOB_TABLES)).rows.length > 0
 }
+
+const selectUnfinished = (table: string): string =>
+  `select from hf.${table} where ${IS_UNFINISHED_SQL} and (status <> 'parked' or wake_at is not null)`
 
 /** An operator may have redriven or skipped an event since. */
 const IS_HELD_EVENT = `error_code = 'HF_DB_RESTORED' and status in ('parked', 'blocked')`

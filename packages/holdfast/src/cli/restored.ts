@@ -20,7 +20,13 @@ import {
 } from '../extensions/sharding/moves/restored-owners.ts'
 import type { Service } from '../services/model/service.ts'
 import type { System } from '../services/model/system.ts'
-import { countHeldWork, discardWork, type HeldWork, releaseWork } from './held-work.ts'
+import {
+  countHeldWork,
+  discardWork,
+  hasUnfinishedWork,
+  type HeldWork,
+  releaseWork,
+} from './held-work.ts'
 import { userName } from './operations/author.ts'
 import { paint, print, printJson } from './output.ts'
 import { selectService, withEachDatabase, withShardDatabases } from './project/databases.ts'
@@ -46,6 +52,22 @@ const DECISIONS = {
 }
 
 type Decision = keyof typeof DECISIONS
+
+/** What the command has found and done in one database. */
+type Report = RestoreStatus & {
+  readonly service: string
+  readonly shard: string | undefined
+  readonly held: HeldWork | undefined
+  readonly decided: HeldWork | undefined
+  /** True if `--discard` has found nothing held, although there is unfinished work. */
+  readonly hasMissedWork: boolean
+  readonly sequences: Awaited<ReturnType<typeof repairRestore>>
+  readonly lostEvents: Awaited<ReturnType<typeof findLostEvents>>
+}
+
+const MISSED_WORK =
+  '  Its unfinished work is not held, and will run. If this is a physical copy, such as a snapshot, ' +
+  'run `holdfast restored --hold --yes`, and then repeat this command.'
 
 /** Prints the status of each database. With `yes`, it repairs them first. */
 export async function runRestored(folder: string, options: Options): Promise<void> {
@@ -73,7 +95,21 @@ export async function runRestored(folder: string, options: Options): Promise<voi
       const lostEvents =
         status.state === 'incomplete' ? undefined : await findLostEvents(system, service, database)
       const held = status.state === 'repaired' ? await countHeldWork(database) : undefined
-      return { service: name, shard, ...status, held, decided, sequences, lostEvents }
+      const hasMissedWork =
+        decision === 'discard' &&
+        decided !== undefined &&
+        describeHeld(decided) === '' &&
+        (await hasUnfinishedWork(database))
+      return {
+        service: name,
+        shard,
+        ...status,
+        held,
+        decided,
+        hasMissedWork,
+        sequences,
+        lostEvents,
+      }
     },
     selectService(system, options.service),
   )
@@ -81,6 +117,8 @@ export async function runRestored(folder: string, options: Options): Promise<voi
   const isHolding = services.some(({ held }) => describeHeld(held) !== '')
   // A script that only repairs must not go on as if the work continued.
   if (isHolding && options.yes && decision === undefined) process.exitCode = 1
+  // Nor must one that prepares a physical copy go on to start its workers.
+  if (services.some(({ hasMissedWork }) => hasMissedWork)) process.exitCode = 1
   const shardProblems: string[] = []
   for (const service of system.services) {
     const own = services.filter((each) => each.service === service.name)
@@ -92,23 +130,7 @@ export async function runRestored(folder: string, options: Options): Promise<voi
       )
   }
   if (options.json) return printJson({ services, shardProblems })
-  for (const each of services) {
-    const subject = each.shard === undefined ? each.service : `${each.service}/${each.shard}`
-    print(`${paint('cyan', subject.padEnd(12))} ${describe(each)}`)
-    if (each.decided !== undefined)
-      print(
-        `  ${decision === 'release' ? 'Released' : 'Discarded'}: ${describeHeld(each.decided) || 'nothing'}`,
-      )
-    const held = describeHeld(each.held)
-    if (held !== '') print(`  Held: ${held}`)
-    for (const { name, lastValue } of each.sequences)
-      print(`  ${name} continues after ${lastValue}`)
-    const { edges, after } = each.lostEvents ?? {}
-    if (edges !== undefined)
-      print(
-        `  If it lost commits, the events of ${edges.join(', ')} that arrived after ${after ?? 'its creation'} are missing, and the broker cannot deliver them again.`,
-      )
-  }
+  for (const each of services) printReport(each, decision)
   for (const problem of shardProblems) print(problem)
   if (isHolding || services.some(({ state }) => state === 'restored')) print(RELEASE_OR_DISCARD)
   if (options.yes) return
@@ -116,6 +138,24 @@ export async function runRestored(folder: string, options: Options): Promise<voi
   if (decision !== undefined)
     print(`Nothing was changed. Add --yes to ${decision} the copied work.`)
   else print(`Nothing was changed.${needsRepair ? ' Add --yes to repair these databases.' : ''}`)
+}
+
+function printReport(each: Report, decision: Decision | undefined): void {
+  const subject = each.shard === undefined ? each.service : `${each.service}/${each.shard}`
+  print(`${paint('cyan', subject.padEnd(12))} ${describe(each)}`)
+  if (each.decided !== undefined)
+    print(
+      `  ${decision === 'release' ? 'Released' : 'Discarded'}: ${describeHeld(each.decided) || 'nothing'}`,
+    )
+  if (each.hasMissedWork) print(MISSED_WORK)
+  const held = describeHeld(each.held)
+  if (held !== '') print(`  Held: ${held}`)
+  for (const { name, lastValue } of each.sequences) print(`  ${name} continues after ${lastValue}`)
+  const { edges, after } = each.lostEvents ?? {}
+  if (edges !== undefined)
+    print(
+      `  If it lost commits, the events of ${edges.join(', ')} that arrived after ${after ?? 'its creation'} are missing, and the broker cannot deliver them again.`,
+    )
 }
 
 /** Returns the incoming edges whose broker deletes what it has delivered, and when this database last recorded an event. */
