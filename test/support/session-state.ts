@@ -18,6 +18,20 @@ export const DIRTYING_ROUTINES: string = `
   end $$;
   create trigger note before insert on audited for each row execute function note()`
 
+/** The ways to define an `enter(tenant)` that makes a setting for the session. */
+export const SETTING_FUNCTIONS: Readonly<Record<string, string>> = {
+  'a function with a computed last argument of `set_config`': `
+    create function enter(tenant text, is_local boolean default false) returns text language sql
+    as $$ select set_config('app.tenant', coalesce(tenant, '', 'true'), is_local) $$`,
+  'a SQL-standard function': `
+    create function enter(tenant text, is_local boolean default false) returns text
+    return set_config('app.tenant', lower(tenant), is_local)`,
+  'a function with SET after a comment': `
+    create function enter(tenant text) returns void language plpgsql as $$ begin -- Enter it
+      set app.tenant = 'acme';
+    end $$`,
+}
+
 /** The statements that leave something other than a setting. */
 export const RESOURCE_STATEMENTS: readonly string[] = [
   'create temp table scratch (id serial primary key)',

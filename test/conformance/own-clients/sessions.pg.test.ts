@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { sql } from 'kysely'
-import { Pool } from 'pg'
+import { Client, Pool } from 'pg'
+import { nodeClock } from '../../../packages/holdfast/src/core/base/world/node.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { CLIENTS, clientNamed } from '../../support/own-clients/clients.ts'
 import type { OpenClient } from '../../support/own-clients/own-client.ts'
@@ -12,6 +13,7 @@ import {
   DIRTYING_ROUTINES,
   RESOURCE_STATEMENTS,
   SESSION_STATE,
+  SETTING_FUNCTIONS,
 } from '../../support/session-state.ts'
 
 const REFUSED = { code: 'HF_DB_OUTSIDE_TRANSACTION', fix: /set local/ }
@@ -86,6 +88,79 @@ for (const { name } of CLIENTS) {
     await assertRestored(own, routinesUrl, ['select dirty()::text'])
   })
 }
+
+test('a DO block cannot make a setting for the session, and its other state ends', async () => {
+  await using own = await open('pg', plainUrl)
+
+  for (const body of [
+    "perform set_config('app.tenant', 'acme', false)",
+    "execute format('set search_path to %I, public', 'acme')",
+  ])
+    await assert.rejects(
+      transact(own.db, async (tx) => own.run(tx, `do $$ begin ${body}; end $$`)),
+      REFUSED,
+    )
+  await assertRestored(own, plainUrl, [
+    `do $$ begin
+      set local search_path = acme;
+      perform set_config('app.tenant', 'acme', true), pg_advisory_lock(7);
+      create temp table scratch (id int);
+      listen acme;
+    end $$`,
+  ])
+})
+
+for (const [kind, definition] of Object.entries(SETTING_FUNCTIONS))
+  test(`the setting of ${kind} is restored`, async () => {
+    const url = await freshPostgresUrl()
+    await queryOnce(url, `create table seen (state text); ${definition}`)
+    await using own = await open('pg', url)
+
+    await assertRestored(own, url, ["select enter('acme')"])
+  })
+
+test('a lock on a table that a function reads does not delay a transaction', async (t) => {
+  const url = await freshPostgresUrl()
+  await using own = await open('pg', url)
+  await own.run(undefined, 'create table archive (id int)')
+  await own.run(
+    undefined,
+    'create function size() returns int8 return (select count(*) from archive)',
+  )
+  await own.run(undefined, "set lock_timeout = '1s'")
+  const admin = new Client(url)
+  t.after(() => admin.end())
+  await admin.connect()
+  await admin.query('begin; lock table archive')
+
+  await transact(own.db, async (tx) => own.run(tx, 'select 1'))
+})
+
+test('the functions are checked once in 10 seconds, and a replaced one is noticed', async (t) => {
+  let nowMs = nodeClock.monotonicMs()
+  t.mock.method(nodeClock, 'monotonicMs', () => nowMs)
+  const url = await freshPostgresUrl()
+  const define = (name: string) =>
+    queryOnce(
+      url,
+      `create or replace function enter() returns text language sql
+      as $$ select set_config('${name}', 'acme', false) $$`,
+    )
+  await define('app.user')
+  await queryOnce(url, 'create table seen (state text)')
+  await using own = await open('pg', url)
+  const query = t.mock.method(Client.prototype, 'query')
+  const countChecks = () =>
+    query.mock.calls.filter((call) => JSON.stringify(call.arguments[0]).includes('prosrc')).length
+
+  for (let count = 0; count < 3; count += 1) await transact(own.db, async () => {})
+  assert.equal(countChecks(), 1)
+
+  await define('app.tenant')
+  nowMs += 10_000
+  await assertRestored(own, url, ['select enter()'])
+  assert.equal(countChecks(), 2)
+})
 
 test('a template of postgres.js may call `set_config` only for the transaction', async () => {
   await using own = await open('postgres.js', plainUrl)

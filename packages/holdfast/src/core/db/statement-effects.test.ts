@@ -26,6 +26,14 @@ const EXPECTED: Record<string, string> = {
   'create temporary table t (a int)': 'mayWrite mayChangeSession holdsResource',
   'select pg_try_advisory_lock(1)': 'mayChangeSession holdsLock',
   'select pg_advisory_xact_lock(1)': '',
+  "do $$ begin update t\nset a = 1; raise 'set a = 1'; execute 'update t ' || 'set a = 1'; end $$":
+    'mayWrite mayChangeSession',
+  "do language plpgsql 'begin if ''a'' = ''a'' then set search_path = a; end if; end'":
+    'mayWrite mayChangeSession sessionCommand',
+  "DO $a$ DECLARE q text := format($b$SET ROLE %I$b$, 'a'); BEGIN EXECUTE q; END $a$":
+    'mayWrite mayChangeSession sessionCommand',
+  "do $$ declare note text := 'set up'; begin execute 'set local role a'; end $$":
+    'mayWrite mayChangeSession',
 }
 
 test('the effects of a statement are found outside its literals and comments', () => {

@@ -5,6 +5,7 @@
  * session, and `selectWritingFunction` asks the database whether it can write. `session-routines.ts` covers the
  * functions that the text does not name, such as triggers.
  */
+import { tokensOf } from './migrations/sql-script.ts'
 import { sanitizeSql } from './statement-span.ts'
 
 /** A way to change a setting. */
@@ -80,6 +81,16 @@ const QUOTED_TRUE = /(?<=,\s*)'(?:t|true|on|y|yes|1)'(?=\s*(?:::\s*bool(?:ean)?\
 /** Matches a last argument that is `true`, or a parameter whose number is the first group. */
 const LOCAL_FLAG = /(?:,|\bis_local ?=>) ?(?:true|\$(\d+))(?: ?:: ?bool(?:ean)?)? ?$/
 
+/** Separates statements, which in PL/pgSQL can also follow a keyword. */
+const SEPARATOR = / ?; ?|(?<=\b(?:begin|then|else|loop)) (?=(?:set|reset|listen) )/
+
+/** Matches a string. Its content is the second group if it has dollar quotes, and otherwise the third. */
+const STRING = /^(\$[^$]*\$)(.*)\1$|^e?'(.*)'$/is
+
+/** Matches the tokens before a string that is run as code. The group is the variable to which it is first assigned. */
+const BEFORE_CODE =
+  /(?:^| )(?:do(?: language \S+)?|execute|(\w+)(?: text)? : ?=)(?: format)?(?: \()?$/
+
 /** Longer texts usually contain their values, and do not repeat. */
 const CACHED_CHARS_MAX = 10_000
 const CACHED_MAX = 1_000
@@ -105,9 +116,7 @@ export function selectWritingFunction(calls: readonly string[]): {
 }
 
 function analyze(text: string): StatementEffects {
-  const statements = foldCase(sanitizeSql(text.replaceAll(QUOTED_TRUE, 'true'), Infinity)).split(
-    / ?; ?/,
-  )
+  const statements = listStatements(text)
   const calls = [...new Set(statements.flatMap(listUnknownCalls))]
   const runsCode = statements.some((each) => RUNS_CODE.test(each))
   const flags = statements.flatMap(listLocalFlags)
@@ -127,6 +136,31 @@ function analyze(text: string): StatementEffects {
     holdsResource,
     holdsLock,
   }
+}
+
+/** Returns the statements without their literals, followed by those that a DO block contains or executes. */
+function listStatements(text: string, isInBlock = false): readonly string[] {
+  const sanitized = foldCase(sanitizeSql(text.replaceAll(QUOTED_TRUE, 'true'), Infinity))
+  const statements = sanitized.split(SEPARATOR)
+  if (!isInBlock && !statements.some((each) => /^do\b/.test(each))) return statements
+  const tokens: string[] = []
+  // A doubled quote splits a string into two tokens.
+  for (const { token, offset } of tokensOf(text))
+    tokens.push(token[0] === "'" && text[offset - 1] === "'" ? `${tokens.pop()}${token}` : token)
+  const nested = tokens.flatMap((token, index) => {
+    const string = STRING.exec(token)
+    if (string === null) return []
+    const before = tokens
+      .slice(Math.max(0, index - 6), index)
+      .join(' ')
+      .toLowerCase()
+    const [use, variable] = BEFORE_CODE.exec(before) ?? []
+    if (use === undefined) return []
+    if (variable !== undefined && !new RegExp(`\\bexecute ${variable}\\b`).test(sanitized))
+      return []
+    return listStatements(string[2] ?? string[3]?.replaceAll(/['\\]'/g, "'") ?? '', true)
+  })
+  return [...statements, ...nested]
 }
 
 /** PostgreSQL folds only ASCII letters, and only outside of quotes. */

@@ -30,6 +30,7 @@ import {
   SessionCleaner,
   type SessionSetting,
 } from '../postgres/session-cleaner.ts'
+import { SessionRoutines } from '../session-routines.ts'
 import { observeLoadedPg } from '../sql-clients/pg-driver.ts'
 import {
   type Engine,
@@ -291,7 +292,7 @@ async function startInstance({ open }: OpenOptions): Promise<Instance> {
   }
   const connection = await PgConnection.open(config, () => new PgliteStream(engine))
   const { rows } = await connection.query<SessionSetting>(SELECT_SESSION_SETTINGS.text)
-  connection.cleaner = new SessionCleaner(rows)
+  connection.cleaner = new SessionCleaner(rows, new SessionRoutines())
   return { engine, connection }
 }
 

@@ -17,6 +17,7 @@ import { assertParameterSpelling } from '../url-parameters.ts'
 import { assert } from '../../base/errors/assert.ts'
 import { isHoldfastError } from '../../base/errors/error.ts'
 import { nodeTimers } from '../../base/world/node.ts'
+import { SessionRoutines } from '../session-routines.ts'
 import { keepalivesStatement } from './abandoned-transactions.ts'
 import { PgConnection } from './connection.ts'
 import { codeOf, mayRequireTls, toUnreachableError } from './connection-errors.ts'
@@ -89,6 +90,7 @@ export class Connector {
   readonly #urlSchemaName: string | undefined
   #urlSchema: UrlSchema | undefined
   readonly #preparingPause = { untilMs: 0 }
+  readonly #routines = new SessionRoutines()
 
   /**
    * @param isHidden - True if errors must not name the server.
@@ -220,7 +222,7 @@ export class Connector {
       keepalivesStatement(connection.processId),
       SELECT_SESSION_SETTINGS,
     ])
-    connection.cleaner = new SessionCleaner(settings?.rows ?? [])
+    connection.cleaner = new SessionCleaner(settings?.rows ?? [], this.#routines)
     let row: SessionRow | undefined = inspected?.rows[0]
     const isPooled = row?.pid !== connection.processId
     const requested = isPooled || !isSent ? settingsOf(config) : []

@@ -13,11 +13,7 @@
  */
 import { nodeClock } from '../../base/world/node.ts'
 import type { Statement } from '../connection.ts'
-import {
-  ROUTINES_KNOWN_MS,
-  SESSION_STATE_PATTERN,
-  selectSessionRoutines,
-} from '../session-routines.ts'
+import { selectRoutineCheck, type SessionRoutines } from '../session-routines.ts'
 import { effectsOf } from '../statement-effects.ts'
 import { newStatement } from './prepared-statements.ts'
 import type { Command } from './session.ts'
@@ -48,20 +44,21 @@ const APPLY_SETTINGS = `
   select set_config(name, value, false)
   from unnest($1::text[], $2::text[]) as kept(name, value)`
 
-const SELECT_ROUTINE = `${selectSessionRoutines('$1')} limit 1`
+const CHECK_ROUTINES = `select ${selectRoutineCheck(1)} as checked`
 
 const NAMES_ROUTINE = /\b(?:function|procedure)\b/i
 
 /** Decides what one connection sends after the end of a transaction. */
 export class SessionCleaner {
   readonly #settings: readonly SessionSetting[]
+  readonly #routines: SessionRoutines
   #hasRunApplication = false
   #mayHaveChanged = false
-  #hasRoutines = false
-  #checkRoutinesAtMs = -Infinity
+  #mayHaveDefinedRoutine = false
 
-  constructor(settings: readonly SessionSetting[]) {
+  constructor(settings: readonly SessionSetting[], routines: SessionRoutines) {
     this.#settings = settings
+    this.#routines = routines
   }
 
   /** True if the last round trip has found out too late that its transaction may have changed the session. */
@@ -73,13 +70,15 @@ export class SessionCleaner {
   follow(commands: readonly Command[]): readonly Command[] | undefined {
     for (const { text, params, isApplication } of commands) {
       // A migration is a script.
-      if (params === undefined && NAMES_ROUTINE.test(text)) this.#checkRoutinesAtMs = -Infinity
+      if (params === undefined && NAMES_ROUTINE.test(text)) this.#mayHaveDefinedRoutine = true
       if (isApplication !== true) continue
       this.#hasRunApplication = true
-      this.#mayHaveChanged ||= this.#hasRoutines || effectsOf(text).mayChangeSession
+      this.#mayHaveChanged ||= effectsOf(text).mayChangeSession
     }
     if (!this.#hasRunApplication || !commands.some(endsTransaction)) return undefined
-    const isCheckDue = nodeClock.monotonicMs() >= this.#checkRoutinesAtMs
+    this.#mayHaveChanged ||= this.#routines.names !== ''
+    const isCheckDue =
+      this.#mayHaveDefinedRoutine || this.#routines.isCheckDue(nodeClock.monotonicMs())
     if (this.#mayHaveChanged || isCheckDue)
       return [
         ...(this.#mayHaveChanged ? this.restore() : []),
@@ -107,11 +106,11 @@ export class SessionCleaner {
   }
 
   #checkRoutines(isRestored: boolean): Command {
-    return hidden(SELECT_ROUTINE, [SESSION_STATE_PATTERN], (rows) => {
-      this.#checkRoutinesAtMs = nodeClock.monotonicMs() + ROUTINES_KNOWN_MS
-      this.#hasRoutines = rows.length > 0
+    return hidden(CHECK_ROUTINES, this.#routines.checkParams(), ([row]) => {
+      this.#routines.noteCheck(Object(row).checked, nodeClock.monotonicMs())
+      this.#mayHaveDefinedRoutine = false
       this.#hasRunApplication = false
-      this.#mayHaveChanged = this.#hasRoutines && !isRestored
+      this.#mayHaveChanged = this.#routines.names !== '' && !isRestored
     })
   }
 }

@@ -12,18 +12,8 @@
  *     cursors, advisory locks and LISTEN of the transaction end with it.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
-import { selectSessionRoutines } from '../session-routines.ts'
+import { OTHER_STATE, type RoutineSettings } from '../session-routines.ts'
 import { effectsOf, type SessionCommand } from '../statement-effects.ts'
-
-/** The name of each setting that a routine changes, with its value. The name is empty for any other state. */
-export type RoutineSettings = Readonly<Record<string, string | null>>
-
-/** Returns an expression for the `RoutineSettings`, which is null if there are no such routines. */
-export function selectRoutineSettings(pattern: string): string {
-  return `(
-    select json_object_agg(coalesce(name, ''), current_setting(name, true))
-    from (${selectSessionRoutines(pattern)}) as changed)`
-}
 
 const FIXES: Readonly<Record<SessionCommand | 'reset role', string>> = {
   set: 'Write `set local`.',
@@ -75,7 +65,8 @@ export class ClientSession {
   /** True if a function of `db` has run first. The values that it has set locally must not become the session's. */
   readonly #isFromFunction: boolean
   readonly #listener: RefusalListener
-  #routineSettings: RoutineSettings = {}
+  #routineSettings: RoutineSettings = null
+  #cleanup = ''
   #mayHoldResources = false
   #mayHoldLocks = false
   #mayHaveRole = true
@@ -95,14 +86,16 @@ export class ClientSession {
     this.#mayHaveRole = role !== 'none'
   }
 
-  noteRoutines(settings: RoutineSettings): void {
+  noteRoutines(settings: NonNullable<RoutineSettings>): void {
     this.#routineSettings = settings
-    this.#mayHoldResources ||= '' in settings
-    this.#mayHoldLocks ||= '' in settings
+    this.#mayHoldResources ||= OTHER_STATE in settings
+    this.#mayHoldLocks ||= OTHER_STATE in settings
   }
 
   /** @throws HF_DB_OUTSIDE_TRANSACTION (effect none), under client-settings-are-local. */
   noteStatement(text: string, values: unknown): void {
+    // The cleanup passes the gate too, and must change settings of the session.
+    if (this.#cleanup !== '' && text.includes(this.#cleanup)) return
     const { holdsResource, holdsLock } = effectsOf(text)
     this.#mayHoldResources ||= holdsResource
     this.#mayHoldLocks ||= holdsLock
@@ -119,14 +112,15 @@ export class ClientSession {
 
   /** Returns the PL/pgSQL that must run before COMMIT, which is usually empty. */
   cleanup(): string {
-    const settings = Object.entries(this.#routineSettings)
-      .filter(([name]) => name !== '')
+    const settings = Object.entries(this.#routineSettings ?? {})
+      .filter(([name]) => name !== OTHER_STATE)
       .map(([name, value]) => this.#restore(name, value))
-    return [
+    this.#cleanup = [
       ...(this.#mayHoldResources ? [RELEASE_RESOURCES] : []),
       ...(this.#mayHoldLocks ? [RELEASE_LOCKS] : []),
       ...settings,
     ].join('')
+    return this.#cleanup
   }
 
   /** The current value stays until the commit, for deferred triggers. */

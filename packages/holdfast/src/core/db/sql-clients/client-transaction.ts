@@ -36,7 +36,13 @@ import { assertNoCitusTables } from '../atomic-commit.ts'
 import { HAS_CITUS } from '../distribution.ts'
 import { DEFAULT_SCHEMA, qualify } from '../framework-schema.ts'
 import { OVERDUE_MS_MAX } from '../pooled-connection.ts'
-import { ROUTINES_KNOWN_MS, SESSION_STATE_PATTERN } from '../session-routines.ts'
+import {
+  type RoutineCheck,
+  type RoutineSettings,
+  selectRoutineCheck,
+  selectRoutineSettings,
+  SessionRoutines,
+} from '../session-routines.ts'
 import { databaseError } from '../sqlstate.ts'
 import {
   assertOutsideTransaction,
@@ -46,7 +52,6 @@ import {
 import { IDLE_MARGIN_MS, LOCK_MS_DEFAULT } from '../transaction.ts'
 import { ABORTED_SQLSTATE, ClientConnection, type Place } from './client-connection.ts'
 import { findServerError } from './client-errors.ts'
-import { type RoutineSettings, selectRoutineSettings } from './client-session.ts'
 import { EndedByCallbackError, explainCommit, forbidCommit, OPEN_MARKER } from './commit-guard.ts'
 import { isSqlClient } from './open-transaction.ts'
 import { observeLoadedPg } from './pg-driver.ts'
@@ -91,12 +96,25 @@ const SET_UP = `
     set_config('lock_timeout', $2::text, true) as lock,
     set_config('idle_in_transaction_session_timeout', $3::text, true) as idle`
 
-/** Like `SET_UP`, and also selects `routines`. $5 is `SESSION_STATE_PATTERN`. */
-const SET_UP_WITH_ROUTINES = `${SET_UP},
-    ${selectRoutineSettings('$5')} as routines`
+/** Like `SET_UP`, and also selects `settings`. $5 is `SessionRoutines.names`. */
+const SET_UP_WITH_SETTINGS = `${SET_UP},
+    ${selectRoutineSettings('$5::text')} as settings`
 
-/** The time until which each `db` is believed to reach no routine that changes its session. */
-const withoutRoutinesUntilMs = new WeakMap<object, number>()
+/** Like `SET_UP`, and also selects `checked`. The parameters from $5 on are `SessionRoutines.checkParams`. */
+const SET_UP_WITH_CHECK = `${SET_UP},
+    ${selectRoutineCheck(5)} as checked`
+
+/** The routines of each `Target`. The client of a test has no target, and is the key itself. */
+const knownRoutines = new WeakMap<object, SessionRoutines>()
+
+function routinesOf(key: object): SessionRoutines {
+  const routines = knownRoutines.get(key) ?? new SessionRoutines()
+  knownRoutines.set(key, routines)
+  return routines
+}
+
+/** Each `db` that has been used. */
+const usedClients = new WeakSet<object>()
 
 interface Setup {
   readonly identity: string
@@ -104,7 +122,8 @@ interface Setup {
   readonly isolation: string
   readonly hasCitus: boolean
   readonly id: string | null
-  readonly routines?: RoutineSettings | null
+  readonly settings?: RoutineSettings
+  readonly checked?: RoutineCheck
 }
 
 /** Selects the current role, and whether this is still the transaction of `SET_UP`. It then sets the role `$1`. */
@@ -198,7 +217,8 @@ class ClientPool implements ConnectionPool {
     const target = database && (targets.get(database) ?? (await readTarget(database, waitMsMax)))
     const timeoutMs = this.#options.timeoutMs + OVERDUE_MS_MAX
     const limits = { connectTimeoutMs: waitMsMax, timeoutMs }
-    if (!withoutRoutinesUntilMs.has(Object(this.#db))) observeLoadedPg()
+    if (!usedClients.has(Object(this.#db))) observeLoadedPg()
+    usedClients.add(Object(this.#db))
     const connection = new ClientConnection(
       this.#db,
       limits,
@@ -207,7 +227,7 @@ class ClientPool implements ConnectionPool {
     )
     let setup: Setup
     try {
-      setup = await withTimeout(world.timers, waitMsMax, this.#setUp(connection))
+      setup = await withTimeout(world.timers, waitMsMax, this.#setUp(connection, target))
     } catch (error) {
       connection.release()
       throw explainBegin(error)
@@ -297,7 +317,7 @@ class ClientPool implements ConnectionPool {
     }
   }
 
-  async #setUp(connection: ClientConnection): Promise<Setup> {
+  async #setUp(connection: ClientConnection, target: Target | undefined): Promise<Setup> {
     const { timeoutMs, lockTimeoutMs = LOCK_MS_DEFAULT, readOnly = false } = this.#options
     if (this.#options.isolation === 'serializable')
       await connection.query('set transaction isolation level serializable')
@@ -305,17 +325,23 @@ class ClientPool implements ConnectionPool {
     const timeouts = [timeoutMs, lockTimeoutMs, idleMs].map((ms) => String(Math.ceil(ms)))
     const params = [...timeouts, readOnly]
     const nowMs = this.#host.world.clock.monotonicMs()
-    const db: object = Object(this.#db)
-    const { rows } = await (nowMs < (withoutRoutinesUntilMs.get(db) ?? 0)
-      ? connection.query<Setup>(SET_UP, params)
-      : connection.query<Setup>(SET_UP_WITH_ROUTINES, [...params, SESSION_STATE_PATTERN]))
-    const [setup] = rows
+    const routines = routinesOf(target ?? Object(this.#db))
+    let text = SET_UP
+    if (routines.isCheckDue(nowMs)) {
+      text = SET_UP_WITH_CHECK
+      params.push(...routines.checkParams())
+    } else if (routines.names !== '') {
+      text = SET_UP_WITH_SETTINGS
+      params.push(routines.names)
+    }
+    const [setup] = (await connection.query<Setup>(text, params)).rows
     assert(setup !== undefined, 'the statement returns one row')
-    const { routines } = setup
-    if (routines !== undefined)
-      withoutRoutinesUntilMs.set(db, routines === null ? nowMs + ROUTINES_KNOWN_MS : 0)
+    const { identity, checked, settings = checked?.settings } = setup
+    // A client that has reached another database says nothing about the target.
+    if (checked !== undefined && identity === (target?.identity ?? identity))
+      routines.noteCheck(checked, nowMs)
     connection.session?.noteRole(setup.role)
-    if (routines) connection.session?.noteRoutines(routines)
+    if (settings) connection.session?.noteRoutines(settings)
     return setup
   }
 }
