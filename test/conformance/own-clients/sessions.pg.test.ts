@@ -89,6 +89,17 @@ for (const { name } of CLIENTS) {
   })
 }
 
+test('an ordinary transaction needs no cleanup', async (t) => {
+  await using own = await open('pg', plainUrl)
+  const query = t.mock.method(Client.prototype, 'query')
+
+  await transact(own.db, async (tx) => own.run(tx, 'delete from seen'))
+
+  const sent = JSON.stringify(query.mock.calls.map((call) => call.arguments[0]))
+  assert.match(sent, /close hf_commit_guard/)
+  assert.doesNotMatch(sent, /pg_cursors|pg_locks/)
+})
+
 test('a DO block cannot make a setting for the session, and its other state ends', async () => {
   await using own = await open('pg', plainUrl)
 

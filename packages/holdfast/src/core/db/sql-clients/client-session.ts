@@ -14,6 +14,7 @@
 import { HoldfastError } from '../../base/errors/error.ts'
 import { OTHER_STATE, type RoutineSettings } from '../session-routines.ts'
 import { effectsOf, type SessionCommand } from '../statement-effects.ts'
+import { DECLARE } from './commit-guard.ts'
 
 const FIXES: Readonly<Record<SessionCommand | 'reset role', string>> = {
   set: 'Write `set local`.',
@@ -94,6 +95,8 @@ export class ClientSession {
 
   /** @throws HF_DB_OUTSIDE_TRANSACTION (effect none), under client-settings-are-local. */
   noteStatement(text: string, values: unknown): void {
+    // The guard's cursor is always closed, so it needs no cleanup.
+    if (text === DECLARE) return
     // The cleanup passes the gate too, and must change settings of the session.
     if (this.#cleanup !== '' && text.includes(this.#cleanup)) return
     const { holdsResource, holdsLock } = effectsOf(text)
