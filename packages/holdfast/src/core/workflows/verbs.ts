@@ -1,10 +1,5 @@
-/**
- * Implements the `workflows` object.
- *
- * A filter only finds candidates. Each run is then changed by the function that operators use, which checks the filter
- * again under the run's lock and decides whether the change is safe.
- */
-import { qualifyId, unqualifyId } from '../runtime/tenant-id.ts'
+/** Implements the `workflows` object. The code that repairs or erases runs is loaded when it is first needed. */
+import { qualifyId } from '../runtime/tenant-id.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import type {
   CancelWorkflowResult,
@@ -19,14 +14,13 @@ import type {
 import type {
   ChangeReport,
   ListOptions,
-  RepairOptions,
   TenantOption,
   WorkPage,
 } from '../model/jobs/work-filter.ts'
-import { type Job, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
+import type { Job } from '../model/jobs/job.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { currentContext } from '../telemetry/context.ts'
-import type { Bind, Selection } from '../jobs/selection.ts'
+import type { Bind } from '../jobs/selection.ts'
 import {
   type Call,
   checkPage,
@@ -37,8 +31,8 @@ import {
   toChangeSelection,
   toSelection,
 } from '../jobs/filter.ts'
-import { ChangeTally, type WithStore } from '../jobs/store.ts'
-import { countRows, findAll, findPage } from '../jobs/search.ts'
+import type { WithStore } from '../jobs/store.ts'
+import { countRows, findPage } from '../jobs/search.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
 import { forTenant } from '../jobs/actor.ts'
 import { assertTenantNotMissing } from '../jobs/missing-tenant.ts'
@@ -46,9 +40,8 @@ import { assertOwnWork } from '../jobs/own-work.ts'
 import { listSchedules } from '../jobs/schedule-list.ts'
 import { type RowKey, type WaitContext, waitFor } from '../jobs/waits.ts'
 import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
-import { cancelSelectedRun, dismissRun, explainRefusal, retryRun, type RunTarget } from './admin.ts'
+import type { RunChange } from './change-runs.ts'
 import { cancelRun, type RunAccess, send, startRun } from './client.ts'
-import { listRepeatable } from './repair-request.ts'
 import {
   hasReachedSql,
   RUN_COLUMNS,
@@ -56,7 +49,6 @@ import {
   RUNS,
   RUNS_AND_UNMATCHED,
   toRunSnapshot,
-  workflowNameOf,
 } from './snapshots.ts'
 import { workflowValues } from './values.ts'
 import { toDeclaredName } from '../model/worker-name.ts'
@@ -136,9 +128,9 @@ export function createWorkflowWriter(
   toRead: WithStore = withStore,
 ): WorkflowWriter {
   const change =
-    (action: Action) =>
+    (kind: RunChange) =>
     (workflows: unknown, target: string | WorkflowFilter, options: TenantOption = {}) =>
-      withCall(withStore, workflows, (call) => changeRuns(call, action, target, options))
+      withCall(withStore, workflows, (call) => changeRuns(call, kind, target, options))
   const cancel = (
     workflows: unknown,
     target: string | WorkflowFilter,
@@ -146,7 +138,7 @@ export function createWorkflowWriter(
   ) =>
     typeof target === 'string'
       ? withCall(withStore, workflows, (call) => cancelById(call, target, options))
-      : change(CANCEL)(workflows, target, options)
+      : change({ verb: 'cancel' })(workflows, target, options)
   const writer: WorkflowWriter = {
     ...createWorkflowReader(toRead),
     start: (workflow, input, options = {}) =>
@@ -170,9 +162,9 @@ export function createWorkflowWriter(
     retry: (workflows: unknown, target: string | WorkflowFilter, options = {}) =>
       withCall(withStore, workflows, (call) => {
         const [allowed, rest] = splitAllowed(call, options)
-        return changeRuns(call, retryAction(allowed), target, rest)
+        return changeRuns(call, { verb: 'retry', allowed }, target, rest)
       }),
-    dismiss: change(DISMISS),
+    dismiss: change({ verb: 'dismiss' }),
     erase: (workflows: unknown, target: string | WorkflowFilter, options: TenantOption = {}) =>
       withCall(withStore, workflows, (call) => erase(call, target, options)),
   }
@@ -244,40 +236,6 @@ async function cancelById(
   return outcome
 }
 
-interface Action {
-  /** What is added to a filter that names neither a status nor an ID. */
-  narrow?(selection: Selection): Partial<Selection>
-  /** Returns the reason if the run counts as skipped. */
-  apply(call: Call, run: RunTarget): Promise<string | undefined>
-}
-
-const CANCEL: Action = {
-  narrow: () => ({ statuses: ['unfinished', 'failed', 'compensated'] }),
-  async apply({ store }, run) {
-    const result = await cancelSelectedRun(store, run)
-    if (result === 'canceled') return undefined
-    if (result === 'pending') return 'It is compensated only if the pivot in progress fails.'
-    return result === 'too-late' ? 'It has passed its pivot.' : `It is already ${result}.`
-  },
-}
-
-const retryAction = (allowed: RepairOptions): Action => ({
-  // Every error contains the empty text, so this leaves out the runs that have no problem.
-  narrow: ({ error = '' }) => ({ error }),
-  async apply({ store }, run) {
-    await retryRun(store, { ...run, ...allowed, repeatableJobs: listRepeatable(store.declared) })
-    return undefined
-  },
-})
-
-const DISMISS: Action = {
-  narrow: () => ({ statuses: ['failed', 'compensated'] }),
-  async apply({ store }, run) {
-    await dismissRun(store, run)
-    return undefined
-  },
-}
-
 async function erase(
   call: Call,
   target: string | WorkflowFilter,
@@ -298,35 +256,13 @@ async function erase(
 
 async function changeRuns(
   call: Call,
-  action: Action,
+  change: RunChange,
   target: string | WorkflowFilter,
   options: TenantOption,
 ): Promise<ChangeReport> {
   const isById = typeof target === 'string'
   const given = toChangeSelection(call, target, options)
-  const selection = {
-    ...given,
-    ...(isById && { tenant: locate(call, options).tenant }),
-    ...((given.statuses ?? given.ids) === undefined && action.narrow?.(given)),
-  }
-  await assertOwnWork(call.store, selection)
-  const tally = new ChangeTally()
-  // A parent is older than its children, so it is changed first, and may change them too.
-  const batches = findAll<Pick<RunRow, 'name' | 'tenant' | 'id'>>(
-    call.store.executor,
-    selection,
-    () => 'name, tenant, run_id as id',
-  )
-  for await (const batch of batches)
-    for (const { name, tenant, id } of batch) {
-      const filter = isById ? undefined : selection
-      const run = { name: name.slice(WORKFLOW_JOB_PREFIX.length), id, filter }
-      const reason = await action.apply(call, run).catch(explainRefusal)
-      const known = { name: workflowNameOf(findDeclared(call, name), name), tenant }
-      tally.count({ ...known, id: unqualifyId(id) }, reason)
-    }
-  const report = tally.report()
-  if (report.changed + report.skipped === 0)
-    await assertTenantNotMissing(call, selection, isById ? options : target)
-  return report
+  const selection = { ...given, ...(isById && { tenant: locate(call, options).tenant }) }
+  const { changeSelectedRuns } = await import('./change-runs.ts')
+  return changeSelectedRuns(call, change, { selection, isById, typed: isById ? options : target })
 }
