@@ -29,7 +29,8 @@ export interface InstrumentListeners {
    *
    * @defaultValue none
    * @example
-   * await startWorker({ jobs, around: (_context, run) => Sentry.withIsolationScope(run) })
+   * declare const Sentry: { withIsolationScope<T>(run: () => T): T }
+   * await startWorker({ jobs: [], around: (_context, run) => Sentry.withIsolationScope(run) })
    */
   readonly around?: AroundHook | undefined
   /**
