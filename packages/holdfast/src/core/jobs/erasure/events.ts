@@ -13,7 +13,7 @@ const PRINCIPAL_SQL = `decode(rpad(
   translate(headers->>'principal', '-_', '+/'), (length(headers->>'principal') + 3) / 4 * 4, '='
 ), 'base64')`
 
-/** True for a row of `hf.waiting_event` that nothing will deliver. A parked one can also wait for a time or a release. */
+/** True for a row of `hf.waiting_event` that nothing will deliver. A parked one may wait for a time or a release. */
 export const IS_DEAD_LETTER_SQL = `(status = 'failed'
   or status = 'parked' and wake_at is null and error_code is distinct from 'HF_DB_RESTORED')`
 
