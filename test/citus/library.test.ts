@@ -45,8 +45,9 @@ const COMMIT = /COMMIT(\0| PREPARED)/
 
 type Queryable = Pick<PoolClient, 'query'>
 
-const insert = (tx: Queryable, id: string) =>
-  tx.query("insert into payment values ('acme', $1)", [id])
+const INSERT = "insert into payment values ('acme', $1)"
+
+const insert = (tx: Queryable, id: string) => tx.query(INSERT, [id])
 
 async function count(tx: Queryable, id: string): Promise<number> {
   return (await tx.query("select from payment where tenant = 'acme' and id = $1", [id])).rows.length
@@ -436,46 +437,59 @@ describe('the library on Citus', () => {
       assert.equal((await worker.jobs.wait(flaky, id))?.status, 'completed')
     })
 
-  test('waiting jobs continue after Citus is added, and a process from before that refuses to write', async () => {
-    const [coordinator = '', node = ''] = [citus.coordinator, ...citus.workers].map((each) =>
-      each.url.replace(/postgres$/, 'later'),
-    )
-    for (const each of [url, citus.workers[0]?.url ?? ''])
-      await queryOnce(each, 'create database later')
-    const pool = openPool(coordinator)
-    await pool.query(CREATE_TABLE)
-    const pay = declarePay(pool)
-    const old = await start({ pool, jobs: [pay] })
-    const client = openClient(pool)
-    const app = await serveRoute(client, pool, 'route')
-    const waiting = await client.jobs.enqueue(pay, 'waiting', { delay: '1d' })
-
-    for (const each of [coordinator, node]) await queryOnce(each, 'create extension citus')
-    await pool.query(`select citus_set_coordinator_host('127.0.0.1', ${citus.coordinator.port})`)
-    await pool.query(`select citus_add_node('127.0.0.1', ${citus.workers[0]?.port})`)
-    // The extension alone does no harm.
-    assert.equal((await send(app, { key: 'before' })).status, 201)
-    await pool.query(DISTRIBUTE)
-
-    assert.match((await send(app, { key: 'after' })).text, /HF_DB_UNREACHABLE/)
-    assert.equal(await count(pool, 'route'), 1)
-    await client.jobs.runNow(pay, waiting.id)
-    const { error } = await eventually(async () => {
-      const found = await client.jobs.get(pay, waiting.id)
-      return (
-        found !== undefined && (found.error !== undefined || found.status === 'completed') && found
+  for (const name of ['migrated', 'unmigrated'])
+    test(`waiting jobs continue after Citus is added, and a process from before that refuses to write (${name})`, async () => {
+      const [coordinator = '', node = ''] = [citus.coordinator, ...citus.workers].map((each) =>
+        each.url.replace(/postgres$/, name),
       )
-    })
-    assert.match(String(error), /before Citus was installed/)
-    await old.drain({ timeout: '1ms' })
+      for (const each of [url, citus.workers[0]?.url ?? ''])
+        await queryOnce(each, `create database ${name}`)
+      const pool = openPool(coordinator)
+      await pool.query(CREATE_TABLE)
+      const pay = declarePay(pool)
+      const payThroughTx = job({
+        name: 'pay-through-tx',
+        input: z.string(),
+        run: ({ input, complete }) =>
+          complete(async ({ tx }) => void (await tx.query(INSERT, [input]))),
+      })
+      const old = await start({ pool, jobs: [pay, payThroughTx] })
+      const attempt = (declared: typeof pay | typeof payThroughTx, id: string) =>
+        eventually(async () => {
+          const { status, error } = (await old.jobs.get(declared, id)) ?? assert.fail()
+          return error === undefined ? status === 'completed' && status : String(error)
+        })
+      const runThroughTx = async (id: string) =>
+        attempt(payThroughTx, (await old.jobs.enqueue(payThroughTx, id)).id)
+      const client = openClient(pool)
+      const app = await serveRoute(client, pool, 'route')
+      const waiting = await client.jobs.enqueue(pay, 'waiting', { delay: '1d' })
 
-    const fault = disturbNextInsert('response')
-    const worker = await start({ pool, jobs: [pay] })
-    await fault
-    assert.partialDeepStrictEqual(await worker.jobs.wait(pay, waiting.id), {
-      status: 'completed',
-      failures: 0,
+      for (const each of [coordinator, node]) await queryOnce(each, 'create extension citus')
+      await pool.query(`select citus_set_coordinator_host('127.0.0.1', ${citus.coordinator.port})`)
+      await pool.query(`select citus_add_node('127.0.0.1', ${citus.workers[0]?.port})`)
+      // The extension alone does no harm.
+      assert.equal((await send(app, { key: 'before' })).status, 201)
+      if (name === 'migrated')
+        assert.equal((await runCli(['migrate'], { DATABASE_URL: coordinator })).code, 0)
+      assert.equal(await runThroughTx('local'), 'completed')
+      await pool.query(DISTRIBUTE)
+
+      assert.match(await runThroughTx('distributed'), /would commit separately/)
+      assert.equal(await count(pool, 'distributed'), 0)
+      assert.match((await send(app, { key: 'after' })).text, /HF_DB_UNREACHABLE/)
+      assert.equal(await count(pool, 'route'), 1)
+      await client.jobs.runNow(pay, waiting.id)
+      assert.match(await attempt(pay, waiting.id), /before Citus was installed/)
+      await old.drain({ timeout: '1ms' })
+
+      const fault = disturbNextInsert('response')
+      const worker = await start({ pool, jobs: [pay] })
+      await fault
+      assert.partialDeepStrictEqual(await worker.jobs.wait(pay, waiting.id), {
+        status: 'completed',
+        failures: 0,
+      })
+      assert.equal(await count(pool, 'waiting'), 1)
     })
-    assert.equal(await count(pool, 'waiting'), 1)
-  })
 })

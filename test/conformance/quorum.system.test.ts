@@ -9,6 +9,7 @@ import { createLeaseStore } from '../../packages/holdfast/src/core/db/leases/lea
 import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
 import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
 import { openDurableDatabase } from '../../packages/holdfast/src/extensions/quorum/quorum-database.ts'
+import { currentTransaction } from '../../packages/holdfast/src/core/db/transaction-context.ts'
 import { takeQuota } from '../../packages/holdfast/src/core/db/rate-limit-store.ts'
 import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
 import { runOnce } from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
@@ -118,6 +119,15 @@ async function assertBoundedWithoutQuorum(url: string, prefix: string): Promise<
   }
   await untilAcknowledged(() => insert(database, `${prefix} again`))
 }
+
+test('a transaction knows its database, so that a write to another one is not refused', async () => {
+  await using gated = open()
+  await using plain = open(appUrl, 'server')
+  const addressOf = (database: Database) =>
+    database.transaction(LONG, async () => currentTransaction()?.address)
+
+  assert.equal(await addressOf(gated), (await addressOf(plain)) ?? assert.fail())
+})
 
 test('closing-abandons-writes, overdue-commits-keep-gate-closed: without a quorum, writes fail, reads continue and waiting backends are bounded', () =>
   assertBoundedWithoutQuorum(appUrl, 'direct'))

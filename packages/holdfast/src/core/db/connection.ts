@@ -63,6 +63,11 @@ export interface Connection {
   readonly schema?: string | undefined
   /** The server and the database (`pg-address.ts`). An embedded or a simulated database has none. */
   readonly address?: string | undefined
+  /**
+   * Whether the server had loaded Citus when the connection was opened (`remote-writes.ts`). It is undefined if the
+   * connection commits in two phases, or checks for Citus by itself.
+   */
+  readonly hasLoadedCitus?: boolean | undefined
   /** Runs one statement. The arguments are those of `Statement`. */
   query<Row = Record<string, unknown>>(
     text: string,

@@ -34,6 +34,8 @@ export class PooledConnection {
   readonly schema: string
   /** See `Connection.address`. */
   readonly address: string | undefined
+  /** See `Connection.hasLoadedCitus`. */
+  readonly hasLoadedCitus: boolean | undefined
   readonly #connection: Connection
   readonly #deadline: Deadline
   readonly #timers: Timers
@@ -46,6 +48,7 @@ export class PooledConnection {
   constructor(connection: Connection, deadline: Deadline, timers: Timers) {
     this.schema = connection.schema ?? DEFAULT_SCHEMA
     this.address = connection.address
+    this.hasLoadedCitus = connection.hasLoadedCitus
     this.#connection = connection
     this.#deadline = deadline
     this.#timers = timers

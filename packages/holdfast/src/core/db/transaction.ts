@@ -56,7 +56,7 @@ export async function attemptTransaction<T>(
   try {
     value = await pooled.untilDeadline(insideTransaction(() => work(tx), pooled.address))
     if (tx.checks.length > 0) await pooled.untilDeadline(Promise.all(tx.checks))
-    const check = findRemoteWriteCheck(pooled)
+    const check = findRemoteWriteCheck(pooled, tx.hasRunApplication)
     if (check !== undefined) tx.beforeCommit(check)
     tx.end()
     await tx.commit(deadline)
@@ -251,6 +251,7 @@ class OpenTransaction implements Transaction {
   readonly checks: Promise<unknown>[] = []
   client: Transaction['client']
   isCommitSent = false
+  hasRunApplication = false
   readonly #queue: StatementQueue
   readonly #beforeCommit: FinalStatement[] = []
   #isOpen = true
@@ -467,6 +468,7 @@ class OpenTransaction implements Transaction {
     if (!this.#isOpen || this.#isRestarting || (isApplication && this.#isHandlerOver))
       throw endedError()
     assertNotTransactionControl(statement)
+    this.hasRunApplication ||= isApplication
   }
 }
 

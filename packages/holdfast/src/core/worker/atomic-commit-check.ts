@@ -22,7 +22,7 @@ export function watchAtomicCommits(context: Runtime): BackgroundWorker {
         const found = await findNonAtomicWrites(tx, work.name, isDistributed)
         const place = { address: currentTransaction()?.address, schema: tx.schema }
         if (found === undefined) allowRemoteWrites(place)
-        else refuseRemoteWrites(place, isDistributed)
+        else refuseRemoteWrites(place)
         return found
       })
       if (error !== undefined) loop.report(error)

@@ -22,6 +22,8 @@ const COMMIT: Statement = { text: 'commit', params: [], isPlannedOnce: true }
 /** Wraps a connection from `acquire` until `release`. */
 export class QuorumConnection implements Connection {
   readonly schema: string | undefined
+  readonly address: string | undefined
+  readonly hasLoadedCitus: boolean | undefined
   readonly #connection: Connection
   readonly #gate: QuorumGate
   readonly #removeWriter: () => void
@@ -32,6 +34,8 @@ export class QuorumConnection implements Connection {
 
   constructor(connection: Connection, gate: QuorumGate) {
     this.schema = connection.schema
+    this.address = connection.address
+    this.hasLoadedCitus = connection.hasLoadedCitus
     this.#connection = connection
     this.#gate = gate
     this.#removeWriter = gate.addWriter((reason) => this.#abandon(reason))

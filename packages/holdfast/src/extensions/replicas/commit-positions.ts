@@ -62,6 +62,7 @@ function recordingConnection(connection: Connection, recording: Recording): Conn
   return {
     schema: connection.schema,
     address: connection.address,
+    hasLoadedCitus: connection.hasLoadedCitus,
     query: (...args) => connection.query(...args),
     script: (text) => connection.script(text),
     release: (options) => connection.release(options),

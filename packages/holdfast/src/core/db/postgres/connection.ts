@@ -358,6 +358,7 @@ export function checkout(
   return {
     schema: connection.session?.schema,
     address: connection.session && connection.address,
+    hasLoadedCitus: connection.session?.hasLoadedCitus,
     query: (text, params, rowMode, isApplication) =>
       connection.query(text, params, rowMode, isApplication),
     script: (text) => connection.script(text),

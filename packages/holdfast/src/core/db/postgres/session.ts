@@ -22,6 +22,8 @@ import { transactionTimeoutsMs } from './abandoned-transactions.ts'
 /** What is known about an open connection. */
 export interface Session {
   readonly isPooled: boolean
+  /** Citus is loaded when the server starts, whether or not a database has the extension. */
+  readonly hasLoadedCitus: boolean
   /** The schema of Holdfast's tables. */
   readonly schema: string
   /** The statements that every transaction begins with. If set, no statement runs outside one. */
@@ -39,6 +41,7 @@ export interface SessionRow {
   readonly schema: string
   readonly encoding: string
   readonly hasUsualDefaults: boolean
+  readonly hasLoadedCitus: boolean
   readonly transactionTimeoutMs: number | null
 }
 
@@ -46,6 +49,7 @@ export interface SessionRow {
 export const INSPECT_SESSION: string = `
   select pg_backend_pid() as pid, ${SERVICE_SCHEMA_SQL} as schema, getdatabaseencoding() as encoding,
     (extract(epoch from current_setting('transaction_timeout', true)::interval) * 1000)::int as "transactionTimeoutMs",
+    current_setting('citus.version', true) is not null as "hasLoadedCitus",
     current_setting('DateStyle') like 'ISO%' and current_setting('extra_float_digits')::int > 0
       and current_setting('default_transaction_isolation') = 'read committed' as "hasUsualDefaults"`
 
@@ -79,6 +83,7 @@ export function describeSession(
   const settings = [...requested, ...(row.hasUsualDefaults ? [] : OUTPUT_SETTINGS)]
   return {
     isPooled,
+    hasLoadedCitus: row.hasLoadedCitus,
     schema: row.schema,
     transactionTimeoutMs: row.transactionTimeoutMs,
     settings: settings.length === 0 ? undefined : toLocalSettings(settings),
