@@ -296,14 +296,18 @@ create index concurrently job_waiting on hf.job (name, quota_id, account, ${RANK
 create index concurrently job_waiting_timer on hf.job (name, timer_at) where timer_at is not null;
 `
 
-/** The line of a quota has the name of the workflow, a space and the quota's ID. */
+/**
+ * The line of a quota has the name of the workflow, a space and the quota's ID. No name has a space.
+ *
+ * `job_take_lane` must not read a field of `request`. Citus would then try to copy both lanes to each new node, and fail.
+ */
 const LANES = `
 ${laneSql('ready', `status = 'ready' and quota_id is null`)}
 ${laneSql('waiting', `quota_id = split_part(turn.line, ' ', 2)::int and (status = 'ready') is true`)}
 create function hf.job_take_lane(claim hf.job_progress, request hf.job_request, turn hf.job_turn, share int)
 returns hf.job_progress
 return case
-  when turn.line = request.name then hf.job_take_ready(claim, request, turn, share)
+  when strpos(turn.line, ' ') = 0 then hf.job_take_ready(claim, request, turn, share)
   else hf.job_take_waiting(claim, request, turn, share)
 end;
 `
