@@ -299,7 +299,7 @@ create index concurrently job_waiting_timer on hf.job (name, timer_at) where tim
 /**
  * The line of a quota has the name of the workflow, a space and the quota's ID. No name has a space.
  *
- * `job_take_lane` must not read a field of `request`. Citus would then try to copy both lanes to each new node, and fail.
+ * `job_take_lane` must not read a field of `request`. Citus would then copy both lanes to each new node, and fail.
  */
 const LANES = `
 ${laneSql('ready', `status = 'ready' and quota_id is null`)}
