@@ -43,7 +43,7 @@ export const acceptanceTargets: readonly Target[] = [
       { subject: `${kind}, 12` },
     ),
   ),
-  ...['job-workers-slow-commit', 'enqueue', 'events'].map((benchmark) =>
+  ...['job-workers-slow-commit', 'enqueue', 'events', 'transfer'].map((benchmark) =>
     target(benchmark, 'Rate', PREVIOUS, NO_SLOWER),
   ),
   target('workflows', 'Rate of local steps', PREVIOUS, NO_SLOWER, LOCAL_STEPS),

@@ -16,6 +16,7 @@ import {
 import { startChild } from '../method/child.ts'
 import { startCollector } from '../method/collector.ts'
 import { startPostgres } from '../method/postgres.ts'
+import { PREVIOUS, releaseFlags } from '../method/previous-release.ts'
 import { generateSigningKey } from './production.ts'
 import { startTransfers, transferMetrics, type Variant } from './sampler.ts'
 
@@ -38,6 +39,7 @@ export const transfer: Benchmark = {
   usesPeers: false,
   subjects: [
     subject('fastify + pg', 'baseline', BY_HAND),
+    subject(PREVIOUS, 'other', HOLDFAST, { hasDelayedRun: false }),
     subject('holdfast', 'other', HOLDFAST, { hasDelayedRun: false }),
     subject('holdfast, defer', 'other', { server: 'holdfast', writes: 'defer' }),
   ],
@@ -67,9 +69,14 @@ function subject(
     role,
     async start(resources) {
       const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
-      const local = await startTransfers(resources, variant, await postgres.fresh('local'), [
-        postgres,
-      ])
+      const localUrl = await postgres.fresh('local')
+      const local = await startTransfers(
+        resources,
+        variant,
+        localUrl,
+        [postgres],
+        releaseFlags(name),
+      )
       if (!hasDelayedRun) return local
       const url = new URL(await postgres.fresh('delayed'))
       const proxy = await startChild(resources, PROXY, [url.port, String(DELAY_MS)])

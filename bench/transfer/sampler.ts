@@ -45,14 +45,17 @@ export function transferMetrics(servers?: string): readonly [Metric, ...Metric[]
 /**
  * Starts and warms up a server and its client. The CPU time of `servers` is counted. Disposing `resources` fails
  * unless each transfer took effect once.
+ *
+ * @param flags - Node's flags for the server.
  */
 export async function startTransfers(
   resources: AsyncDisposableStack,
   variant: Variant,
   databaseUrl: string,
   servers: readonly { readonly pid: number }[],
+  flags?: readonly string[],
 ): Promise<Sampler> {
-  const server = await startChild(resources, SERVER, [JSON.stringify(variant), databaseUrl])
+  const server = await startChild(resources, SERVER, [JSON.stringify(variant), databaseUrl], flags)
   const port = String(valueOf(await server.run('port'), 'port'))
   const { production } = variant
   const client = await startChild(
