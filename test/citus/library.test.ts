@@ -454,10 +454,10 @@ describe('the library on Citus', () => {
           complete(async ({ tx }) => void (await tx.query(INSERT, [input]))),
       })
       const old = await start({ pool, jobs: [pay, payThroughTx] })
-      const attempt = (declared: typeof pay | typeof payThroughTx, id: string) =>
+      const attempt = (declared: typeof pay, id: string) =>
         eventually(async () => {
           const { status, error } = (await old.jobs.get(declared, id)) ?? assert.fail()
-          return error === undefined ? status === 'completed' && status : String(error)
+          return error === undefined ? status === 'completed' && status : error
         })
       const runThroughTx = async (id: string) =>
         attempt(payThroughTx, (await old.jobs.enqueue(payThroughTx, id)).id)

@@ -120,11 +120,12 @@ async function assertBoundedWithoutQuorum(url: string, prefix: string): Promise<
   await untilAcknowledged(() => insert(database, `${prefix} again`))
 }
 
+const addressOf = (database: Database) =>
+  database.transaction(LONG, async () => currentTransaction()?.address)
+
 test('a transaction knows its database, so that a write to another one is not refused', async () => {
   await using gated = open()
   await using plain = open(appUrl, 'server')
-  const addressOf = (database: Database) =>
-    database.transaction(LONG, async () => currentTransaction()?.address)
 
   assert.equal(await addressOf(gated), (await addressOf(plain)) ?? assert.fail())
 })
