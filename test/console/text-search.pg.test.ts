@@ -20,7 +20,7 @@ test('work is found by its ID, keys, tenant and input, and payloads need their p
   }
   const { id } = await jobs.enqueue(mail, input, { tenant: 'a/b', uniqueKey: 'welcome-1' })
   await workflows.start(claim, 'r1', { tenant: 'a/b' })
-  await workflows.start(claim, 'r1')
+  await workflows.start(claim, 'r1', { tenant: null })
   const find = async (text: string, canReadPayloads = true): Promise<string[]> => {
     const ids = new Set<string>()
     for (const name of ['jobs.find', 'workflows.find'] as const)

@@ -53,7 +53,7 @@ function assertSpelling(environment: Environment): void {
     // The name of a service can follow.
     const near = given.find(
       (name) =>
-        environment[name] && !name.startsWith(`${wanted}_`) && editDistance(name, wanted) <= 2,
+        !name.startsWith(`${wanted}_`) && editDistance(name, wanted) <= 2 && environment[name],
     )
     if (near !== undefined)
       throw new HoldfastError('HF_CONFIG_INVALID', {
