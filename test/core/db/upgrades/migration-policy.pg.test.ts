@@ -70,13 +70,24 @@ test('a breaking migration needs one of an earlier minor version', () => {
   }
 })
 
+/** The previous version keeps calling the functions between two migrations, and PostgreSQL does not check their bodies. */
+const SELECT_MISSING_FUNCTIONS = String.raw`
+  select distinct proname || ' needs ' || found[1] as problem
+  from pg_proc, regexp_matches(prosrc, '\mhf\.(\w+)\(', 'g') as found
+  where pronamespace = 'hf'::regnamespace
+    -- Only the claim of jobs receives completions.
+    and found[1] <> 'waiting_event_complete'
+    and found[1] not in (select proname from pg_proc where pronamespace = 'hf'::regnamespace)`
+
 test('no migration blocks a table or breaks the previous version', async () => {
   await using upgraded = open(await postgres.fresh())
   await using created = open(await postgres.fresh())
   await script(upgraded, `create schema hf; ${MIGRATION_TABLE}`)
 
-  for (const { migration, entry } of migrations) {
+  for (const { migration, entry, version } of migrations) {
     assert.deepEqual(await findViolations(upgraded, migration), [], entry)
+    if (Number(version) > 0.4)
+      assert.deepEqual((await upgraded.query(SELECT_MISSING_FUNCTIONS)).rows, [], entry)
   }
 
   // A new database gets the migrations in another order.

@@ -92,9 +92,9 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
     name: 'error_pattern',
     sql: ERROR_PATTERN + patternColumnSql('waiting_event', 'move_waiting_event'),
   },
-  { number: 9, name: 'claim', sql: QUEUE.claim },
-  { number: 10, name: 'turn_triggers', sql: QUEUE.triggers },
-  { number: 11, name: 'lost_turns', sql: QUEUE.backfill },
-  { number: 12, name: 'copies', sql: COPY_TABLES },
+  { number: 9, name: 'copies', sql: COPY_TABLES },
+  { number: 10, name: 'claim', sql: QUEUE.claim },
+  { number: 11, name: 'turn_triggers', sql: QUEUE.triggers },
+  { number: 12, name: 'lost_turns', sql: QUEUE.backfill },
   { number: 13, name: 'erasure', sql: ERASURE_FENCE },
 ]
