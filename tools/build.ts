@@ -1,18 +1,24 @@
 /**
  * Prepares the packages for `npm pack`.
  *
- * The JavaScript is emitted without comments, which keeps the packages small. The declaration files keep
+ * The JavaScript is emitted without comments, which keeps the packages small. The public declarations keep
  * theirs, so editors still show the documentation. The runtime is bundled but not minified, because Node
  * loads a few files much faster than several hundred (ADR 0075).
  */
 import { execFileSync } from 'node:child_process'
 import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join, posix } from 'node:path'
+import { basename, dirname, join, posix } from 'node:path'
 import { buildConsole } from '../packages/console/build.ts'
 import { emitModules, type PackageModules } from './emit-modules.ts'
 import { collectPackagedDocs, createRuntimeReadme } from './packaged-docs.ts'
 
 const VERSION_CHECK = 'core/base/modules/node-version-check'
+
+const RELATIVE_IMPORT = /(?:from |import\(|import )['"](\.[^'"]+)\.[jt]s['"]/g
+const COMMENTS = /^ *\/\*\*(?:(?!\*\/).)*\*\/\n/gms
+
+/** A comment that is followed by a declaration belongs to that. */
+const FILE_COMMENT = /^\/\*\*(?:(?!\*\/).)*\*\/\n(?=import |\/\*\*)/s
 
 const RUNTIME: PackageModules = {
   folder: 'packages/holdfast',
@@ -33,7 +39,9 @@ const RUNTIME: PackageModules = {
     'import.meta.filename': `(typeof __filename === 'string' ? __filename : process.argv[1] ?? process.execPath)`,
   },
   output: {
-    chunkFileNames: 'chunks/[name]-[hash].js',
+    chunkFileNames: 'chunks/[name].js',
+    // The functions keep their own names, which stack traces show.
+    minifyInternalExports: true,
     // `holdfast/clocks` also runs in browsers.
     intro: ({ name, isEntry }) =>
       isEntry && !['clocks', VERSION_CHECK].includes(name)
@@ -70,7 +78,7 @@ for (const modules of [RUNTIME, DEVELOPMENT_TOOLS]) {
   const { folder } = modules
   rmSync(`${folder}/dist`, { recursive: true, force: true })
   compile(folder, '--emitDeclarationOnly')
-  removeUnreachableDeclarations(folder)
+  trimDeclarations(folder)
   await emitModules(modules)
   cpSync('LICENSE', `${folder}/LICENSE`)
 }
@@ -94,19 +102,28 @@ function compile(folder: string, ...flags: readonly string[]): void {
   execFileSync(process.execPath, [...tsc, ...flags], { stdio: 'inherit' })
 }
 
-/** Removes the declaration files that no entry point imports, because no user can ever read them. */
-function removeUnreachableDeclarations(folder: string): void {
-  const reachable = new Set(
-    findDeclarations(join(folder, 'package.json'), /"(\.\/dist\/[^"]+)\.js"/g),
-  )
+/**
+ * Removes what no editor shows to a user: the declaration files that no entry point imports, the comments of those that
+ * only `internal` imports, and the comment at the top of each file.
+ */
+function trimDeclarations(folder: string): void {
+  const entries = findDeclarations(join(folder, 'package.json'), /"(\.\/dist\/[^"]+)\.js"/g)
+  const reachable = findReachable(entries)
+  const documented = findReachable(entries.filter((file) => basename(file) !== 'internal.d.ts'))
+  for (const file of globSync(`${folder}/dist/**/*.d.ts`)) {
+    const unread = documented.has(file) ? FILE_COMMENT : COMMENTS
+    if (reachable.has(file)) writeFileSync(file, readFileSync(file, 'utf8').replace(unread, ''))
+    else rmSync(file)
+  }
+}
+
+/** Returns the given declaration files, and all that they import. */
+function findReachable(entries: readonly string[]): ReadonlySet<string> {
+  const reachable = new Set(entries)
   // A set's iterator also visits the elements that are added along the way.
   for (const file of reachable)
-    for (const each of findDeclarations(
-      file,
-      /(?:from |import\(|import )['"](\.[^'"]+)\.[jt]s['"]/g,
-    ))
-      reachable.add(each)
-  for (const file of globSync(`${folder}/dist/**/*.d.ts`)) if (!reachable.has(file)) rmSync(file)
+    for (const each of findDeclarations(file, RELATIVE_IMPORT)) reachable.add(each)
+  return reachable
 }
 
 /** Returns the declaration file of each relative module path that `pattern` captures in a file. */
