@@ -143,7 +143,7 @@ async function openPgBoss({ boss, pool }: Servers, setup: Setup): Promise<Queue>
     dueMs: async (id) => Number((await boss.findJobs(name, { id }))[0]?.startAfter),
     occurrencesMs: async () =>
       (await boss.getSchedules(name)).map(({ cron, timezone: tz }) =>
-        Number(boss.previewSchedule(cron, { tz })[0]),
+        Number(boss.previewSchedule(cron, { tz, count: 1 })[0]),
       ),
     scope: async () => ({ boss }),
   }
