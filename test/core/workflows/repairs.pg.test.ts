@@ -62,6 +62,13 @@ const mail = job(media, database, {
   },
 })
 
+const flaky = job(media, database, {
+  name: 'flaky',
+  input: z.string(),
+  retry: quick.retry,
+  run: (context) => scriptOf(context.input).vendor.apply('flaky')(context),
+})
+
 const ANN = { actor: 'ann' }
 const BULK = { filter: { kind: RUNS, bucketSql: 'true', error: '' } }
 const PIVOT = { pivot: true } as const
@@ -71,7 +78,7 @@ before(
   async () =>
     void (rig = await JobRig.open(postgres, {
       workflows: [main, item, hooked, timed],
-      jobs: [wire, mail],
+      jobs: [wire, mail, flaky],
     })),
 )
 after(() => rig[Symbol.asyncDispose]())
@@ -607,6 +614,57 @@ suite('a repair', () => {
     await run.retry({ assumption, allow: ['compensated'] })
 
     await run.until('compensated')
+  })
+
+  test('keeps a fallback that is recorded as succeeded, and does not repeat the step before it', async () => {
+    const vendor = new Vendor(/pay|fallback/)
+    const run = await afterOutage('parked', vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        const receipt = await w
+          .step('pay', vendor.apply('pay'))
+          .catch(() => w.step('fallback', vendor.apply('fallback')))
+        await w.step('ship', vendor.apply(`ship ${receipt}`))
+      },
+    })
+    await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
+    await rig.time.advanceUntil(async () => (await run.until('parked')).phase === 'compensating')
+    await run.retry({ assumption: { outcome: 'failed', step: 'pay', result: undefined } })
+    await rig.time.advanceUntil(async () => (await run.until('parked')).error?.includes('fallback'))
+    const assumption = { outcome: 'succeeded', step: 'fallback', result: undefined } as const
+    await assert.rejects(run.retry({ assumption, allow: ['compensated'] }), /needs the result/)
+    await run.retry({ assumption: { ...assumption, result: '"r7"' }, allow: ['compensated'] })
+    await run.until('compensated')
+
+    const allow = ['canceled', 'compensated', 'handled'] as const
+    await assert.rejects(run.retry({ allow, repeat: ['fallback'] }), { fix: /--allow duplicate/ })
+    await run.retry({ allow })
+
+    await run.until('completed')
+    assert.deepEqual(vendor.effects, ['debit', 'ship r7'])
+  })
+
+  test('runs a child job again whose failure was withdrawn beside a step that stands', async () => {
+    const vendor = new Vendor(/flaky/)
+    const run = await afterOutage('parked', vendor, {
+      async main(w) {
+        await w.step('debit', vendor.apply('debit'), vendor.undo)
+        const notice = w.step('notice', () => assert.equal(vendor.down, undefined), {
+          retry: ['1h'],
+          compensate: false,
+        })
+        await Promise.all([w.child('pay', flaky, w.id), notice])
+      },
+    })
+    await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
+    await rig.time.advanceUntil(async () => (await run.until('parked')).phase === 'compensating')
+    await run.retry({ assumption: { outcome: 'failed', step: 'pay', result: undefined } })
+    await run.until('compensated')
+
+    await run.retry({ allow: ['canceled', 'compensated', 'handled'] })
+
+    await run.until('completed')
+    assert.ok(vendor.effects.includes('flaky'))
   })
 
   test('refunds nothing because the child job of a canceled run is recorded as succeeded', async () => {

@@ -20,6 +20,21 @@ export function hasRunUnrecorded(entry: Entry): boolean {
   )
 }
 
+/** Returns the result that an operator has recorded for a step whose failure the function had already received. */
+export function lateResultOf({ step, undo }: Entry): string | undefined {
+  return step.state === 'failed' && undo === undefined ? step.lateOutput : undefined
+}
+
+function requireResult({ name }: Entry, result: string | undefined): string {
+  if (result !== undefined) return result
+  throw new RepairRefused(
+    `needs the result of step '${name}'`,
+    'Pass it as JSON with `--result`, or `--result null` if the function does not use it. ' +
+      'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}. ' +
+      'The tag of a Temporal value is its class, as in {"~PlainDate":"2030-01-31"}.',
+  )
+}
+
 /** Records the outcome of a step, or of its compensation once that has begun. @throws RepairRefused */
 export function assumeOutcome(
   journal: Journal,
@@ -33,15 +48,9 @@ export function assumeOutcome(
   if (isTimerEntry(entry))
     throw new RepairRefused(`waits in step '${name}'`, 'Send it an event, or wait for its timeout.')
   if (outcome === 'succeeded') {
-    if (result === undefined && !isBackward)
-      throw new RepairRefused(
-        `needs the result of step '${name}'`,
-        'Pass it as JSON with `--result`, or `--result null` if the function does not use it. ' +
-          'Write a Date as {"~date":"2030-01-31T12:00:00Z"}, and a bigint as {"~bigint":"7"}. ' +
-          'The tag of a Temporal value is its class, as in {"~PlainDate":"2030-01-31"}.',
-      )
+    const output = isBackward ? (result ?? '') : requireResult(entry, result)
     const marked = isBackward ? entry : { ...entry, received: FROM_OPERATOR }
-    journal.move(marked, { ...ended, state: 'succeeded', output: result ?? '', effect: 'possible' })
+    journal.move(marked, { ...ended, state: 'succeeded', output, effect: 'possible' })
     return
   }
   if (isBackward) throw new RepairRefused('is already being compensated', BY_HAND)
@@ -76,7 +85,8 @@ export function settleOutcome(
   const { step, children } = settled
   if (children !== undefined) return
   if (step.state !== 'failed') return assumeOutcome(journal, settled, assumption, request)
-  const lateOutput = assumption.outcome === 'succeeded' ? (assumption.result ?? '') : undefined
+  const { outcome, result } = assumption
+  const lateOutput = outcome === 'succeeded' ? requireResult(entry, result) : undefined
   journal.move(settled, { ...step, lateOutput, isAssumed: true })
 }
 

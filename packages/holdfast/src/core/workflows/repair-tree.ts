@@ -86,8 +86,11 @@ export function overlaps(one: Entry, other: Entry): boolean {
 /** True if the function may have asked for `later` because of the outcome of `earlier`. */
 export function follows(later: Entry, earlier: Entry): boolean {
   if (later.name === earlier.name) return false
-  // An earlier repair has withdrawn the order of detached steps, so only their times can be compared.
-  if (earlier.delivery.state === 'detached') return later.startedAtMs >= endOf(earlier)
+  // `Journal.rewind` has withdrawn the order of these steps, so only their times can be compared.
+  const isRewound =
+    earlier.delivery.state === 'detached' ||
+    (earlier.delivery.state === 'pending' && later.delivery.state === 'detached')
+  if (isRewound) return later.startedAtMs >= endOf(earlier)
   return orderOf(later) > orderOf(earlier) && !overlaps(later, earlier)
 }
 
@@ -101,6 +104,7 @@ export function orderOf({ delivery }: Entry): number {
   return delivery.state === 'delivered' ? delivery.order : Infinity
 }
 
+/** A failure counts even if it was withdrawn, because the function may have acted on it. */
 function endOf({ step }: Entry): number {
-  return hasEnded(step) ? step.endedAtMs : Infinity
+  return hasEnded(step) ? step.endedAtMs : (step.setback?.failedAtMs ?? Infinity)
 }

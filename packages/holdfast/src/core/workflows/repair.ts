@@ -26,6 +26,7 @@ import {
   assumeOutcome,
   correctResult,
   hasRunUnrecorded,
+  lateResultOf,
   settleOutcome,
 } from './assumptions.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
@@ -152,6 +153,10 @@ function hasThrownOnce({ kind, step }: Entry): boolean {
   // A step that too many interruptions have halted has attempts left.
   const hasThrown = !isConclusive && code !== 'HF_JOB_INTERRUPTED'
   return kind === 'step' && failures === 1 && retryAtMs === undefined && hasThrown
+}
+
+function hasSucceeded(entry: Entry): boolean {
+  return entry.step.state === 'succeeded' || lateResultOf(entry) !== undefined
 }
 
 function hasFailedWithoutEffect(entry: Entry): boolean {
@@ -310,10 +315,7 @@ class RepairPlanner {
   #isRepeated(entry: Entry): boolean {
     const { repeat = [] } = this.#request
     const name = this.#nameOf(entry)
-    return (
-      repeat.includes(name) ||
-      (entry.step.state !== 'succeeded' && repeat.includes(stepGroupOf(name)))
-    )
+    return repeat.includes(name) || (!hasSucceeded(entry) && repeat.includes(stepGroupOf(name)))
   }
 
   #isOneOfGroup(entry: Entry): boolean {
@@ -352,12 +354,9 @@ class RepairPlanner {
     if (isTimerEntry(entry)) return false
     if (step.state === 'succeeded')
       return children === undefined ? wasUndone(entry) : children.mayUndo && hasEnded(entry.undo)
-    if (
-      step.state !== 'failed' ||
-      delivery.state === 'pending' ||
-      step.failure.reason === 'aborted'
-    )
-      return true
+    if (step.state !== 'failed' || step.failure.reason === 'aborted') return true
+    // The function has not received this failure, unless it was withdrawn afterwards.
+    if (delivery.state === 'pending') return !this.#standing.some((each) => follows(each, entry))
     return !this.#ancestry?.isResultUsed && !this.#standing.some((each) => mayReplace(each, entry))
   }
 
@@ -542,7 +541,12 @@ class RepairPlanner {
         `no longer needs step '${entry.name}', which may have taken effect`,
         'Find out whether it has, and record that with `--assume`.',
       )
-    if (this.#isCause(entry)) this.#checkHandlers(entry)
+    if (this.#isCause(entry) || step.setback?.failedAtMs !== undefined) this.#checkHandlers(entry)
+    const lateResult = lateResultOf(entry)
+    if (lateResult !== undefined) {
+      if (!this.#isRepeated(entry)) return this.#useLateResult(entry, lateResult)
+      this.#addRisk('duplicate', `has completed step '${entry.name}'`)
+    }
     // A step that has merely failed to look at its children has not judged them yet.
     const isLooking =
       step.state === 'retrying' && !hasRunEnded(this.#run) && !this.#isRepeated(entry)
@@ -552,7 +556,7 @@ class RepairPlanner {
     // An ordinary step may have had a part of its effect before `fail`, so only the operator can give it a new key.
     const isNamedFailure = step.setback?.code === 'HF_FAIL_REQUESTED' && this.#isRepeated(entry)
     const isNew =
-      step.state === 'succeeded' ||
+      hasSucceeded(entry) ||
       wasUndone(entry) ||
       isDeclined(this.#run.journal, entry) ||
       isNamedFailure
@@ -567,6 +571,14 @@ class RepairPlanner {
       entry,
       isTimerEntry(entry) ? 'timer' : kind === 'transaction' ? 'resumed' : 'renewed',
     )
+  }
+
+  /** Replaces the failure of a step with the result that an operator has recorded (succeeded-steps-rerun-on-request). */
+  #useLateResult(entry: Entry, result: string): void {
+    const { journal } = this.#repair
+    const open = journal.move(this.#current(entry), { state: 'ready' })
+    assumeOutcome(journal, open, { outcome: 'succeeded', result }, this.#request)
+    this.#report(entry, 'succeeded')
   }
 
   /** Makes a step begin anew, with another idempotency key (repairs-keep-idempotency-keys). */
@@ -689,12 +701,12 @@ class RepairPlanner {
   #repairChildren(entry: Entry, { runs, jobs }: StepChildren): number {
     const repair = this.#repair
     const isWanted = this.#isCause(entry) || this.#isRepeated(entry)
+    // A step that has begun anew no longer has the time of its earlier result.
+    const mayUseResult = (other: Entry): boolean =>
+      follows(other, entry) ||
+      (other !== entry && other.delivery.state === 'detached' && entry.generation > 0)
     const isResultUsed =
-      !isWanted &&
-      (this.#ancestry?.isResultUsed === true ||
-        this.#standing.some(
-          (each) => each !== entry && (follows(each, entry) || each.delivery.state === 'detached'),
-        ))
+      !isWanted && (this.#ancestry?.isResultUsed === true || this.#standing.some(mayUseResult))
     // The function has gone on without the children that had failed by themselves (handled-failures-stay-in-place).
     const keepsFailed = !isWanted && (isResultUsed || entry.step.state === 'succeeded')
     const candidates = [...runs, ...jobs].filter(
