@@ -3,7 +3,7 @@
  */
 import { directStepOf } from './interpreter.ts'
 import type { Ledger, Rules } from './ledger.ts'
-import { listOpenSingles } from './outcome-rules.ts'
+import { awaitsSingleJob, listOpenSingles } from './outcome-rules.ts'
 import { flatten, isWithin, parentOf, runOf, SECONDS } from './program.ts'
 
 const lastCycleOf = (ledger: Ledger, run: string): string => `${run}/${ledger.cycleOf(run)}`
@@ -160,7 +160,8 @@ export const ENDING_RULES: Rules = {
       const posts = ledger.requests('post', cycle)
       const isCommitted = posts.some((each) => ledger.effectAt(each.path).role === 'payout')
       const isHeld = [dueMs - 1, dueMs + 1_000].some(
-        (atMs) => listOpenSingles(ledger, cycle, atMs).length > 0,
+        (atMs) =>
+          listOpenSingles(ledger, cycle, atMs).length > 0 || awaitsSingleJob(ledger, cycle, atMs),
       )
       if (
         !isCommitted &&

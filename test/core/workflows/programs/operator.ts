@@ -14,7 +14,7 @@ import { isWithin, parentOf, runOf } from './program.ts'
 import { type ListedJob, REASON, Repairs, type RepairRequest } from './repairs.ts'
 import { listUnreported } from './unknown-outcomes.ts'
 
-/** After this many repairs that have led to the same problem, the operator abandons the run. */
+/** After this many repairs that have led to the same problem although the bank is up, the operator abandons the run. */
 const VISITS_MAX = 3
 
 const nameOf = (path: string): string => path.slice(parentOf(path).length + 1)
@@ -46,6 +46,13 @@ function reverse(ledger: Ledger, postings: readonly RequestLine[]): void {
 /** The operator repeats nothing that the bank has already done. */
 const listAvoided = (ledger: Ledger, within: string): Risk[] =>
   listUnreported(ledger, within).length > 0 ? ['duplicate'] : []
+
+/** Returns how many of the repairs of a run have met another error of the bank. Every script has only a few. */
+function countFailedRetries(ledger: Ledger, run: string): number {
+  const errors = ledger.requests('post', run).filter(({ outcome }) => outcome === 'error')
+  const repairs = errors.map(({ number }) => ledger.repairs(/^retry/, 0, number).at(-1))
+  return new Set(repairs.filter((each) => each !== undefined)).size
+}
 
 /** Records what the operator sees, if that has changed. */
 function noteView(ledger: Ledger, kind: 'shown' | 'listed', path: string, value: string): void {
@@ -157,7 +164,7 @@ export class Operator {
     const repair = (wanted: RepairRequest) => this.#repairs.ofRun(run, wanted)
     ledger.add({ kind: 'stuck', path, value: reason })
     const { entries } = await this.#show(run)
-    if (whenStuck === 'abandon' || visits >= VISITS_MAX) {
+    if (whenStuck === 'abandon' || visits - countFailedRetries(ledger, path) >= VISITS_MAX) {
       await this.#repairs.run('workflows.abandon', { name: run.name, id: run.id, reason: REASON })
       const value = visits === 0 ? 'abandon' : 'abandon in the end'
       return ledger.add({ kind: 'repaired', path, value })

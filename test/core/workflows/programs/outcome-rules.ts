@@ -6,6 +6,7 @@ import { KEY_LIFETIME_MS } from './bank.ts'
 import type { Ledger, RequestLine, Rules } from './ledger.ts'
 import {
   flatten,
+  isJobKind,
   isKeptEffect,
   isSingle,
   isWithin,
@@ -92,6 +93,23 @@ export function listOpenSingles(ledger: Ledger, cycle: string, atMs: number): Re
       (line) => line.number > each.number && line.atMs <= atMs && isDecisionAbout(each.path, line),
     )
   })
+}
+
+/** True if a cycle has waited at a time for a child job whose only attempt had not begun. */
+export function awaitsSingleJob(ledger: Ledger, cycle: string, atMs: number): boolean {
+  return ledger.requests('post', cycle).some(({ path, atMs: sentAtMs }) => {
+    const effect = ledger.effectAt(path)
+    const isPayment = isSingle(effect) && isJobKind(effect.via) && !isKeptIn(ledger, cycle, path)
+    const reached = ledger.notes('reached', path).find(({ number }) => number > ledger.revivedAt)
+    return isPayment && reached !== undefined && reached.atMs < atMs && atMs <= sentAtMs
+  })
+}
+
+/** True if a worker that had lost the run has tried a transaction again, which another worker had committed. */
+function isStaleDenial(ledger: Ledger, path: string, before: number): boolean {
+  const [posting] = ledger.standing(path, before)
+  const last = ledger.attempts('post', path).findLast(({ number }) => number < before)
+  return ledger.effectAt(path).via === 'transaction' && posting !== undefined && last !== posting
 }
 
 /** True if the run of a step, or a descendant, has reached something that may have to be undone. */
@@ -192,17 +210,18 @@ export const OUTCOME_RULES: Rules = {
     }
   },
 
-  *'a failure whose effect stands says that its outcome is unknown'(ledger) {
+  *'a failure whose effect stands says that its outcome is unknown'(ledger, { isReliable }) {
     const refunds = ledger.requests('refund').filter((each) => !each.isOutcomeUnknown)
     for (const { path, number } of [...ledger.notes('denied'), ...refunds]) {
+      const isEffect = ledger.statements.get(path)?.kind === 'effect'
+      if (isEffect && !isReliable && isStaleDenial(ledger, path, number)) continue
       // The known effects of a child that has failed can stand, if they have no compensation.
-      const hidden =
-        ledger.statements.get(path)?.kind === 'effect'
-          ? ledger.standing(path, number)
-          : listUnknown(ledger, path, number).filter(
-              (each) =>
-                !isKeptIn(ledger, path, each.path) && ledger.standing(each.path, number).length > 0,
-            )
+      const hidden = isEffect
+        ? ledger.standing(path, number)
+        : listUnknown(ledger, path, number).filter(
+            (each) =>
+              !isKeptIn(ledger, path, each.path) && ledger.standing(each.path, number).length > 0,
+          )
       for (const each of hidden) yield `line ${number} denies line ${each.number}`
     }
   },
