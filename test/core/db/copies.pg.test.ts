@@ -4,13 +4,26 @@ import { test } from 'node:test'
 import { connect, isHoldfastError, startWorker } from 'holdfast'
 import pg from 'pg'
 import { runCli } from '../../support/command-line.ts'
-import { effects, invoice, orders, payout, report, wire } from '../../support/copied/jobs.ts'
+import {
+  effects,
+  invoice,
+  orders,
+  payout,
+  reindex,
+  report,
+  wire,
+} from '../../support/copied/jobs.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 import { dumpDatabase } from '../../support/pg-dump.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 
-const WORK = { jobs: [wire], workflows: [payout], schedules: [report], subscriptions: [invoice] }
+const WORK = {
+  jobs: [wire, reindex],
+  workflows: [payout],
+  schedules: [report],
+  subscriptions: [invoice],
+}
 
 /** What `leaveWork` leaves, in alphabetical order. The leased job may have run, so it never runs again. */
 const COPIED = [
@@ -162,6 +175,29 @@ test('discarding ends the copied work, and keeps what was added to the copy', as
   assert.deepEqual(await worker.settle(), { remaining: 'none' })
   assert.deepEqual(effects.toSorted(), ['invoice a3', 'wire new'])
   assert.deepEqual(worker.errors, [])
+})
+
+test('a new job with the unique key of a held one is not discarded with it', async () => {
+  const url = await createDatabase()
+  const enqueueBoth = (target: string, origin: string) =>
+    openClient(target, async ({ jobs }) => {
+      for (const uniqueKey of ['ready', 'started'])
+        await jobs.enqueue(reindex, `${origin} ${uniqueKey}`, { uniqueKey })
+    })
+  await enqueueBoth(url, 'old')
+  await queryOnce(url, `update hf.job set started_at = now() where input::text = '"old started"'`)
+  const copy = await copyByTemplate(url)
+  await restored(copy, '--hold', '--yes')
+
+  await enqueueBoth(copy, 'new')
+  await using worker = await start(copy)
+  await eventually(() => effects.length > 0, 'the job that nothing blocks has run')
+  assert.deepEqual(effects, ['reindex new ready'])
+  await restored(copy, '--discard', '--yes')
+
+  await eventually(() => effects.length > 1, 'the other job has run')
+  await worker.settle()
+  assert.deepEqual(effects, ['reindex new ready', 'reindex new started'])
 })
 
 test('a copy starts nothing before its check, also for a worker that was already running', async (t) => {

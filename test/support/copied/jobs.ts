@@ -14,6 +14,13 @@ export const wire = job({
   run: ({ input }) => record(`wire ${input}`),
 })
 
+export const reindex = job({
+  name: 'reindex',
+  input: z.string(),
+  onDuplicate: 'ignore-until-finished',
+  run: ({ input }) => record(`reindex ${input}`),
+})
+
 export const payout = workflow({
   name: 'payout',
   input: z.string(),

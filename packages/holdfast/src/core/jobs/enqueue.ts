@@ -1,5 +1,5 @@
 /**
- * Enqueues jobs in a transaction that the caller has opened. The SQL is in `functions.sql`.
+ * Enqueues jobs in a transaction that the caller has opened. The SQL is in `enqueue.sql`.
  *
  * Invariants:
  *   job-exists-with-its-commit: A job exists if and only if the transaction that enqueued it commits.

@@ -12,6 +12,7 @@ import { BUCKET_COLUMN } from '../db/tables/buckets.ts'
 import type { Migration } from '../db/migrations/migration.ts'
 import { laneSql, queueSql } from '../db/queue/migrations.ts'
 import { readSql } from '../db/read-sql.ts'
+import { isHeldVersionSql } from '../db/tables/copies.ts'
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { NOT_HELD_SQLSTATE } from '../queue/classify-error.ts'
 
@@ -313,6 +314,10 @@ end;
 `
 
 const FUNCTIONS = readSql(new URL('./functions.sql', import.meta.url))
+const ENQUEUE = readSql(new URL('./enqueue.sql', import.meta.url)).replaceAll(
+  'IS_HELD',
+  isHeldVersionSql('job.version'),
+)
 const QUOTA_LINES = readSql(new URL('./quota-lines.sql', import.meta.url))
 const QUEUE = queueSql('job', {
   items: readSql(new URL('./claiming.sql', import.meta.url)),
@@ -365,4 +370,5 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 17, name: 'claim', sql: QUEUE.claim + CHILD_WAKE },
   { number: 18, name: 'triggers', sql: QUEUE.triggers + QUOTA_LINES },
   { number: 19, name: 'lost_turns', sql: QUEUE.backfill },
+  { number: 20, name: 'enqueue', sql: ENQUEUE },
 ]

@@ -1,0 +1,153 @@
+-- The function that inserts jobs. The comments cite the invariants of `enqueue.ts`.
+--
+-- IS_HELD stands for the condition that a job is held on a copied database. New work never joins such a job, with which
+-- it could be discarded. It replaces one that has not started, and waits for one that has.
+
+-- Inserts jobs, and returns an object that maps each unique key to the ID of the job that has it. As a function, an
+-- enqueue is one statement although it can need several snapshots, and the server keeps its plans behind any pooler.
+--
+-- "entries" is an array of NewJob, and the arguments before it are the columns that those share. "on_duplicate" is null
+-- if no entry has a unique key.
+create or replace function hf.enqueue_jobs(
+  job_name text, job_tenant text, job_version int, job_context jsonb, job_parent jsonb,
+  job_retention_ms float8, job_account text, entries json, on_duplicate text
+) returns jsonb language plpgsql
+set search_path = pg_catalog, pg_temp
+set plan_cache_mode = force_generic_plan
+set enable_seqscan = off
+as $$
+declare
+  moment timestamptz := clock_timestamp();
+  replaces boolean := on_duplicate = 'replace';
+  holders jsonb;
+  holder record;
+  earlier record;
+  awaits_retry boolean;
+  withdrawn text[] := '{}';
+begin
+  -- Each wake_at gets one microsecond for each earlier entry, so that the jobs start in the order of the batch.
+  if on_duplicate is null then
+    insert into hf.job (
+      name, tenant, version, parent, retention_ms, account, id, key, priority, input, enqueued_at,
+      context, status, wake_at
+    )
+    select job_name, job_tenant, job_version, job_parent, job_retention_ms, job_account, id, key, priority, input::json,
+      moment,
+      job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+      case when due_at > moment then 'scheduled' else 'ready' end,
+      greatest(due_at, moment) + position * interval '1 microsecond'
+    from
+      json_to_recordset(entries) as given(
+        id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text
+      ),
+      lateral (select coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 ms') as due_at) as due;
+    return '{}';
+  end if;
+
+  -- The same insert. An entry joins the job that has its unique key and has not started (E4).
+  with upserted as (
+    insert into hf.job as job (
+      name, tenant, version, parent, retention_ms, account, id, key, priority, input, enqueued_at,
+      context, status, wake_at, unique_key
+    )
+    select job_name, job_tenant, job_version, job_parent, job_retention_ms, job_account, id, key, priority, input::json,
+      moment,
+      job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
+      case when due_at > moment then 'scheduled' else 'ready' end,
+      greatest(due_at, moment) + position * interval '1 microsecond',
+      unique_key
+    from
+      json_to_recordset(entries) as given(
+        id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text,
+        unique_key text
+      ),
+      lateral (select coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 ms') as due_at) as due
+    on conflict (unique_key, (started_at is null)) where unique_key is not null and expires_at is null
+    do update
+    set version = case when replaces or IS_HELD then excluded.version else job.version end,
+      context = case when replaces or IS_HELD then excluded.context else job.context end,
+      account = case when replaces or IS_HELD then excluded.account else job.account end,
+      key = case when replaces or IS_HELD then excluded.key else job.key end,
+      priority = case when replaces or IS_HELD then excluded.priority else job.priority end,
+      input = case when replaces or IS_HELD then excluded.input else job.input end,
+      status = case
+        when replaces or IS_HELD then excluded.status
+        -- A poll skips the job while it is locked, so this does what the poll would do (E6).
+        when job.status in ('scheduled', 'blocked') and job.wake_at <= moment then 'ready'
+        else job.status
+      end,
+      -- A job that stays ready keeps its place in its lane. Otherwise replacements could keep it behind a backlog.
+      wake_at = case
+        when replaces and (job.status <> 'ready' or excluded.status <> 'ready') then excluded.wake_at
+        when IS_HELD then excluded.wake_at
+        else job.wake_at
+      end
+    returning unique_key, id
+  )
+  select jsonb_object_agg(unique_key, id) into holders
+  from upserted
+  where unique_key is not null;
+
+  -- These statements have later snapshots, which include a job that has started during the insert.
+  for holder in
+    select unique_key, holders ->> unique_key as id, holders ->> unique_key = id as is_new
+    from json_to_recordset(entries) as given(id text, unique_key text)
+    where unique_key is not null
+  loop
+    select id, is_canceled or IS_HELD as may_not_finish into earlier
+    from hf.job as job
+    where unique_key = holder.unique_key
+      and expires_at is null
+      and started_at is not null;
+
+    if not found then
+      if holder.is_new and on_duplicate <> 'ignore'
+        and current_setting('transaction_isolation') <> 'read committed' then
+        -- This snapshot may hide a started job. A conflict with that job raises a serialization failure.
+        insert into hf.job (name, tenant, id, status, unique_key, started_at)
+        values (job_name, job_tenant, md5(holder.id)::uuid, 'canceled', holder.unique_key, moment)
+        on conflict do nothing;
+        delete from hf.job
+        where unique_key = holder.unique_key
+          and expires_at is null
+          and id::text = md5(holder.id)::uuid::text;
+      end if;
+      continue when holder.is_new;
+      -- Seal the joined job if a claim has just had to skip it (E6).
+      update hf.job
+      set started_at = enqueued_at - interval '1 microsecond'
+      where unique_key = holder.unique_key
+        and expires_at is null
+        and status || '' = 'ready' -- The expression rules out the index of all ready jobs.
+        and exists (select from hf.job_turn where held_by = holder.id and turn_at > moment - interval '1 second');
+
+    elsif replaces then
+      -- Lock the earlier job (E5). This weak lock does not delay the renewal of a lease.
+      select status <> 'running' and final_error is null and started_at >= enqueued_at into awaits_retry
+      from hf.job
+      where unique_key = holder.unique_key
+        and expires_at is null
+        and started_at is not null
+      for key share;
+      -- Cancel it if it waits for another attempt. If that has just begun, the job is only marked.
+      update hf.job
+      set is_canceled = true,
+        status = case when status = 'running' then 'running' else 'canceled' end,
+        expires_at = case when status <> 'running' then clock_timestamp() + retention_ms * interval '1 millisecond' end
+      where unique_key = holder.unique_key
+        and expires_at is null
+        and started_at is not null
+        and awaits_retry;
+
+    elsif on_duplicate = 'ignore-until-finished' and holder.is_new and not earlier.may_not_finish then
+      -- Withdraw the job that was just inserted, and return the earlier one.
+      delete from hf.job
+      where unique_key = holder.unique_key
+        and expires_at is null
+        and started_at is null;
+      withdrawn := withdrawn || array[holder.unique_key, earlier.id::text];
+    end if;
+  end loop;
+  return holders || jsonb_object(withdrawn);
+end $$;
+comment on function hf.enqueue_jobs is 'Internal. Applications call enqueue';
