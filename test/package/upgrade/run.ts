@@ -20,6 +20,10 @@ const TABLES = `create table effect (order_id text, what text, release text, pos
 /** A background loop's broken statement shows only in the log. Drains and a busy machine cause the excluded codes. */
 const UNEXPECTED_ERROR = /"event_type":"error"(?!,"code":"\w+(?:INTERRUPTED|TIMEOUT|DEADLINE)).*/
 
+/** A claim that has begun before its functions and types were replaced is rolled back, as the changelog says. */
+const REPLACED_CLAIM =
+  /"code":"HF_DB_STATEMENT_FAILED".*(?:cannot cast type record to \w+\.\w+_turn|cache lookup failed)/
+
 export async function checkUpgrade(): Promise<void> {
   const projects = await installReleases(await buildPreviousVersion())
   await using stack = new AsyncDisposableStack()
@@ -30,12 +34,23 @@ export async function checkUpgrade(): Promise<void> {
   const shop = stack.use(new Deployment(projects, url, vendor, port))
   try {
     await upgrade(shop)
+    const replacedClaims = new Set(
+      shop
+        .logs('previous')
+        .split('\n')
+        .filter((line) => REPLACED_CLAIM.test(line)),
+    )
     await runSideBySide(shop)
     await rollBack(shop)
     await upgradeAgain(shop)
     await shop.assertEverythingRanOnce()
-    for (const release of ['previous', 'current'] as const)
-      assert.equal(UNEXPECTED_ERROR.exec(shop.logs(release))?.[0], undefined, release)
+    for (const release of ['previous', 'current'] as const) {
+      const errors = shop
+        .logs(release)
+        .split('\n')
+        .filter((line) => UNEXPECTED_ERROR.test(line) && !replacedClaims.has(line))
+      assert.deepEqual(errors, [], release)
+    }
   } catch (error) {
     console.error(shop.logs('previous'), shop.logs('current'))
     throw error
