@@ -577,7 +577,7 @@ class RepairPlanner {
   #useLateResult(entry: Entry, result: string): void {
     const { journal } = this.#repair
     const open = journal.move(this.#current(entry), { state: 'ready' })
-    assumeOutcome(journal, open, { outcome: 'succeeded', result }, this.#request)
+    assumeOutcome(journal, open, { outcome: 'succeeded', step: entry.name, result }, this.#request)
     this.#report(entry, 'succeeded')
   }
 
