@@ -179,9 +179,10 @@ test('discarding ends the copied work, and keeps what was added to the copy', as
 
 test('a new job with the unique key of a held one is not discarded with it', async () => {
   const url = await createDatabase()
+  const uniqueKeys = ['ready', 'started']
   const enqueueBoth = (target: string, origin: string) =>
     openClient(target, async ({ jobs }) => {
-      for (const uniqueKey of ['ready', 'started'])
+      for (const uniqueKey of uniqueKeys)
         await jobs.enqueue(reindex, `${origin} ${uniqueKey}`, { uniqueKey })
     })
   await enqueueBoth(url, 'old')
