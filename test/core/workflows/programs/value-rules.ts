@@ -2,7 +2,7 @@
  * The rules about what a function receives from its steps, waits and sleeps.
  */
 import { RETRY } from './application.ts'
-import type { Ledger, Rules } from './ledger.ts'
+import type { Ledger, Note, Rules } from './ledger.ts'
 import { flatten, isSingle, parentOf, runOf } from './program.ts'
 import { findUnknown } from './unknown-outcomes.ts'
 
@@ -25,6 +25,19 @@ function listTakers(
         .map(({ path }) => path),
     ),
   ]
+}
+
+/** True if a helper has received a value after its `Promise.all` had failed, so that no result of the run has it. */
+function isInRemainingHelper(ledger: Ledger, { path, value, number }: Note): boolean {
+  const caught = ledger
+    .notes('received')
+    .filter((each) => each.number < number && each.value.startsWith('caught'))
+    .map((each) => ledger.statements.get(each.path))
+  return [...ledger.statements.values()].some((each) => {
+    const steps = each.kind === 'all' && !value.endsWith('(lost)') ? flatten([each]) : []
+    const isOwn = steps.some((step) => step === ledger.statements.get(path))
+    return isOwn && steps.some((step) => caught.includes(step))
+  })
 }
 
 /** True if the operator has found a cycle parked for a step whose last request precedes a time. */
@@ -178,7 +191,12 @@ export const VALUE_RULES: Rules = {
       // A run may have taken an event without acting on it, if it has then gone back.
       const unconfirmed = ledger
         .notes('received')
-        .filter(({ number }) => ending.status !== 'completed' || number < ledger.revivedAt)
+        .filter(
+          (each) =>
+            ending.status !== 'completed' ||
+            each.number < ledger.revivedAt ||
+            isInRemainingHelper(ledger, each),
+        )
       const possible = [...takers, ...listTakers(unconfirmed, run, event)]
       if (left + takers.length > 1) yield `${event} of ${run} counts ${left + takers.length} times`
       if (left + possible.length === 0 && !value.endsWith('too-late'))
