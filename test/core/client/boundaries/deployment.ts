@@ -35,7 +35,11 @@ const LEFTOVERS = `
   select current_setting('app.note', true) as setting,
     (select string_agg(relname, ' ') from pg_class where relnamespace = pg_my_temp_schema()) as tables`
 
-const orders = events('orders', { placed: event({ payload: Order, orderingKey: ({ id }) => id }) })
+/** Tenants share ordering keys, and a dead letter blocks its key, so such an order has a key of its own. */
+const orderingKey = ({ id, fault, marker }: Order): string =>
+  fault === 'every-attempt' ? marker : id
+
+const orders = events('orders', { placed: event({ payload: Order, orderingKey }) })
 
 /** The scope of an error tracker, to which any code can add. */
 const scopes = new AsyncLocalStorage<{ tenant: string | undefined; breadcrumbs: string[] }>()
