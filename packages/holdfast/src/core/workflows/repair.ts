@@ -573,7 +573,7 @@ class RepairPlanner {
     )
   }
 
-  /** Replaces the failure of a step with the result that an operator has recorded (succeeded-steps-rerun-on-request). */
+  /** Replaces a failure with the result that an operator has recorded (succeeded-steps-rerun-on-request). */
   #useLateResult(entry: Entry, result: string): void {
     const { journal } = this.#repair
     const open = journal.move(this.#current(entry), { state: 'ready' })
