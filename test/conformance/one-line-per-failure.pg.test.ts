@@ -94,6 +94,8 @@ test('one failure gives one line, which says what has failed and why', async (t)
   })
 
   await t.test('a database that is down', async () => {
+    // A commit that the outage interrupts is another failure, so it begins between two occurrences of the schedule.
+    await eventually(() => events.some((each) => summarize(each) === 'job completed'))
     await postgres.restart(() =>
       eventually(
         () => events.filter(({ type }) => type === 'error').length >= 12,
@@ -102,7 +104,7 @@ test('one failure gives one line, which says what has failed and why', async (t)
     )
 
     const services = lines.map(({ service }) => service)
-    assert.deepEqual(services, [...new Set(services)])
+    assert.deepEqual(services, [...new Set(services)], JSON.stringify(lines))
     assert.equal(reported.length, lines.length)
     assert.match(JSON.stringify(lines[0]), /HF_DB_UNREACHABLE/)
   })

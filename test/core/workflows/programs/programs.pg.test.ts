@@ -71,7 +71,7 @@ const MINIMUMS: readonly (readonly [number, readonly string[]])[] = [
 ]
 
 test('generated workflows keep every rule through faults, deploys and repairs', async (t) => {
-  const runs = byLevel({ push: 46, full: 720 })
+  const runs = byLevel({ push: 50, full: 720 })
   const counts = await searchPrograms({
     runs,
     seed: 4,
