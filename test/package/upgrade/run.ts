@@ -20,9 +20,11 @@ const TABLES = `create table effect (order_id text, what text, release text, pos
 /** A background loop's broken statement shows only in the log. Drains and a busy machine cause the excluded codes. */
 const UNEXPECTED_ERROR = /"event_type":"error"(?!,"code":"\w+(?:INTERRUPTED|TIMEOUT|DEADLINE)).*/
 
-/** A claim that has begun before its functions and types were replaced is rolled back, as the changelog says. */
-const REPLACED_CLAIM =
-  /"code":"HF_DB_STATEMENT_FAILED".*(?:cannot cast type record to \w+\.\w+_turn|cache lookup failed)/
+/**
+ * A claim that has begun before its functions and types were replaced is rolled back, as the changelog says. It cannot
+ * cast a row (42846), or does not find a dropped object (XX000).
+ */
+const REPLACED_CLAIM = /"code":"HF_DB_STATEMENT_FAILED".*\((?:42846|XX000)\).*#claim /
 
 export async function checkUpgrade(): Promise<void> {
   const projects = await installReleases(await buildPreviousVersion())
