@@ -1,6 +1,7 @@
 /**
  * Connections to PostgreSQL on which only one statement runs at a time, in an order that a seed decides.
- * Transactions overlap and wait for each other's locks as usual, but the same seed repeats the same run.
+ * Transactions overlap and wait for each other's locks as usual, but the same seed repeats the same run, unless the
+ * server places rows differently, which reorders the work that becomes ready in one statement.
  */
 import { setImmediate } from 'node:timers/promises'
 import type { Random } from '../../../../packages/holdfast/src/core/base/world/world.ts'
