@@ -31,6 +31,15 @@ export class Vendor {
     }
   }
 
+  /** Like `apply`, but an outage loses only the response. */
+  applyUnanswered(effect: string) {
+    return ({ idempotencyKey }: { readonly idempotencyKey: string }): void => {
+      if (!this.#keys.has(idempotencyKey)) this.effects.push(effect)
+      this.#keys.set(idempotencyKey, effect)
+      if (this.down?.test(effect)) throw new Error('The vendor returned 504.')
+    }
+  }
+
   /** Like `apply`, for a pivot that knows that an outage has had no effect. */
   pay(effect: string) {
     return <Ending>(context: { readonly idempotencyKey: string; fail(reason: string): Ending }) =>

@@ -69,6 +69,13 @@ const flaky = job(media, database, {
   run: (context) => scriptOf(context.input).vendor.apply('flaky')(context),
 })
 
+const unanswered = job(media, database, {
+  name: 'unanswered',
+  input: z.string(),
+  retry: quick.retry,
+  run: (context) => scriptOf(context.input).vendor.applyUnanswered('pay')(context),
+})
+
 const ANN = { actor: 'ann' }
 const BULK = { filter: { kind: RUNS, bucketSql: 'true', error: '' } }
 const PIVOT = { pivot: true } as const
@@ -78,7 +85,7 @@ before(
   async () =>
     void (rig = await JobRig.open(postgres, {
       workflows: [main, item, hooked, timed],
-      jobs: [wire, mail, flaky],
+      jobs: [wire, mail, flaky, unanswered],
     })),
 )
 after(() => rig[Symbol.asyncDispose]())
@@ -643,6 +650,41 @@ suite('a repair', () => {
     await run.until('completed')
     assert.deepEqual(vendor.effects, ['debit', 'ship r7'])
   })
+
+  const unansweredPayments = {
+    step: (w, vendor) => w.step('pay', vendor.applyUnanswered('pay')),
+    'child job': (w) => w.child('pay', unanswered, w.id),
+    'child workflow': (w) => w.child('pay', item, { id: `${w.id}.1` }),
+  } satisfies Record<string, (w: WorkflowSteps, vendor: Vendor) => unknown>
+
+  for (const [kind, pay] of Object.entries(unansweredPayments))
+    test(`runs no fallback for a failed ${kind} that is recorded as succeeded, although a later step stands`, async () => {
+      const vendor = new Vendor(/pay/)
+      const run = await start(vendor, {
+        async main(w) {
+          await w.step('debit', vendor.apply('debit'), vendor.undo)
+          await pay(w, vendor).catch(() =>
+            w.step('fallback', vendor.apply('fallback'), vendor.undo),
+          )
+          await w.step('mail', vendor.apply('mail'), { compensate: false })
+          await w.sleep('settlement', '30s')
+        },
+        item: (w) => w.step('send', vendor.applyUnanswered('pay')),
+      })
+      await rig.time.advanceUntil(() => vendor.effects.includes('mail'))
+      vendor.down = undefined
+      await cancelSelectedRun(operatorStore(rig.db), run.target, ANN)
+      await run.until('parked')
+      const assumption = { outcome: 'succeeded', step: 'pay', result: '"r7"' } as const
+      await run.retry({ assumption, allow: ['compensated'] })
+      await run.until('compensated')
+      assert.deepEqual(vendor.effects, ['pay', 'mail'])
+
+      await run.retryAllowing(['canceled', 'compensated', 'handled'])
+
+      await run.until('completed')
+      assert.deepEqual(vendor.effects, ['pay', 'mail', 'debit'])
+    })
 
   test('runs a child job again whose failure was withdrawn beside a step that stands', async () => {
     const vendor = new Vendor(/flaky/)

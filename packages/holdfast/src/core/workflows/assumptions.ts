@@ -25,6 +25,12 @@ export function lateResultOf({ step, undo }: Entry): string | undefined {
   return step.state === 'failed' && undo === undefined ? step.lateOutput : undefined
 }
 
+/** True if an operator has recorded that a failed step, or one of its children, has taken effect after all. */
+export function hasTakenEffectLate(entry: Entry): boolean {
+  if (entry.children === undefined) return lateResultOf(entry) !== undefined
+  return entry.step.state === 'failed' && entry.children.hasTakenEffect === true
+}
+
 function requireResult({ name }: Entry, result: string | undefined): string {
   if (result !== undefined) return result
   throw new RepairRefused(
@@ -83,9 +89,14 @@ export function settleOutcome(
 ): void {
   const settled = journal.set(asSettled(entry, request.nowMs))
   const { step, children } = settled
-  if (children !== undefined) return
-  if (step.state !== 'failed') return assumeOutcome(journal, settled, assumption, request)
   const { outcome, result } = assumption
+  if (children !== undefined) {
+    // The children may have more to do than what was unknown, so a result cannot stand for them.
+    if (outcome === 'succeeded')
+      journal.set(settled, { children: { ...children, hasTakenEffect: true } })
+    return
+  }
+  if (step.state !== 'failed') return assumeOutcome(journal, settled, assumption, request)
   const lateOutput = outcome === 'succeeded' ? requireResult(entry, result) : undefined
   journal.move(settled, { ...step, lateOutput, isAssumed: true })
 }

@@ -8,7 +8,7 @@
  *   succeeded-steps-rerun-on-request: A step that has succeeded and was not undone runs again only if the operator
  *     names it.
  *   handled-failures-stay-in-place: A failure that the function has handled stays in place if an effect that stands may
- *     have replaced it.
+ *     have replaced it. It never does if its own step is known to have taken effect, because a fallback would add to that.
  *   repairs-need-each-risk-allowed: A repair is refused unless `allow` names each of its risks. It does not matter how
  *     the run was selected.
  *   descendants-share-repair-rules: Descendants follow the same rules, and their risks are those of their parent.
@@ -26,6 +26,7 @@ import {
   assumeOutcome,
   correctResult,
   hasRunUnrecorded,
+  hasTakenEffectLate,
   lateResultOf,
   settleOutcome,
 } from './assumptions.ts'
@@ -269,6 +270,10 @@ class RepairPlanner {
       )
     this.#report(entry, assumption.outcome)
     settleOutcome(journal, entry, assumption, this.#request)
+    if (entry.children !== undefined && assumption.result !== undefined)
+      this.#repair.notes.push(
+        `The result is not saved. A later retry continues the children of '${entry.name}', unless it gives one again.`,
+      )
     const heldBy = holding.flatMap(({ name }) => (name === entry.name ? [] : name))
     journal.setHeader({ heldBy })
     return this.#repair
@@ -355,6 +360,7 @@ class RepairPlanner {
     if (step.state === 'succeeded')
       return children === undefined ? wasUndone(entry) : children.mayUndo && hasEnded(entry.undo)
     if (step.state !== 'failed' || step.failure.reason === 'aborted') return true
+    if (hasTakenEffectLate(entry)) return true
     // The function has not received this failure, unless it was withdrawn afterwards.
     if (delivery.state === 'pending') return !this.#standing.some((each) => follows(each, entry))
     return !this.#ancestry?.isResultUsed && !this.#standing.some((each) => mayReplace(each, entry))
@@ -541,7 +547,8 @@ class RepairPlanner {
         `no longer needs step '${entry.name}', which may have taken effect`,
         'Find out whether it has, and record that with `--assume`.',
       )
-    if (this.#isCause(entry) || step.setback?.failedAtMs !== undefined) this.#checkHandlers(entry)
+    if (this.#isCause(entry) || hasTakenEffectLate(entry) || step.setback?.failedAtMs !== undefined)
+      this.#checkHandlers(entry)
     const lateResult = lateResultOf(entry)
     if (lateResult !== undefined) {
       if (!this.#isRepeated(entry)) return this.#useLateResult(entry, lateResult)
@@ -685,7 +692,13 @@ class RepairPlanner {
       this.#ancestry !== undefined ||
       steps.some(({ change }) => !change.startsWith('kept'))
     const renewed = journal.set(this.#renew(entry), {
-      children: { ...known, mayHaveNewItems, hasUnknown: undefined, hasUnsettled: undefined },
+      children: {
+        ...known,
+        mayHaveNewItems,
+        hasUnknown: undefined,
+        hasUnsettled: undefined,
+        hasTakenEffect: undefined,
+      },
     })
     // The completed children of a step that was not compensated may still have to be.
     if (entry.undo === undefined)
@@ -700,7 +713,7 @@ class RepairPlanner {
   /** Plans the children of a step (descendants-share-repair-rules), and returns how many run again. */
   #repairChildren(entry: Entry, { runs, jobs }: StepChildren): number {
     const repair = this.#repair
-    const isWanted = this.#isCause(entry) || this.#isRepeated(entry)
+    const isWanted = this.#isCause(entry) || this.#isRepeated(entry) || hasTakenEffectLate(entry)
     // A step that has begun anew no longer has the time of its earlier result.
     const mayUseResult = (other: Entry): boolean =>
       follows(other, entry) ||

@@ -203,6 +203,8 @@ export interface Children {
   readonly hasCompletedUnsettled?: boolean | undefined
   /** When an operator has recorded the outcome of the step. That settles the children that had stopped by then. */
   readonly settledAtMs?: number | undefined
+  /** True if that operator has said that a child has taken effect, and no repair has looked at the children since. */
+  readonly hasTakenEffect?: boolean | undefined
 }
 
 /** What the function has asked for. */
