@@ -11,6 +11,7 @@ import {
   payout,
   reindex,
   report,
+  sync,
   wire,
 } from '../../support/copied/jobs.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
@@ -19,7 +20,7 @@ import { dumpDatabase } from '../../support/pg-dump.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 
 const WORK = {
-  jobs: [wire, reindex],
+  jobs: [wire, reindex, sync],
   workflows: [payout],
   schedules: [report],
   subscriptions: [invoice],
@@ -54,12 +55,9 @@ async function start(url: string) {
   return { ...worker, errors, lines, [Symbol.asyncDispose]: () => worker.drain() }
 }
 
-async function openClient(
-  url: string,
-  use: (client: ReturnType<typeof connect>) => Promise<unknown>,
-) {
+async function openClient<T>(url: string, use: (client: ReturnType<typeof connect>) => Promise<T>) {
   const client = connect({ environment: { DATABASE_URL: url } })
-  await use(client).finally(() => client.close())
+  return use(client).finally(() => client.close())
 }
 
 /** Returns a database on which a worker has run, and in which each kind of work is due. */
@@ -199,6 +197,24 @@ test('a new job with the unique key of a held one is not discarded with it', asy
   await eventually(() => effects.length > 1, 'the other job has run')
   await worker.settle()
   assert.deepEqual(effects, ['reindex new ready', 'reindex new started'])
+})
+
+test('a job that replaces a held one does not get the idempotency key that the origin uses', async () => {
+  const url = await createDatabase()
+  const enqueue = (target: string, input: string) =>
+    openClient(target, ({ jobs }) => jobs.enqueue(sync, input, { uniqueKey: 'document' }))
+  const { id: keyAtOrigin } = await enqueue(url, 'first')
+  const copy = await copyByTemplate(url)
+  await restored(copy, '--hold', '--yes')
+
+  await enqueue(copy, 'second')
+  await enqueue(copy, 'third')
+  await using _ = await start(copy)
+  await eventually(() => effects.length > 0, 'the job has run')
+
+  const [input, key] = effects[0]?.split(' ') ?? []
+  assert.equal(input, 'third')
+  assert.notEqual(key, keyAtOrigin)
 })
 
 test('a copy starts nothing before its check, also for a worker that was already running', async (t) => {

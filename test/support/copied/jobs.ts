@@ -21,6 +21,13 @@ export const reindex = job({
   run: ({ input }) => record(`reindex ${input}`),
 })
 
+export const sync = job({
+  name: 'sync',
+  input: z.string(),
+  onDuplicate: 'replace',
+  run: ({ input, idempotencyKey }) => record(`${input} ${idempotencyKey}`),
+})
+
 export const payout = workflow({
   name: 'payout',
   input: z.string(),

@@ -65,7 +65,14 @@ begin
     on conflict (unique_key, (started_at is null)) where unique_key is not null and expires_at is null
     do update
     set version = case when replaces or IS_HELD then excluded.version else job.version end,
-      context = case when replaces or IS_HELD then excluded.context else job.context end,
+      context = case
+        -- The origin of a copy may have used the held job's ID as its idempotency key.
+        when IS_HELD then jsonb_build_object('idempotencyKey', excluded.id) || excluded.context
+        when replaces and job.context ? 'idempotencyKey'
+          then jsonb_build_object('idempotencyKey', job.context -> 'idempotencyKey') || excluded.context
+        when replaces then excluded.context
+        else job.context
+      end,
       account = case when replaces or IS_HELD then excluded.account else job.account end,
       key = case when replaces or IS_HELD then excluded.key else job.key end,
       priority = case when replaces or IS_HELD then excluded.priority else job.priority end,
