@@ -1,11 +1,12 @@
 /**
- * Injected crashes can park a correct projection or schedule, which was reported as its failure.
+ * Injected crashes can park a correct projection, schedule or workflow, which was reported as its failure.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { schedule } from 'holdfast'
+import { schedule, workflow } from 'holdfast'
 import { contract, service, system } from 'holdfast/services'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
+import { z } from 'zod'
 import { currentExecutionContext } from '../../../../packages/dev/src/sim/kernel/current-process.ts'
 import { Incarnation } from '../../../../packages/dev/src/sim/kernel/process.ts'
 import {
@@ -89,6 +90,31 @@ const SCENARIOS = {
       },
     })
   },
+  workflow: ({ run, onTelemetry }: CrashLoop, hasFault: boolean) => {
+    const api = contract('jobs', {})
+    const payout = workflow(api, db, {
+      name: 'payout',
+      input: z.null(),
+      id: () => 'only',
+      async run(w) {
+        await w.step('send', run)
+        await w.transaction('record', ({ tx }) => void tx.defer(INSERT_RUN, [new Date(0), 'only']))
+      },
+    })
+    const start = schedule({ name: 'start', cron: '4 0 * * * *', workflow: payout, input: null })
+    const jobs = service(api, db, { handlers: {}, workflows: [payout], schedules: [start] })
+    return simulate(system('scheduled', { services: [jobs] }), {
+      seeds: 1,
+      plan: hasFault ? earlyCrashes('jobs') : [],
+      onTelemetry,
+      allow: { emptyWorkload: true },
+      workload: (world) => world.sleep('2m'),
+      eventually: {
+        'the run completes': async ({ sql }) =>
+          assert.notEqual((await sql('jobs')`select from run`).length, 0),
+      },
+    })
+  },
 }
 
 for (const [name, run] of Object.entries(SCENARIOS)) {
@@ -106,7 +132,7 @@ for (const [name, run] of Object.entries(SCENARIOS)) {
 
     assert.match(
       JSON.stringify(violations),
-      name === 'schedule' ? /stopped 6 times in a row/ : /is parked for an hour/,
+      name === 'projection' ? /is parked for an hour/ : /stopped 6 times in a row/,
     )
   })
 }

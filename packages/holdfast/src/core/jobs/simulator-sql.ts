@@ -4,7 +4,7 @@
 import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
 import { SERVICE_BUCKET } from '../db/tables/buckets.ts'
 import type { DueWork } from '../runtime/background/stored-work.ts'
-import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, setStatusSql } from '../queue/transitions.ts'
+import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, RETRY_SQL } from '../queue/transitions.ts'
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { type Limits, limitsOf, SCOPE_SQL } from '../queue/limits.ts'
 import type { Job } from '../model/jobs/job.ts'
@@ -142,7 +142,7 @@ export const JOB_SIMULATOR_SQL: Readonly<Record<'cancel' | 'retry' | 'extendLeas
     returning 1`,
   retry: `
     update hf.job
-    set ${setStatusSql(`'ready'`)}, crashes = 0
+    set ${RETRY_SQL}
     where id = $1::text::uuid
       and status = 'parked'
       and crashes >= ${CRASHES_PARKED}`,

@@ -47,6 +47,9 @@ const POSITION_MAX = 1_024
 
 const DOWN_MS = 200
 
+/** How often a job that crashes have parked is retried. A single further crash parks it again. */
+const RETRIES_MAX = 6
+
 /** A pause outlasts the lease. The run then continues for a while, to see what the old attempt does. */
 const PAUSE_MS = { paused: 20_000, observed: 22_000 }
 
@@ -84,7 +87,7 @@ export class JobTester implements SimulatedFeature {
   readonly #byTrace = new Map<string, ObservedJob>()
   readonly #ordinals = new Map<ServiceJob, number>()
   readonly #counts = new Map<string, number>()
-  readonly #retried = new Set<string>()
+  readonly #retries = new Map<string, number>()
   #busyUntilUs = 0
   #isFinished = false
 
@@ -215,11 +218,12 @@ export class JobTester implements SimulatedFeature {
     )
   }
 
-  /** Retries as an operator would. The second time, or without faults, the job itself is the cause. */
+  /** Retries as an operator would. After `RETRIES_MAX`, or without faults, the job itself is the cause. */
   #retryAfterCrashes(service: string, id: string): void {
     const { scheduler, faults, findDatabases } = this.#options
-    if (this.#retried.has(id) || faults.fired.length === 0) return
-    this.#retried.add(id)
+    const retries = this.#retries.get(id) ?? 0
+    if (retries === RETRIES_MAX || faults.fired.length === 0) return
+    this.#retries.set(id, retries + 1)
     for (const server of findDatabases(service))
       retryWhenIdle(scheduler, server, () => server.write(JOB_SIMULATOR_SQL.retry, [id]))
   }
