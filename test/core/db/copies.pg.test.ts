@@ -199,16 +199,17 @@ test('a new job with the unique key of a held one is not discarded with it', asy
   assert.deepEqual(effects, ['reindex new ready', 'reindex new started'])
 })
 
+const enqueueSync = (url: string, input: string) =>
+  openClient(url, ({ jobs }) => jobs.enqueue(sync, input, { uniqueKey: 'document' }))
+
 test('a job that replaces a held one does not get the idempotency key that the origin uses', async () => {
   const url = await createDatabase()
-  const enqueue = (target: string, input: string) =>
-    openClient(target, ({ jobs }) => jobs.enqueue(sync, input, { uniqueKey: 'document' }))
-  const { id: keyAtOrigin } = await enqueue(url, 'first')
+  const { id: keyAtOrigin } = await enqueueSync(url, 'first')
   const copy = await copyByTemplate(url)
   await restored(copy, '--hold', '--yes')
 
-  await enqueue(copy, 'second')
-  await enqueue(copy, 'third')
+  await enqueueSync(copy, 'second')
+  await enqueueSync(copy, 'third')
   await using _ = await start(copy)
   await eventually(() => effects.length > 0, 'the job has run')
 
