@@ -8,7 +8,7 @@
  *   succeeded-steps-rerun-on-request: A step that has succeeded and was not undone runs again only if the operator
  *     names it.
  *   handled-failures-stay-in-place: A failure that the function has handled stays in place if an effect that stands may
- *     have replaced it. It never does if its own step is known to have taken effect, because a fallback would add to that.
+ *     have replaced it. It never does if its step is known to have taken effect, which a fallback would repeat.
  *   repairs-need-each-risk-allowed: A repair is refused unless `allow` names each of its risks. It does not matter how
  *     the run was selected.
  *   descendants-share-repair-rules: Descendants follow the same rules, and their risks are those of their parent.
