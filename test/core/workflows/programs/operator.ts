@@ -202,8 +202,10 @@ export class Operator {
     if (listUnreported(ledger, cycle).some((each) => runOf(each.path) !== path))
       for (const each of await this.#listRuns())
         if (isWithin(each.id.slice(1), cycle)) await this.#show(each)
-    // If a repair has not helped, the operator removes whatever makes `--allow duplicate` unsafe.
-    if (ledger.notes('stuck', path).filter(({ value }) => value === run.error).length > 1)
+    // If a repair has not helped, the operator removes whatever makes `--allow duplicate` unsafe. A child that has lost
+    // a race is still at work, and is about to record its postings.
+    const visits = ledger.notes('stuck', path).filter(({ value }) => value === run.error).length
+    if (visits > 1 && !run.error?.includes('has lost a race'))
       reverse(ledger, listReversible(ledger, cycle))
     const retry: RepairRequest = { how: 'retry', path, avoids: listAvoided(ledger, cycle) }
     const failed: RepairRequest = {
