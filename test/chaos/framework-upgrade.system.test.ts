@@ -54,6 +54,13 @@ test('no work is lost or repeated in an upgrade, a rollback, moves and crashes',
     const buckets = new Set(everyone.map(({ name }) => bucketOf(database.sharding, name)))
     await cli('shards', 'move', [...buckets].join(), '--to', shard, '--max-pause', '60s')
   }
+  const untilProjectionsAreLive = () =>
+    eventually(async () =>
+      assert.deepEqual(
+        await read('wallets', `select from hf.projection where state <> 'live'`),
+        [],
+      ),
+    )
   const expectProgress = async (when: string): Promise<void> => {
     // The round that is running may have begun earlier.
     const goals = tenants.honest.map((tenant) => ({ tenant, rounds: tenant.rounds + 2 }))
@@ -91,12 +98,7 @@ test('no work is lost or repeated in an upgrade, a rollback, moves and crashes',
     await expectProgress('with both builds')
     await two.stop('SIGKILL')
     await two.start(2, NEXT_BUILD)
-    await eventually(async () =>
-      assert.deepEqual(
-        await read('wallets', `select from hf.projection where state <> 'live'`),
-        [],
-      ),
-    )
+    await untilProjectionsAreLive()
     await expectProgress('after the upgrade')
 
     await Promise.all([moveAllTo('b'), one.stop('SIGKILL').then(() => one.start(2))])
@@ -107,6 +109,7 @@ test('no work is lost or repeated in an upgrade, a rollback, moves and crashes',
     await cluster.primary.crash()
     await cluster.primary.start()
     await expectProgress('after the rollback, a rebuild and a crash of a database server')
+    await untilProjectionsAreLive()
     await moveAllTo('a')
     await expectProgress('after a move back')
     await expectWorkOfBothBuilds()

@@ -23,6 +23,8 @@ test('jobs that always throw share their waits', async () => {
   const send = job(mail, database, {
     ...defaults,
     retry: { maxAttempts },
+    // The retries take more than a day, after which the default would park the jobs.
+    keyRetention: '7d',
     run({ attempt }) {
       runs += 1
       if (attempt > 13) lateMinutes.push(Math.round(Date.now() / 60_000))
