@@ -11,6 +11,10 @@ export default {
   workspaces: {
     '.': {
       entry: [
+        'src/core/base/modules/node-version-check.ts',
+        'src/core/db/pglite/worker.ts',
+        'src/extensions/kafka/client/history.ts',
+        'src/extensions/kafka/client/topic-admin.ts',
         'bench/queue/endurance.ts',
         'examples/*/system.ts',
         'examples/*/start.ts',
@@ -20,14 +24,14 @@ export default {
         'examples/homegrown/{orders,payments,provider}.ts',
         'examples/homegrown/fixed/*.ts',
         'tools/site/config.ts',
-        '{bench,examples,tools}/**/*.test.ts',
+        '{src,bench,examples,tools}/**/*.test.ts',
         // Tests start many of these files by their paths.
         'test/**/*.ts',
         'bench/{main,page,citus/main,events/counts}.ts',
         'tools/*.ts',
         'tools/{release/main,site/build,test/worker}.ts',
       ],
-      project: ['test/**/*.ts', 'examples/**/*.ts'],
+      project: ['src/**/*.ts', 'test/**/*.ts', 'examples/**/*.ts'],
       ignore: [
         'examples/recipes/**',
         'test/package/environments/apps/**',
@@ -39,16 +43,6 @@ export default {
         'reflect-metadata',
         ...linked,
       ],
-    },
-    'packages/holdfast': {
-      entry: [
-        'src/core/base/modules/node-version-check.ts',
-        'src/core/db/pglite/worker.ts',
-        'src/extensions/kafka/client/history.ts',
-        'src/extensions/kafka/client/topic-admin.ts',
-        'src/**/*.test.ts',
-      ],
-      project: ['src/**/*.ts'],
     },
     'packages/console': {
       entry: ['src/main.tsx'],

@@ -18,8 +18,8 @@ import * as style from './architecture/style.ts'
 const maps = ['ARCHITECTURE.md', 'docs/contributing/source-map.md']
 const layers = imports.parseLayers(maps.map((path) => readFileSync(path, 'utf8')).join('\n'))
 const repository = read(
-  '{packages/*/src,test,examples,tools,bench,docs}/**/*.{ts,js,mjs,md,sql}',
-  'packages/*/bin/*',
+  '{src,packages/*/src,test,examples,tools,bench,docs}/**/*.{ts,js,mjs,md,sql}',
+  '{bin,packages/*/bin}/*',
   '*.md',
   '.ci/*',
 )
@@ -152,8 +152,8 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rule: imports.packagesStaySeparate,
     rejects: [
       runtime('cli/a.ts', "import type { X } from 'holdfast-dev/sim'"),
-      runtime('cli/a.ts', "import { x } from '../../../dev/src/sim/index.ts'"),
-      dev('sim/a.ts', "import { x } from '../../../holdfast/src/model/index.ts'"),
+      runtime('cli/a.ts', "import { x } from '../../packages/dev/src/sim/index.ts'"),
+      dev('sim/a.ts', "import { x } from '../../../../src/core/model/schema.ts'"),
       dev('sim/a.ts', "import { x } from 'holdfast/kafka'"),
     ],
     accepts: [

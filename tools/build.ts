@@ -10,7 +10,7 @@ import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from
 import { basename, dirname, join, posix } from 'node:path'
 import { buildConsole } from '../packages/console/build.ts'
 import { emitModules, type PackageModules } from './emit-modules.ts'
-import { collectPackagedDocs, createRuntimeReadme } from './packaged-docs.ts'
+import { collectPackagedDocs, createRuntimeGuide } from './packaged-docs.ts'
 
 const VERSION_CHECK = 'core/base/modules/node-version-check'
 
@@ -21,7 +21,7 @@ const COMMENTS = /^ *\/\*\*(?:(?!\*\/).)*\*\/\n/gms
 const FILE_COMMENT = /^\/\*\*(?:(?!\*\/).)*\*\/\n(?=import |\/\*\*)/s
 
 const RUNTIME: PackageModules = {
-  folder: 'packages/holdfast',
+  folder: '.',
   privateEntryPoints: [
     'cli/main',
     'extensions/kafka/client/history',
@@ -80,13 +80,12 @@ for (const modules of [RUNTIME, DEVELOPMENT_TOOLS]) {
   compile(folder, '--emitDeclarationOnly')
   trimDeclarations(folder)
   await emitModules(modules)
-  cpSync('LICENSE', `${folder}/LICENSE`)
 }
 rmSync('packages/create-holdfast/dist', { recursive: true, force: true })
 compile('packages/create-holdfast')
-cpSync('LICENSE', 'packages/create-holdfast/LICENSE')
+for (const name of ['dev', 'create-holdfast']) cpSync('LICENSE', `packages/${name}/LICENSE`)
 writeDocs('packages/dev')
-writeFileSync('packages/holdfast/README.md', createRuntimeReadme())
+writeFileSync('dist/guide.md', createRuntimeGuide())
 
 /** Replaces the documentation in a package's folder. */
 function writeDocs(folder: string): void {

@@ -79,7 +79,7 @@ function isAllowed(expression: string, allowed: readonly string[]): boolean {
 }
 
 if (import.meta.main) {
-  const installed = withDependencies(globSync('packages/*/package.json'))
+  const installed = withDependencies(globSync(['package.json', 'packages/*/package.json']))
   const consoleManifest = resolve('packages/console/package.json')
   const bundled = listBundledPackages().map((name) => locate(name, consoleManifest))
   const violations = [...findViolations(installed), ...findViolations(bundled, BUNDLE_LICENSES)]

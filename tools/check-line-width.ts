@@ -15,7 +15,7 @@ const FOLDERS = [
 ]
 
 for (const folder of FOLDERS) {
-  const paths = globSync(`packages/holdfast/src/${folder}/**/*.{ts,sql}`)
+  const paths = globSync(`src/${folder}/**/*.{ts,sql}`)
   if (paths.length === 0)
     throw new Error(`${folder} has no files. If it has moved, update FOLDERS.`)
   for (const path of paths.toSorted()) {

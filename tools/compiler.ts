@@ -14,7 +14,7 @@ const INTERNAL_ENTRY_POINTS = new Set(['./internal', './cli'])
 
 /** Returns the source file of each public or each internal import path. */
 export function entryFiles(kind: 'public' | 'internal' = 'public'): ReadonlyMap<string, string> {
-  const packages = globSync('packages/*/package.json').map((path) => {
+  const packages = globSync(['package.json', 'packages/*/package.json']).map((path) => {
     const manifest: { name: string; exports: Record<string, { 'holdfast-src'?: string }> } =
       JSON.parse(readFileSync(path, 'utf8'))
     return { ...manifest, folder: dirname(path) }

@@ -26,7 +26,7 @@ export const inlineSql: Plugin = {
 export const inlineSqlInEsbuild: EsbuildPlugin = {
   name: 'inline-sql',
   setup: (build) =>
-    build.onLoad({ filter: /holdfast.src.*\.ts$/ }, ({ path }) => ({
+    build.onLoad({ filter: /[/\\]src[/\\].*\.ts$/ }, ({ path }) => ({
       contents: replaceCalls(readFileSync(path, 'utf8'), path),
       loader: 'ts',
     })),

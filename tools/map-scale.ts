@@ -9,7 +9,7 @@
  */
 import { writeFileSync } from 'node:fs'
 import { buildMap, renderSvg, renderText } from '../packages/dev/src/map/index.ts'
-import type { System } from '../packages/holdfast/src/services/model/system.ts'
+import type { System } from '../src/services/model/system.ts'
 import { createPrng } from '../packages/dev/src/map/prng.ts'
 import { type Plan, buildSystem } from '../test/support/map-systems.ts'
 

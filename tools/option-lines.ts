@@ -7,14 +7,14 @@
 import { readFileSync } from 'node:fs'
 import { runInNewContext } from 'node:vm'
 import { buildMap, renderText } from '../packages/dev/src/map/index.ts'
-import { contract } from '../packages/holdfast/src/calls/model/contract.ts'
-import { edge, type Edge } from '../packages/holdfast/src/calls/model/edge.ts'
-import { service } from '../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../packages/holdfast/src/core/model/executor.ts'
-import { system } from '../packages/holdfast/src/services/model/system.ts'
+import { contract } from '../src/calls/model/contract.ts'
+import { edge, type Edge } from '../src/calls/model/edge.ts'
+import { service } from '../src/services/model/service.ts'
+import { sql } from '../src/core/model/executor.ts'
+import { system } from '../src/services/model/system.ts'
 import { payments, paymentsService, paymentsSystem } from '../test/support/payments.ts'
 
-const PAGE = 'packages/holdfast/src/calls/model/edge.ts'
+const PAGE = 'src/calls/model/edge.ts'
 const WIDTH_MAX = 100
 
 /** Returns the updated source of the edge options, keyed by its path. */

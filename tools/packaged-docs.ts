@@ -40,8 +40,8 @@ export function collectPackagedDocs(): ReadonlyMap<string, string | Buffer> {
   )
 }
 
-/** Returns the README of the runtime, which is the one page about the library. Its links name the other package. */
-export function createRuntimeReadme(): string {
+/** Returns the one page about the library, which the runtime contains too. Its links name the other package. */
+export function createRuntimeGuide(): string {
   const page = 'docs/library/README.md'
   return readFileSync(page, 'utf8')
     .replaceAll(/^<!--[\s\S]*?-->\n+/gm, '')

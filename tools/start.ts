@@ -7,9 +7,9 @@
  */
 import { randomUUID } from 'node:crypto'
 import type { Borrow } from '../packages/dev/src/cli/db/client-session.ts'
-import { devHooks } from '../packages/holdfast/src/core/base/world/dev-hooks.ts'
-import { nodeTimers } from '../packages/holdfast/src/core/base/world/node.ts'
-import { connectPglite } from '../packages/holdfast/src/core/db/pglite/pglite.ts'
+import { devHooks } from '../src/core/base/world/dev-hooks.ts'
+import { nodeTimers } from '../src/core/base/world/node.ts'
+import { connectPglite } from '../src/core/db/pglite/pglite.ts'
 
 const opened = new Promise<Borrow>((resolve, reject) => {
   devHooks.onEmbeddedDatabase = (_directory, borrow) => resolve(borrow)

@@ -15,7 +15,8 @@ interface Task {
 
 const NODE = 'node --conditions=holdfast-src'
 const BUILD = 'node tools/build.ts'
-const PACK = 'npm pack --silent -w packages/holdfast -w packages/dev -w packages/create-holdfast'
+const PACK =
+  'npm pack --silent --include-workspace-root -w packages/dev -w packages/create-holdfast'
 const OXLINT = 'oxlint --type-aware'
 
 const withLibraries = (...commands: readonly string[]): Task => ({
@@ -75,10 +76,10 @@ const TASKS: Readonly<Record<string, Task>> = {
     commands: [
       'knip',
       BUILD,
-      'publint --strict packages/holdfast',
+      'publint --strict .',
       'publint --strict packages/dev',
       'publint --strict packages/create-holdfast',
-      'attw --pack packages/holdfast',
+      'attw --pack .',
       'attw --pack packages/dev',
       'node tools/check-licenses.ts',
     ],

@@ -28,7 +28,7 @@ jobs:
         if: github.event_name == 'push'
         run: |
           fail() { echo "::error::$1 See docs/contributing/releases.md."; exit 1; }
-          version=$(jq -r .version packages/holdfast/package.json)
+          version=$(jq -r .version package.json)
           [[ $GITHUB_REF_NAME == "v$version" ]] || fail "The tag must be v$version."
           [[ $(grep -m1 '^## ' CHANGELOG.md) == "## $version" ]] || fail "The changelog must begin with $version."
       - run: npm ci

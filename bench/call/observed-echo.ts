@@ -1,18 +1,18 @@
 /**
  * The echo operation with traces, metrics and logs. The caller is a service too, so that it has metrics.
  */
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
-import { contract } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { edge } from '../../packages/holdfast/src/calls/model/edge.ts'
-import { service } from '../../packages/holdfast/src/services/model/service.ts'
-import { system } from '../../packages/holdfast/src/services/model/system.ts'
-import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import { nodeWorld } from '../../src/core/base/world/node.ts'
+import { contract } from '../../src/calls/model/contract.ts'
+import { edge } from '../../src/calls/model/edge.ts'
+import { service } from '../../src/services/model/service.ts'
+import { system } from '../../src/services/model/system.ts'
+import { createClient } from '../../src/calls/client/client.ts'
 import { noMigrations, noopDatabase } from '../method/services.ts'
 import { echo } from './echo.ts'
 import { request } from './request.ts'
 import { openTelemetry } from './telemetry.ts'
-import { OperatorOverrides } from '../../packages/holdfast/src/core/runtime/active-overrides.ts'
+import { OperatorOverrides } from '../../src/core/runtime/active-overrides.ts'
 import { createServiceServer, withWork } from '../../test/support/service-server.ts'
 
 const toEcho = edge(echo, {

@@ -2,14 +2,14 @@
  * The telemetry of the subject `holdfast, telemetry`: 10% of traces exported with OTLP, metrics for
  * every call, and one log line per request. The peer in `bench/peers/telemetry.js` does the same.
  */
-import { Instruments } from '../../packages/holdfast/src/core/telemetry/process/instruments.ts'
-import { createRecorder } from '../../packages/holdfast/src/services/metrics/recorder.ts'
-import { MemorySink } from '../../packages/holdfast/src/core/metrics/memory-sink.ts'
-import type { Service } from '../../packages/holdfast/src/services/model/service.ts'
-import type { System } from '../../packages/holdfast/src/services/model/system.ts'
-import type { LogSink } from '../../packages/holdfast/src/core/telemetry/logger.ts'
-import type { TelemetryListener } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import type { Tracer } from '../../packages/holdfast/src/core/telemetry/tracer.ts'
+import { Instruments } from '../../src/core/telemetry/process/instruments.ts'
+import { createRecorder } from '../../src/services/metrics/recorder.ts'
+import { MemorySink } from '../../src/core/metrics/memory-sink.ts'
+import type { Service } from '../../src/services/model/service.ts'
+import type { System } from '../../src/services/model/system.ts'
+import type { LogSink } from '../../src/core/telemetry/logger.ts'
+import type { TelemetryListener } from '../../src/core/telemetry/events.ts'
+import type { Tracer } from '../../src/core/telemetry/tracer.ts'
 import { registerSdk } from '../method/opentelemetry-sdk.ts'
 
 /** What a server or a client needs to report its work. */

@@ -1,9 +1,9 @@
 /** The `jobs` benchmark in Holdfast. */
 import { z } from 'zod'
-import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { job } from '../../packages/holdfast/src/core/model/jobs/job.ts'
-import { service } from '../../packages/holdfast/src/services/model/service.ts'
-import { system } from '../../packages/holdfast/src/services/model/system.ts'
+import { command, contract } from '../../src/calls/model/contract.ts'
+import { job } from '../../src/core/model/jobs/job.ts'
+import { service } from '../../src/services/model/service.ts'
+import { system } from '../../src/services/model/system.ts'
 import {
   type Databases,
   ORDERS_TABLE,

@@ -4,10 +4,7 @@ import { join } from 'node:path'
 /** The root of the repository. */
 export const ROOT = join(import.meta.dirname, '..', '..')
 
-/** The directory that contains the `package.json` of the runtime package. */
-export const RUNTIME_PACKAGE_DIR = join(ROOT, 'packages', 'holdfast')
-
-/** The same directory of the previous release, once a benchmark has extracted it. */
+/** The runtime package of the previous release, once a benchmark has extracted it. */
 export const PREVIOUS_PACKAGE_DIR = join(ROOT, '.holdfast', 'holdfast-0.4')
 
 /** The separate npm project that contains the libraries Holdfast is compared with. */

@@ -1,9 +1,9 @@
 /** Redirects every import of Holdfast's sources to the same file of the previous release (`previous-release.ts`). */
 import { registerHooks } from 'node:module'
 import { pathToFileURL } from 'node:url'
-import { PREVIOUS_PACKAGE_DIR, RUNTIME_PACKAGE_DIR } from './paths.ts'
+import { PREVIOUS_PACKAGE_DIR, ROOT } from './paths.ts'
 
-const CURRENT_SOURCES = `${pathToFileURL(RUNTIME_PACKAGE_DIR).href}/src/`
+const CURRENT_SOURCES = `${pathToFileURL(ROOT).href}/src/`
 const PREVIOUS_SOURCES = `${pathToFileURL(PREVIOUS_PACKAGE_DIR).href}/src/`
 
 registerHooks({

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { FIXED_HEAP_FLAGS } from './child.ts'
-import { PREVIOUS_PACKAGE_DIR, ROOT, RUNTIME_PACKAGE_DIR } from './paths.ts'
+import { PREVIOUS_PACKAGE_DIR, ROOT } from './paths.ts'
 
 /** The name of the subject. */
 export const PREVIOUS = 'holdfast 0.4'
@@ -34,5 +34,5 @@ function extractRelease(): void {
   })
   execFileSync('tar', ['-x'], { cwd: PREVIOUS_PACKAGE_DIR, input: archive })
   // Both versions use the same dependencies.
-  symlinkSync(join(RUNTIME_PACKAGE_DIR, 'node_modules'), modules)
+  symlinkSync(join(ROOT, 'node_modules'), modules)
 }

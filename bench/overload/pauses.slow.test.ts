@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Network, World } from '../../packages/holdfast/src/core/base/world/world.ts'
-import type { WireResponse } from '../../packages/holdfast/src/core/base/world/network.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import type { Network, World } from '../../src/core/base/world/world.ts'
+import type { WireResponse } from '../../src/core/base/world/network.ts'
 import { EventLoop, type Pauses, VirtualTime } from '../../test/support/event-loop.ts'
 import { seededRandom } from '../../test/support/queue-simulator.ts'
 import { createClient, createHandler } from './holdfast.ts'

@@ -1,9 +1,9 @@
 /** The service of the `shards` benchmark: an idempotent command that adds a line to a customer's cart. */
 import { z } from 'zod'
-import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
-import { sharded } from '../../packages/holdfast/src/extensions/sharding/declarations/sharding.ts'
-import type { SqlExecutor } from '../../packages/holdfast/src/core/model/executor.ts'
+import { command, contract } from '../../src/calls/model/contract.ts'
+import { service, type Service } from '../../src/services/model/service.ts'
+import { sharded } from '../../src/extensions/sharding/declarations/sharding.ts'
+import type { SqlExecutor } from '../../src/core/model/executor.ts'
 import { noMigrations } from '../method/services.ts'
 
 /** The customer whose bucket is moved. */

@@ -4,19 +4,11 @@
  * Running the TypeScript sources instead would add type stripping to the startup time.
  */
 import { execFileSync } from 'node:child_process'
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { stripTypeScriptTypes } from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
-import { ROOT, RUNTIME_PACKAGE_DIR } from '../method/paths.ts'
+import { ROOT } from '../method/paths.ts'
 
 /** Builds, packs and unpacks the package. Returns the path of the compiled `hello.ts`. */
 export function installRuntimePackage(resources: AsyncDisposableStack): string {
@@ -26,22 +18,14 @@ export function installRuntimePackage(resources: AsyncDisposableStack): string {
   mkdirSync(packageDir, { recursive: true })
 
   execute(ROOT, process.execPath, 'tools/build.ts')
-  const output = execute(
-    RUNTIME_PACKAGE_DIR,
-    'npm',
-    'pack',
-    '--silent',
-    '--pack-destination',
-    project,
-  )
+  const output = execute(ROOT, 'npm', 'pack', '--silent', '--pack-destination', project)
   const tarball = join(project, output.trim().split('\n').at(-1) ?? '')
   execute(packageDir, 'tar', '-xzf', tarball, '--strip-components=1')
   const { dependencies } = JSON.parse(readFileSync(join(packageDir, 'package.json'), 'utf8'))
   for (const name of Object.keys(dependencies)) {
     const link = join(project, 'node_modules', name)
-    const nested = join(RUNTIME_PACKAGE_DIR, 'node_modules', name)
     mkdirSync(dirname(link), { recursive: true })
-    symlinkSync(existsSync(nested) ? nested : join(ROOT, 'node_modules', name), link)
+    symlinkSync(join(ROOT, 'node_modules', name), link)
   }
 
   const main = join(project, 'hello.mjs')

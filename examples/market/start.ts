@@ -50,7 +50,7 @@ if (await waitUntilReady()) {
 
 /** Starts the CLI detached, so that Ctrl-C reaches only this process, which forwards it once. */
 function startMarket(): ChildProcess {
-  const cli = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
+  const cli = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
   const folder = fileURLToPath(new URL('.', import.meta.url))
   return spawn(process.execPath, ['--conditions=holdfast-src', cli, 'dev', folder, '--quiet'], {
     stdio: ['ignore', 'inherit', 'inherit'],

@@ -23,7 +23,7 @@ export type Layers = ReadonlyMap<string, number>
 export function parseLayers(architecture: string): Layers {
   return new Map(
     architecture.split(/^#+ /m).flatMap((section) => {
-      const root = /^.*`(packages\/\w+\/src[\w/]*)`/.exec(section)?.[1]
+      const root = /^.*`((?:packages\/\w+\/)?src[\w/]*)`/.exec(section)?.[1]
       if (root === undefined) return []
       const rows = [...section.matchAll(/^\| `([a-z*/-]+)` +\|/gm)]
       return rows.map(([, folder], position) => [`${root}/${folder}`, position] as const)
@@ -32,14 +32,15 @@ export function parseLayers(architecture: string): Layers {
 }
 
 /** The `src` folder of the package that contains the path. */
-const rootOf = (path: string): string | undefined => /^packages\/[^/]+\/src(?=\/)/.exec(path)?.[0]
+const rootOf = (path: string): string | undefined =>
+  /^(?:packages\/[^/]+\/)?src(?=\/)/.exec(path)?.[0]
 
 /** The layer of a path, which is usually its top-level folder, or `undefined` for a file directly in `src`. */
 function folderOf(path: string): string | undefined {
-  const part = /\/src\/extensions\/[^/]+\/(declarations|commands)\//.exec(path)?.[1]
+  const part = /^src\/extensions\/[^/]+\/(declarations|commands)\//.exec(path)?.[1]
   if (part === 'declarations') return `${RUNTIME}/extensions/*/declarations`
   if (part === 'commands') return `${RUNTIME}/cli`
-  return /^packages\/[^/]+\/src\/[^/]+(?=\/)/.exec(path)?.[0]
+  return /^(?:packages\/[^/]+\/)?src\/[^/]+(?=\/)/.exec(path)?.[0]
 }
 
 /** The file that a relative import refers to, or `undefined` for a package name. */
@@ -158,7 +159,7 @@ export const foldersAreImportedThroughIndex: Rule = {
 
 /** An `index.ts` contains only named re-exports. */
 export const indexFilesOnlyReExport: Rule = {
-  appliesTo: ({ path }) => /^packages\/[^/]+\/src\/(.+\/)?index\.ts$/.test(path),
+  appliesTo: ({ path }) => /^(packages\/[^/]+\/)?src\/(.+\/)?index\.ts$/.test(path),
   check: (sources) =>
     sources.flatMap(({ path, text }) => {
       const rest = statementsOf(text).replaceAll(/export (?:type )?\{[^}]*\} from '[^']+'/g, '')

@@ -6,7 +6,7 @@
 import { importsOf, lineAt, type Source } from './source.ts'
 
 /** The source folder of the `holdfast` package. */
-export const RUNTIME = 'packages/holdfast/src'
+export const RUNTIME = 'src'
 
 /** The source folder of the `holdfast-dev` package. */
 export const DEV = 'packages/dev/src'

@@ -7,9 +7,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { wrapFunctions } from '../../packages/holdfast/src/calls/client/wrap.ts'
-import { edge } from '../../packages/holdfast/src/calls/model/edge.ts'
-import { CircuitBreaker } from '../../packages/holdfast/src/calls/policy/circuit-breaker.ts'
+import { wrapFunctions } from '../../src/calls/client/wrap.ts'
+import { edge } from '../../src/calls/model/edge.ts'
+import { CircuitBreaker } from '../../src/calls/policy/circuit-breaker.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { startScripted, neverRespond } from '../support/scripted-server.ts'

@@ -6,19 +6,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
+import { createClient } from '../../src/calls/client/client.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import type { World } from '../../src/core/base/world/world.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { pay } from '../support/payments.ts'
 import { charge, paymentsShop } from '../support/payments-shop.ts'
 import type { TestServer } from '../support/test-server.ts'
-import type { Call } from '../../packages/holdfast/src/calls/model/call.ts'
+import type { Call } from '../../src/calls/model/call.ts'
 
 const ORIGIN = 'http://payments:1'
 

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { edge } from '../../packages/holdfast/src/calls/model/edge.ts'
+import { edge } from '../../src/calls/model/edge.ts'
 import type { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { loseConnection, notSent, startScripted, neverRespond } from '../support/scripted-server.ts'

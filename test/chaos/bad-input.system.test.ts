@@ -219,7 +219,7 @@ async function linkPackage(copy: string, repository: string): Promise<void> {
   const { mkdir, symlink } = await import('node:fs/promises')
   const link = join(copy, 'node_modules/holdfast')
   await mkdir(dirname(link), { recursive: true })
-  await symlink(join(repository, 'packages/holdfast'), link)
+  await symlink(repository, link)
   for (const name of ['kysely', 'zod']) {
     await symlink(join(repository, 'node_modules', name), join(copy, 'node_modules', name))
   }

@@ -2,7 +2,7 @@
 import { once } from 'node:events'
 import { serve } from 'holdfast/services'
 import { banking } from '../../examples/bank/system.ts'
-import { ShutdownDelay } from '../../packages/holdfast/src/services/host/shutdown-delay.ts'
+import { ShutdownDelay } from '../../src/services/host/shutdown-delay.ts'
 
 // oxlint-disable-next-line typescript/unbound-method -- It is called with its receiver below.
 const { wait } = ShutdownDelay.prototype

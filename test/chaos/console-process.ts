@@ -8,7 +8,7 @@ import type { Routes } from '../../packages/dev/src/console/api.ts'
 import { consoleRequest } from '../support/console-request.ts'
 import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
 
-const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
+const MAIN = fileURLToPath(import.meta.resolve('../../src/cli/main.ts'))
 
 /** The text of a `system.ts`. */
 export const SYSTEM = `export { store } from '${import.meta.resolve('./console-system.ts')}'`

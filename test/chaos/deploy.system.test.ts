@@ -55,9 +55,7 @@ interface Container {
 function run(command: readonly string[] | null | undefined, env: Variables): Container {
   const args = (command ?? ['node', `${FOLDER}/main.ts`])
     .slice(1)
-    .map((each) =>
-      each.replace('node_modules/holdfast/bin/holdfast.js', 'packages/holdfast/src/cli/main.ts'),
-    )
+    .map((each) => each.replace('node_modules/holdfast/bin/holdfast.js', 'src/cli/main.ts'))
   const flags = [...NODE_FLAGS, '--import=./test/dev/deploy/container-network.ts']
   const child = spawn(process.execPath, [...flags, ...args], { env: { ...COMPILE_CACHE, ...env } })
   children.push(child)

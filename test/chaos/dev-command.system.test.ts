@@ -12,7 +12,7 @@ import { linkTemplate } from '../support/pglite-template.ts'
 import { sendRaw } from '../support/raw-socket.ts'
 import { project } from '../support/sim-project.ts'
 
-const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
+const MAIN = fileURLToPath(import.meta.resolve('../../src/cli/main.ts'))
 const SYSTEM = `export * from '${import.meta.resolve('./dev-command-system.ts')}'`
 
 test('holdfast dev loads .env, lists the routes, and logs business errors and 404s', async (t) => {

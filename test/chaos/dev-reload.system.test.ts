@@ -12,7 +12,7 @@ import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
 import { linkTemplate } from '../support/pglite-template.ts'
 import { project } from '../support/sim-project.ts'
 
-const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
+const MAIN = fileURLToPath(import.meta.resolve('../../src/cli/main.ts'))
 
 const SYSTEM = `
 import { workflow } from '${import.meta.resolve('holdfast')}'

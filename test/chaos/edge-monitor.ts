@@ -14,21 +14,14 @@
  */
 import assert from 'node:assert/strict'
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { serverStages } from '../../packages/holdfast/src/services/server/server-pipeline.ts'
-import { clientStages } from '../../packages/holdfast/src/calls/client/client-pipeline.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { System } from '../../packages/holdfast/src/services/model/system.ts'
-import type { IncomingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
-import { nodeClock } from '../../packages/holdfast/src/core/base/world/node.ts'
-import type {
-  ServerContext,
-  Interceptor,
-} from '../../packages/holdfast/src/services/server/types.ts'
-import type {
-  EdgeRuntime,
-  AsyncStage,
-  CallContext,
-} from '../../packages/holdfast/src/calls/client/types.ts'
+import { serverStages } from '../../src/services/server/server-pipeline.ts'
+import { clientStages } from '../../src/calls/client/client-pipeline.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import type { System } from '../../src/services/model/system.ts'
+import type { IncomingRequest } from '../../src/core/base/world/network.ts'
+import { nodeClock } from '../../src/core/base/world/node.ts'
+import type { ServerContext, Interceptor } from '../../src/services/server/types.ts'
+import type { EdgeRuntime, AsyncStage, CallContext } from '../../src/calls/client/types.ts'
 import { Monitors } from '../../packages/dev/src/sim/checks/monitors/monitors.ts'
 import type {
   MonitorViolation,

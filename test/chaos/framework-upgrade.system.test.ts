@@ -8,7 +8,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { bucketOf } from '../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
+import { bucketOf } from '../../src/extensions/sharding/routing/bucket.ts'
 import { assertBackgroundWorkRanOnce, assertNothingLostOrLeaked } from '../combined/checks.ts'
 import { createTenants, runTenants } from '../combined/tenants.ts'
 import { database } from '../combined/wallets.ts'

@@ -5,12 +5,12 @@ import { once } from 'node:events'
 import { appendFileSync } from 'node:fs'
 import { job } from 'holdfast'
 import { service, system } from 'holdfast/services'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import { nodeWorld } from '../../src/core/base/world/node.ts'
 import { z } from 'zod'
 import { database, log, media } from '../core/jobs/rig.ts'
-import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
+import { assembleHost } from '../../src/serve/assemble-host.ts'
 
 const [url = '', file = ''] = process.argv.slice(2)
 

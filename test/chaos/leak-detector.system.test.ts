@@ -20,7 +20,7 @@ import { checkEdgeLog } from './edge-monitor.ts'
 /** A program that exits normally but leaks an unreferenced connection and a bulkhead slot. */
 const LEAKY_PROGRAM = `
   import { connect, createServer } from 'node:net'
-  import { Bulkhead } from './packages/holdfast/src/calls/policy/bulkhead.ts'
+  import { Bulkhead } from './src/calls/policy/bulkhead.ts'
   new Bulkhead({}).tryEnter()
   const server = createServer((socket) => socket.unref()).listen(0, '127.0.0.1', () => {
     const socket = connect(server.address().port, '127.0.0.1', () => socket.unref())

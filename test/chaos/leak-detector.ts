@@ -17,9 +17,9 @@ import { subscribe } from 'node:diagnostics_channel'
 import { readFileSync, writeFileSync } from 'node:fs'
 import type { Socket } from 'node:net'
 import { setTimeout as pause } from 'node:timers/promises'
-import { Bulkhead } from '../../packages/holdfast/src/calls/policy/bulkhead.ts'
-import { RetryAfterHold } from '../../packages/holdfast/src/calls/policy/retry-after.ts'
-import { DrainState } from '../../packages/holdfast/src/services/server/drain.ts'
+import { Bulkhead } from '../../src/calls/policy/bulkhead.ts'
+import { RetryAfterHold } from '../../src/calls/policy/retry-after.ts'
+import { DrainState } from '../../src/services/server/drain.ts'
 
 /** A socket may take about five seconds to finish closing. Polls are counted, so that a suspended process has longer. */
 const POLLS_MAX = 250

@@ -1,17 +1,13 @@
 /**
  * Compares the market's four databases with each other and with the provider's charges.
  */
-import { PHASE_SQL } from '../../packages/holdfast/src/core/workflows/status.ts'
+import { PHASE_SQL } from '../../src/core/workflows/status.ts'
 import assert from 'node:assert/strict'
-import { connectService } from '../../packages/holdfast/src/serve/connections.ts'
-import { readConfig } from '../../packages/holdfast/src/services/config/config.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { connectService } from '../../src/serve/connections.ts'
+import { readConfig } from '../../src/services/config/config.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import type { AcknowledgedOrder } from '../../examples/market/load.ts'
 import { market as system } from '../../examples/market/system.ts'
 import { eventually } from '../support/eventually.ts'

@@ -22,7 +22,7 @@ const repository = fileURLToPath(new URL('../../', import.meta.url))
 export const marketFolder: string = join(repository, 'examples/market')
 /** The public port, and one for each service. */
 export const MARKET_PORTS: number = 1 + market.services.length
-export const cli: string = join(repository, 'packages/holdfast/src/cli/main.ts')
+export const cli: string = join(repository, 'src/cli/main.ts')
 /** The Node flag that installs the edge monitor and the leak detector in a child process. */
 export const instrumentFlag: string = `--import=${new URL('instrument.ts', import.meta.url).href}`
 /** The fraction of requests that the provider rejects with `Retry-After`. */

@@ -26,7 +26,7 @@ function addColumn(table: string): string {
 /** `$&` in the replacement stands for the original. */
 function patch(file: string, original: string, replacement: string): Patch {
   return {
-    file: `packages/holdfast/src/${file}`,
+    file: `src/${file}`,
     original,
     replacement: replacement.split('$&').join(original),
   }

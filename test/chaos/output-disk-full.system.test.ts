@@ -8,12 +8,7 @@ import { test } from 'node:test'
 
 const FULL = '/dev/full'
 
-const flags = [
-  '--conditions=holdfast-src',
-  'packages/holdfast/src/cli/main.ts',
-  'export',
-  'openapi',
-]
+const flags = ['--conditions=holdfast-src', 'src/cli/main.ts', 'export', 'openapi']
 
 test('the CLI exits with 3 if a full disk truncates its output', () => {
   const disk = openSync(FULL, 'w')

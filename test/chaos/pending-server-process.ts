@@ -2,8 +2,8 @@
  * A server process that responds to `/quick` and leaves all other requests pending until it is
  * killed.
  */
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import type { WireHandler } from '../../src/core/base/world/network.ts'
 
 const handle: WireHandler = async ({ path }) => {
   process.send?.({ started: path })

@@ -5,15 +5,11 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import { readMigrations } from '../../packages/holdfast/src/services/host/migrations.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { readMigrations } from '../../src/services/host/migrations.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import { yearly } from '../core/jobs/schedules/jobs/system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { ALL_FEATURES } from '../support/all-features.ts'

@@ -17,7 +17,7 @@ import { assertNoLeaksReported } from './leak-detector.ts'
 import { instrumentFlag } from './market-process.ts'
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url))
-const CLI = join(ROOT, 'packages/holdfast/src/cli/main.ts')
+const CLI = join(ROOT, 'src/cli/main.ts')
 
 /** The delay before npm forwards a signal that the terminal also sent, in ms. */
 const FORWARD_DELAY_MS = 20

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
-import { ensureDatabase } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { ensureDatabase } from '../../src/core/db/postgres/pool.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 import { startPostgres } from '../support/postgres-server.ts'
 import type { ReadRows } from './checks.ts'

@@ -11,7 +11,7 @@ import { assertProtected } from '../support/seeds.ts'
 import { FULL_SIZE, runWorkload, scenario } from './combined.sim.ts'
 import { combined, declareSystem } from './system.ts'
 import { createTenants } from './tenants.ts'
-import { workOf } from '../../packages/holdfast/src/services/context/service-work.ts'
+import { workOf } from '../../src/services/context/service-work.ts'
 
 /** The overrides must begin while the tenants are still active. */
 const LATEST_START_SECONDS = 15

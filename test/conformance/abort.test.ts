@@ -4,12 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type {
-  OutgoingRequest,
-  WireResponse,
-} from '../../packages/holdfast/src/core/base/world/network.ts'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import type { OutgoingRequest, WireResponse } from '../../src/core/base/world/network.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
 import { HOST } from '../support/raw-socket.ts'
 import { outgoingRequest } from '../support/outgoing-request.ts'
 

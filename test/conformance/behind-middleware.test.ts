@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { test } from 'node:test'
-import { nodeListener } from '../../packages/holdfast/src/core/http/node/mount.ts'
+import { nodeListener } from '../../src/core/http/node/mount.ts'
 
 test('a large response completes behind middleware that never calls write callbacks, such as `compression`', async () => {
   const body = new Uint8Array(100_000)

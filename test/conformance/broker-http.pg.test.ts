@@ -3,7 +3,7 @@
  * has no queue of its own, so messages are stored only in the outbox.
  */
 import { setTimeout as pause } from 'node:timers/promises'
-import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
+import { httpPush } from '../../src/services/host/http-push.ts'
 import { defineBrokerSuite } from './broker-suite.ts'
 
 for (const mode of ['structured', 'binary'] as const) {

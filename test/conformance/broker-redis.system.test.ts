@@ -9,19 +9,15 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { isHoldfastError } from 'holdfast'
 import { serve } from 'holdfast/services'
 import { Client } from 'pg'
-import type { ReceivedMessage } from '../../packages/holdfast/src/extensions/brokers/queues.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import type { ReceivedMessage } from '../../src/extensions/brokers/queues.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import {
   type RedisReply,
   RedisConnection,
   replyToString,
-} from '../../packages/holdfast/src/extensions/redis/connection.ts'
-import { RedisQueues } from '../../packages/holdfast/src/extensions/redis/queues.ts'
-import { redis } from '../../packages/holdfast/src/extensions/redis/redis.ts'
+} from '../../src/extensions/redis/connection.ts'
+import { RedisQueues } from '../../src/extensions/redis/queues.ts'
+import { redis } from '../../src/extensions/redis/redis.ts'
 import { accessSystem } from '../support/access-system.ts'
 import { type TestBroker, EDGE, failureOfStart } from '../support/broker-rig.ts'
 import { freshPostgresUrl } from '../support/databases.ts'

@@ -5,9 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { redrive } from '../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { SubscriptionOptions } from '../../packages/holdfast/src/core/model/subscription.ts'
+import { redrive } from '../../src/core/events/dead-letters/dead-letters.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import type { SubscriptionOptions } from '../../src/core/model/subscription.ts'
 import {
   byKey,
   countPending,

@@ -1,18 +1,18 @@
 /**
  * Tests the result of a single HTTP push delivery, including the code and effect of each failure.
  * Covers `delivery-resolves-after-commit` and `failed-delivery-rejects-in-time` of
- * `packages/holdfast/src/core/events/transport/broker.ts`. The behavior that all brokers share is tested in
+ * `src/core/events/transport/broker.ts`. The behavior that all brokers share is tested in
  * `broker-suite.ts`.
  *
  * The broker delivers to a real consumer with a real database.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { WireResponse } from '../../packages/holdfast/src/core/base/world/network.ts'
-import type { Broker } from '../../packages/holdfast/src/core/events/transport/broker.ts'
-import type { Message } from '../../packages/holdfast/src/core/events/envelope/message.ts'
-import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import type { WireResponse } from '../../src/core/base/world/network.ts'
+import type { Broker } from '../../src/core/events/transport/broker.ts'
+import type { Message } from '../../src/core/events/envelope/message.ts'
+import { httpPush } from '../../src/services/host/http-push.ts'
 import { engines } from '../support/databases.ts'
 import {
   clear,

@@ -15,11 +15,11 @@ import {
   sql,
   system,
 } from 'holdfast/services'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import type { TransactionIsolation } from '../../packages/holdfast/src/core/model/executor.ts'
-import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import type { TransactionIsolation } from '../../src/core/model/executor.ts'
+import { createClient } from '../../src/calls/client/client.ts'
 import { z } from 'zod'
-import { purgeInboxRange } from '../../packages/holdfast/src/core/events/envelope/retention.ts'
+import { purgeInboxRange } from '../../src/core/events/envelope/retention.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { byLevel } from '../support/level.ts'
 import { ManualWorld } from '../support/manual-world.ts'

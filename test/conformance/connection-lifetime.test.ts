@@ -8,12 +8,9 @@ import { createServer as createHttpServer, type Server } from 'node:http'
 import { createServer as createHttpsServer } from 'node:https'
 import { connect } from 'node:net'
 import { test, type TestContext } from 'node:test'
-import type {
-  OutgoingRequest,
-  WireResponse,
-} from '../../packages/holdfast/src/core/base/world/network.ts'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { listen } from '../../packages/holdfast/src/core/http/node/server.ts'
+import type { OutgoingRequest, WireResponse } from '../../src/core/base/world/network.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import { listen } from '../../src/core/http/node/server.ts'
 import { settle } from '../support/manual-world.ts'
 import { HOST } from '../support/raw-socket.ts'
 

@@ -7,22 +7,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Code } from '../../packages/holdfast/src/core/base/errors/code.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  claim,
-  storeResponse,
-  findRecord,
-} from '../../packages/holdfast/src/core/transaction/inbox.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import type { Code } from '../../src/core/base/errors/code.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { claim, storeResponse, findRecord } from '../../src/core/transaction/inbox.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { access, freshPostgresUrl, postgres } from '../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

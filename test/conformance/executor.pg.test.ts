@@ -1,34 +1,27 @@
 /**
  * Conformance suite for the SQL libraries whose caller-managed transactions Holdfast accepts.
- * Covers the invariants of `packages/holdfast/src/core/db/sql-clients/executor.ts` and
- * `packages/holdfast/src/core/transaction/external-transaction.ts`.
+ * Covers the invariants of `src/core/db/sql-clients/executor.ts` and
+ * `src/core/transaction/external-transaction.ts`.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import postgres from 'postgres'
-import {
-  cancelKey,
-  runOnce,
-} from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import { type BacklogOptions, event } from '../../packages/holdfast/src/core/model/event.ts'
-import { contract } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { service } from '../../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
-import { system } from '../../packages/holdfast/src/services/model/system.ts'
-import { subscribe } from '../../packages/holdfast/src/core/model/subscription.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { cancelKey, runOnce } from '../../src/core/transaction/external-transaction.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import { type BacklogOptions, event } from '../../src/core/model/event.ts'
+import { contract } from '../../src/calls/model/contract.ts'
+import { service } from '../../src/services/model/service.ts'
+import { sql } from '../../src/core/model/executor.ts'
+import { system } from '../../src/services/model/system.ts'
+import { subscribe } from '../../src/core/model/subscription.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventSystem, manualWorld, orders, outboxIn } from '../support/event-world.ts'
 import { openSqlLibraries } from '../support/sql-libraries.ts'
-import { toExecutor } from '../../packages/holdfast/src/core/db/sql-clients/executor.ts'
+import { toExecutor } from '../../src/core/db/sql-clients/executor.ts'
 
 const url = await freshPostgresUrl()
 const holdfast = openDatabase(connectPostgres({ url }), {

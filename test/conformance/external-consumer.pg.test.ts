@@ -9,13 +9,9 @@
 import assert from 'node:assert/strict'
 import { createServer, type IncomingMessage } from 'node:http'
 import { test } from 'node:test'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import { httpPush } from '../../src/services/host/http-push.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import { postgres } from '../support/databases.ts'
 import { emitSteps, eventDatabase, eventSystem, createTestContext } from '../support/event-world.ts'
 import { eventually } from '../support/eventually.ts'

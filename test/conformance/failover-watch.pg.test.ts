@@ -7,15 +7,11 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { connect, createServer, type Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import { eventually } from '../support/eventually.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 

@@ -4,23 +4,23 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Transaction } from '../../packages/holdfast/src/core/db/database.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import type { Transaction } from '../../src/core/db/database.ts'
 import {
   beginCompensationStatement,
   lockCompensated,
-} from '../../packages/holdfast/src/services/server/compensation.ts'
+} from '../../src/services/server/compensation.ts'
 import {
   type CommandResponse,
   executeCommand,
   executeTransaction,
   type HandlerResult,
-} from '../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
-import { whenKeyIsFree } from '../../packages/holdfast/src/core/transaction/key-wait.ts'
-import { insertRecordStatement } from '../../packages/holdfast/src/core/transaction/inbox.ts'
-import type { TransactionIsolation } from '../../packages/holdfast/src/core/model/executor.ts'
-import { nodeClock, nodeTimers } from '../../packages/holdfast/src/core/base/world/node.ts'
-import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
+} from '../../src/core/transaction/idempotent-transaction.ts'
+import { whenKeyIsFree } from '../../src/core/transaction/key-wait.ts'
+import { insertRecordStatement } from '../../src/core/transaction/inbox.ts'
+import type { TransactionIsolation } from '../../src/core/model/executor.ts'
+import { nodeClock, nodeTimers } from '../../src/core/base/world/node.ts'
+import type { World } from '../../src/core/base/world/world.ts'
 import { postgres } from '../support/databases.ts'
 import {
   createTestContext,

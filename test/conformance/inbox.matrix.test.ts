@@ -4,22 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { executeCommand } from '../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
-import { inboxId, inboxKind } from '../../packages/holdfast/src/core/transaction/inbox-id.ts'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import {
-  claim,
-  storeResponse,
-  findRecord,
-} from '../../packages/holdfast/src/core/transaction/inbox.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { executeCommand } from '../../src/core/transaction/idempotent-transaction.ts'
+import { inboxId, inboxKind } from '../../src/core/transaction/inbox-id.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import { claim, storeResponse, findRecord } from '../../src/core/transaction/inbox.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import { engines } from '../support/databases.ts'
 import {
   eventDatabase,

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Lease, LeaseStore } from '../../packages/holdfast/src/core/db/leases/lease.ts'
-import type { Clock } from '../../packages/holdfast/src/core/base/world/world.ts'
+import type { Lease, LeaseStore } from '../../src/core/db/leases/lease.ts'
+import type { Clock } from '../../src/core/base/world/world.ts'
 import { manualWorld } from '../support/event-world.ts'
 
 /** The TTL of the stores under test. No lease expires by itself during a test. */

@@ -10,7 +10,7 @@ import {
   createLeaseStore,
   expireAllLeases,
   type LeaseStore,
-} from '../../packages/holdfast/src/core/db/leases/lease.ts'
+} from '../../src/core/db/leases/lease.ts'
 import { engines } from '../support/databases.ts'
 import { clear, eventDatabase, manualWorld } from '../support/event-world.ts'
 import { eventually } from '../support/eventually.ts'

@@ -4,19 +4,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import type { Migration } from '../../packages/holdfast/src/core/db/migrations/migration.ts'
-import { migrate, migrationStatus } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import { CORE_MIGRATIONS } from '../../packages/holdfast/src/core/db/schema.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import { assembleHost } from '../../src/serve/assemble-host.ts'
+import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import type { Migration } from '../../src/core/db/migrations/migration.ts'
+import { migrate, migrationStatus } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { CORE_MIGRATIONS } from '../../src/core/db/schema.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import { engines, postgres } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { paymentsService, paymentsSystem } from '../support/payments.ts'

@@ -16,22 +16,15 @@ import {
 } from 'holdfast/services'
 import { z } from 'zod'
 import { createTestIssuer } from 'holdfast-dev/tokens'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import {
-  confineToTenant,
-  verifyTenancy,
-} from '../../packages/holdfast/src/services/auth/tenancy.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import { redrive } from '../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { newTrace } from '../../packages/holdfast/src/core/telemetry/trace-context.ts'
-import { runInContext } from '../../packages/holdfast/src/core/telemetry/context.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { diagnose } from '../../packages/holdfast/src/cli/doctor/doctor.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
+import { confineToTenant, verifyTenancy } from '../../src/services/auth/tenancy.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { redrive } from '../../src/core/events/dead-letters/dead-letters.ts'
+import { newTrace } from '../../src/core/telemetry/trace-context.ts'
+import { runInContext } from '../../src/core/telemetry/context.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { diagnose } from '../../src/cli/doctor/doctor.ts'
 import { notesSystem } from '../services/auth/notes-system.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'

@@ -4,14 +4,10 @@ import { once } from 'node:events'
 import { after, test } from 'node:test'
 import { Kysely, PostgresDialect } from 'kysely'
 import { Client, Pool, Query } from 'pg'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { transactThrough } from '../../packages/holdfast/src/core/db/sql-clients/client-transaction.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
+import { transactThrough } from '../../src/core/db/sql-clients/client-transaction.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { clientNamed } from '../support/own-clients/clients.ts'
 import { ORDERS } from '../support/own-clients/own-client.ts'

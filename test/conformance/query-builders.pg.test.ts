@@ -1,7 +1,7 @@
 /**
  * Tests query builders as a service's database, on each engine and in the simulator. Covers the
  * invariants of `drizzle.ts` and `kysely.ts`, both in
- * `packages/holdfast/src/services/sql-clients`.
+ * `src/services/sql-clients`.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
@@ -19,19 +19,15 @@ import {
   timestamp,
 } from 'drizzle-orm/pg-core'
 import { z } from 'zod'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { service } from '../../packages/holdfast/src/services/model/service.ts'
-import { system } from '../../packages/holdfast/src/services/model/system.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import type { Transaction } from '../../packages/holdfast/src/core/db/database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { drizzle } from '../../packages/holdfast/src/services/sql-clients/drizzle.ts'
-import { kysely } from '../../packages/holdfast/src/services/sql-clients/kysely.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import { command, contract } from '../../src/calls/model/contract.ts'
+import { service } from '../../src/services/model/service.ts'
+import { system } from '../../src/services/model/system.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import type { Transaction } from '../../src/core/db/database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { drizzle } from '../../src/services/sql-clients/drizzle.ts'
+import { kysely } from '../../src/services/sql-clients/kysely.ts'
 import { openPgliteMemory } from '../../packages/dev/src/pglite/in-memory.ts'
 import { engines, type FreshDatabase, pglite } from '../support/databases.ts'
 import { createTestServer, createDatabaseWithTables } from '../support/test-server.ts'

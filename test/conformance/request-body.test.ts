@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { IncomingMessage, ServerResponse } from 'node:http'
 import { Socket } from 'node:net'
 import { test } from 'node:test'
-import { NodeRequest } from '../../packages/holdfast/src/core/http/node/mount.ts'
+import { NodeRequest } from '../../src/core/http/node/mount.ts'
 
 test('a body that has arrived in several chunks before it is read is returned whole', async () => {
   const message = new IncomingMessage(new Socket())

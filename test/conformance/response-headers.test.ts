@@ -5,9 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Service } from '../../packages/holdfast/src/services/model/service.ts'
-import type { WireResponse } from '../../packages/holdfast/src/core/base/world/network.ts'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
+import type { Service } from '../../src/services/model/service.ts'
+import type { WireResponse } from '../../src/core/base/world/network.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
 import { pglite } from '../support/databases.ts'
 import { paymentsService, paymentsSystem, paymentsTables } from '../support/payments.ts'
 import { charge } from '../support/payments-shop.ts'

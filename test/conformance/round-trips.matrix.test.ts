@@ -9,15 +9,11 @@ import { type HandlerExecutor, isHoldfastError } from 'holdfast'
 import { drizzle } from 'holdfast/drizzle'
 import { kysely } from 'holdfast/kysely'
 import { sql } from 'kysely'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { confineToTenant } from '../../packages/holdfast/src/services/auth/tenancy.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import type { Transaction } from '../../packages/holdfast/src/core/db/database.ts'
-import { problemReply } from '../../packages/holdfast/src/core/http/problem-details.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { confineToTenant } from '../../src/services/auth/tenancy.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import type { Transaction } from '../../src/core/db/database.ts'
+import { problemReply } from '../../src/core/http/problem-details.ts'
 import { type DatabaseEngine, engines, postgres } from '../support/databases.ts'
 import { recordRoundTrips } from '../support/round-trips.ts'
 

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { meshNetwork } from '../../packages/holdfast/src/services/network/mesh-network.ts'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { MeshConfig } from '../../packages/holdfast/src/services/config/security-config.ts'
-import { isOutage } from '../../packages/holdfast/src/core/events/delivery/failures.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import { meshNetwork } from '../../src/services/network/mesh-network.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import type { MeshConfig } from '../../src/services/config/security-config.ts'
+import { isOutage } from '../../src/core/events/delivery/failures.ts'
 import { ask } from '../support/tls-rig.ts'
 
 const ISTIO: MeshConfig = {

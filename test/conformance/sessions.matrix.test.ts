@@ -1,18 +1,14 @@
 /** sessions-are-restored: nothing that the application's SQL leaves on one of Holdfast's connections outlives it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import {
   type RoutineCheck,
   selectRoutineCheck,
   SessionRoutines,
-} from '../../packages/holdfast/src/core/db/session-routines.ts'
+} from '../../src/core/db/session-routines.ts'
 import { access, engines, freshPostgresUrl, postgres } from '../support/databases.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
 import { assertSessionsAreRestored } from '../support/session-state.ts'

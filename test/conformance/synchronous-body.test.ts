@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
 import { HOST } from '../support/raw-socket.ts'
 import { outgoingRequest } from '../support/outgoing-request.ts'
 

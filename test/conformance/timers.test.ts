@@ -6,10 +6,7 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
 import { test } from 'node:test'
-import {
-  createNodeTimerWheel,
-  nodeClock,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { createNodeTimerWheel, nodeClock } from '../../src/core/base/world/node.ts'
 
 test('a response that arrives while the event loop is blocked is handled before the deadline timer', async () => {
   const callee = createServer().listen(0, '127.0.0.1')

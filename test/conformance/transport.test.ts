@@ -9,15 +9,15 @@ import assert from 'node:assert/strict'
 import { createServer as createHttpServer } from 'node:http'
 import type { Socket } from 'node:net'
 import { after, test } from 'node:test'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Network } from '../../packages/holdfast/src/core/base/world/world.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import type { Network } from '../../src/core/base/world/world.ts'
 import type {
   OutgoingRequest,
   WireHandler,
   WireResponse,
-} from '../../packages/holdfast/src/core/base/world/network.ts'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { fetchHandler, nodeListener } from '../../packages/holdfast/src/core/http/node/mount.ts'
+} from '../../src/core/base/world/network.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import { fetchHandler, nodeListener } from '../../src/core/http/node/mount.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
 import { sendRaw, HOST, startRawServer } from '../support/raw-socket.ts'
 

@@ -10,13 +10,9 @@ import type { Tenancy } from 'holdfast/auth'
 import { leader } from 'holdfast/leaders'
 import { signWebhook, SIMULATED_WEBHOOK_SECRET } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
 

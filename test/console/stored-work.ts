@@ -2,17 +2,14 @@
 import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { job, startWorker, type WorkerOptions } from 'holdfast'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  type OperationResults,
-  SERVICE_OPERATIONS,
-} from '../../packages/holdfast/src/serve/extensions.ts'
-import { registerOperations } from '../../packages/holdfast/src/core/operate/registry.ts'
-import { Parameters } from '../../packages/holdfast/src/core/operate/parameters.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import { nodeWorld } from '../../src/core/base/world/node.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { type OperationResults, SERVICE_OPERATIONS } from '../../src/serve/extensions.ts'
+import { registerOperations } from '../../src/core/operate/registry.ts'
+import { Parameters } from '../../src/core/operate/parameters.ts'
 import { postgres } from '../support/databases.ts'
-import { defineWork } from '../../packages/holdfast/src/core/runtime/work.ts'
+import { defineWork } from '../../src/core/runtime/work.ts'
 
 const REGISTRY = registerOperations(SERVICE_OPERATIONS)
 

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { devHooks } from '../../packages/holdfast/src/core/base/world/dev-hooks.ts'
-import { workflow } from '../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { devHooks } from '../../src/core/base/world/dev-hooks.ts'
+import { workflow } from '../../src/core/model/workflows/workflow.ts'
 import {
   database,
   decisions,

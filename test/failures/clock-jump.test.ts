@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
-import type { Clock } from '../../packages/holdfast/src/core/base/world/world.ts'
+import { createClient } from '../../src/calls/client/client.ts'
+import type { Clock } from '../../src/core/base/world/world.ts'
 import { byLevel } from '../support/level.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { pay } from '../support/payments.ts'

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import type { TransactionIsolation } from '../../packages/holdfast/src/core/model/executor.ts'
+import type { TransactionIsolation } from '../../src/core/model/executor.ts'
 import { type WorkloadContext, simulate, type SimulationResult } from 'holdfast-dev/sim'
 import { postgres } from '../support/databases.ts'
 import { byLevel } from '../support/level.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { findViolations } from '../core/db/upgrades/migration-policy.ts'
 import { holdOpen, NEXT, upgrade, waitingFor } from '../core/db/upgrades/next-version.ts'
 import { eventually } from '../support/eventually.ts'

@@ -6,22 +6,15 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
-import { readMigrations } from '../../packages/holdfast/src/services/host/migrations.ts'
-import {
-  serviceContextOf,
-  type ServiceHost,
-} from '../../packages/holdfast/src/services/host/host.ts'
-import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
-import { readGauges } from '../../packages/holdfast/src/services/metrics/gauges.ts'
-import { applyPlan } from '../../packages/holdfast/src/extensions/sharding/rebalancing/apply-plan.ts'
-import type { PlanRequest } from '../../packages/holdfast/src/extensions/sharding/rebalancing/operations.ts'
-import { bucketOf } from '../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import type { ConnectionPool } from '../../src/core/db/connection.ts'
+import { readMigrations } from '../../src/services/host/migrations.ts'
+import { serviceContextOf, type ServiceHost } from '../../src/services/host/host.ts'
+import { assembleHost } from '../../src/serve/assemble-host.ts'
+import { readGauges } from '../../src/services/metrics/gauges.ts'
+import { applyPlan } from '../../src/extensions/sharding/rebalancing/apply-plan.ts'
+import type { PlanRequest } from '../../src/extensions/sharding/rebalancing/operations.ts'
+import { bucketOf } from '../../src/extensions/sharding/routing/bucket.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import {
   database,
   tenants,
@@ -29,8 +22,8 @@ import {
 } from '../extensions/sharding/rebalancing/tenants/system.ts'
 import { type DatabaseEngine, engines } from '../support/databases.ts'
 import { ManualNetwork } from '../support/manual-world.ts'
-import { ShardedDatabases } from '../../packages/holdfast/src/extensions/sharding/sharded-databases.ts'
-import { EXTENSIONS } from '../../packages/holdfast/src/serve/extensions.ts'
+import { ShardedDatabases } from '../../src/extensions/sharding/sharded-databases.ts'
+import { EXTENSIONS } from '../../src/serve/extensions.ts'
 
 const HOT_TENANT = 'acme'
 const COMMANDS = 400

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { writeOwnership } from '../../packages/holdfast/src/extensions/sharding/routing/ownership.ts'
+import { writeOwnership } from '../../src/extensions/sharding/routing/ownership.ts'
 import { MoveRig, startLoad } from '../extensions/sharding/moves/rig.ts'
 import { engines } from '../support/databases.ts'
 

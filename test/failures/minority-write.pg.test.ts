@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Durability } from '../../packages/holdfast/src/core/model/executor.ts'
+import type { Durability } from '../../src/core/model/executor.ts'
 import { serve } from 'holdfast/services'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
 import { eventually } from '../support/eventually.ts'
 import { queryOnce, startCluster } from '../support/postgres-cluster.ts'
 import { setStandbyNames, untilReplicating } from '../support/replication.ts'

@@ -10,12 +10,12 @@ import { z } from 'zod'
 import { Fleet } from '../../packages/dev/src/console/fleet.ts'
 import { writeIncidentReport } from '../../packages/dev/src/console/incident.ts'
 import { Storage } from '../../packages/dev/src/console/store/storage.ts'
-import { AdminApi } from '../../packages/holdfast/src/core/worker/admin/admin-api.ts'
-import type { Listener } from '../../packages/holdfast/src/core/base/world/network.ts'
+import { AdminApi } from '../../src/core/worker/admin/admin-api.ts'
+import type { Listener } from '../../src/core/base/world/network.ts'
 import { noDatabase, startServices } from '../support/manual-services.ts'
 import { ManualWorld } from '../support/manual-world.ts'
-import { SERVICE_OPERATIONS } from '../../packages/holdfast/src/serve/extensions.ts'
-import { judgeObjectives } from '../../packages/holdfast/src/services/metrics/objective-events.ts'
+import { SERVICE_OPERATIONS } from '../../src/serve/extensions.ts'
+import { judgeObjectives } from '../../src/services/metrics/objective-events.ts'
 
 const TOKEN = 't'.repeat(32)
 const Empty = z.object({})

@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import type { SqlExecutor } from '../../packages/holdfast/src/core/model/executor.ts'
+import type { SqlExecutor } from '../../src/core/model/executor.ts'
 import { postgres } from '../support/databases.ts'
 import { clear, eventDatabase } from '../support/event-world.ts'
 import { byLevel } from '../support/level.ts'

@@ -8,13 +8,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import {
-  type LookupResult,
-  ServiceDiscovery,
-} from '../../packages/holdfast/src/calls/discovery/discovery.ts'
-import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
-import { edge } from '../../packages/holdfast/src/calls/model/edge.ts'
-import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
+import { type LookupResult, ServiceDiscovery } from '../../src/calls/discovery/discovery.ts'
+import { createClient } from '../../src/calls/client/client.ts'
+import { edge } from '../../src/calls/model/edge.ts'
+import type { WireHandler } from '../../src/core/base/world/network.ts'
 import { ManualWorld } from '../support/manual-world.ts'
 import { payments } from '../support/payments.ts'
 import { json, notSent, neverRespond } from '../support/scripted-server.ts'

@@ -7,13 +7,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { PGlite } from 'pglite-0.5'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import { connectPglite } from '../../packages/holdfast/src/core/db/pglite/pglite.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { connectPglite } from '../../src/core/db/pglite/pglite.ts'
 
 test('an embedded database that 0.4 has written opens with all its rows, and accepts writes and extensions', async () => {
   using folder = mkdtempDisposableSync(join(tmpdir(), 'holdfast-pglite-'))

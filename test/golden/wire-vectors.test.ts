@@ -6,23 +6,20 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { edge } from 'holdfast/services'
 import vectors from '../../docs/services/reference/wire-vectors.json' with { type: 'json' }
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
-import { EdgeSender } from '../../packages/holdfast/src/core/events/delivery/edge-sender.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import { httpPush } from '../../src/services/host/http-push.ts'
+import { EdgeSender } from '../../src/core/events/delivery/edge-sender.ts'
 import {
   readBinary,
   readEnvelope,
   readEnvelopes,
   writeBinary,
   writeEnvelope,
-} from '../../packages/holdfast/src/core/events/envelope/envelope.ts'
-import {
-  decodePrincipal,
-  encodePrincipal,
-} from '../../packages/holdfast/src/core/runtime/principal.ts'
-import { ServiceIdentities } from '../../packages/holdfast/src/calls/policy/service-identity.ts'
-import { readDeadlineMs } from '../../packages/holdfast/src/core/http/headers.ts'
-import { readKey, writeKey } from '../../packages/holdfast/src/core/http/idempotency-key.ts'
+} from '../../src/core/events/envelope/envelope.ts'
+import { decodePrincipal, encodePrincipal } from '../../src/core/runtime/principal.ts'
+import { ServiceIdentities } from '../../src/calls/policy/service-identity.ts'
+import { readDeadlineMs } from '../../src/core/http/headers.ts'
+import { readKey, writeKey } from '../../src/core/http/idempotency-key.ts'
 import { createTestContext, eventSystem, manualWorld } from '../support/event-world.ts'
 import { payments } from '../support/payments.ts'
 import { charge, startScripted } from '../support/scripted-server.ts'

@@ -5,7 +5,7 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/${file}`, original, replacement }
+  return { file: `src/${file}`, original, replacement }
 }
 
 const RULES = 'test/services/auth/rules.test.ts'

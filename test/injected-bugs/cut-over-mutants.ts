@@ -5,7 +5,7 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/extensions/sharding/moves/${file}`, original, replacement }
+  return { file: `src/extensions/sharding/moves/${file}`, original, replacement }
 }
 
 const PENDING = 'test/extensions/sharding/moves/pending-work.system.test.ts'

@@ -72,7 +72,7 @@ export const distributedBugs: readonly Bug[] = [
     folder: `${SYSTEMS}/storm`,
     patches: [
       {
-        file: 'packages/holdfast/src/calls/policy/retry-budget.ts',
+        file: 'src/calls/policy/retry-budget.ts',
         original: 'if (this.#balance < this.#callsPerRetry) return false',
         replacement: '',
       },
@@ -84,12 +84,12 @@ export const distributedBugs: readonly Bug[] = [
     folder: `${SYSTEMS}/cache`,
     patches: [
       {
-        file: 'packages/holdfast/src/calls/policy/cache.ts',
+        file: 'src/calls/policy/cache.ts',
         original: 'if (nowMs < entry.freshUntilMs) return',
         replacement: 'if (nowMs < Infinity) return',
       },
       {
-        file: 'packages/holdfast/src/calls/policy/cache.ts',
+        file: 'src/calls/policy/cache.ts',
         original: 'return nowMs < entry.freshUntilMs + this.#options.staleWhileRevalidateMs',
         replacement: 'return true',
       },

@@ -14,7 +14,7 @@ function edgeBug(
 
 export const edgeBugs: readonly Bug[] = [
   edgeBug('permit-leak', 'A failed call does not release its concurrency slot.', 'trip', {
-    file: 'packages/holdfast/src/calls/client/attempt-stages.ts',
+    file: 'src/calls/client/attempt-stages.ts',
     original: 'if (running === undefined) slots.leave(nowMs)?.wake()',
     replacement: `if (_result !== undefined && 'error' in _result) return
       if (running === undefined) slots.leave(nowMs)?.wake()`,
@@ -24,18 +24,18 @@ export const edgeBugs: readonly Bug[] = [
     'Each call gets the full deadline of its edge, ignoring the remaining time of the caller.',
     'trip',
     {
-      file: 'packages/holdfast/src/calls/client/call-stages.ts',
+      file: 'src/calls/client/call-stages.ts',
       original: 'untilMs: beganMs + Math.min(deadlineMs, availableMs)',
       replacement: 'untilMs: beganMs + deadlineMs',
     },
   ),
   edgeBug('retry-after-ignored', 'A retry does not wait for the Retry-After delay.', 'storm', {
-    file: 'packages/holdfast/src/calls/policy/attempts.ts',
+    file: 'src/calls/policy/attempts.ts',
     original: 'if (retryAfterMs <= 0) return',
     replacement: 'return',
   }),
   edgeBug('key-not-claimed', 'A command runs without first claiming its idempotency key.', 'trip', {
-    file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+    file: 'src/core/transaction/idempotent-transaction.ts',
     original: 'if (keyClaim === undefined) return runWithoutKey',
     replacement: 'if (true) return runWithoutKey',
   }),

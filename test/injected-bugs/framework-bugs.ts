@@ -15,12 +15,12 @@ export const frameworkBugs: readonly Bug[] = [
     'dual-write',
     'Events are written in a second transaction, after the first has committed.',
     {
-      file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/idempotent-transaction.ts',
       original: 'if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)',
       replacement: '',
     },
     {
-      file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/idempotent-transaction.ts',
       original: 'tx.afterCommit(() => flushed?.afterCommit())',
       replacement: `tx.afterCommit(() => {
         const { text, params } = flushed?.statement ?? {}
@@ -33,13 +33,13 @@ export const frameworkBugs: readonly Bug[] = [
     'delete-before-send',
     'M5: the relay deletes messages from the outbox before it sends them.',
     {
-      file: 'packages/holdfast/src/core/events/relay/dispatcher.ts',
+      file: 'src/core/events/relay/dispatcher.ts',
       original: 'const skipsAll = followsCrash',
       replacement: 'const skipsAll = followsCrash; await deleteDelivered(database, edge, messages)',
     },
   ),
   frameworkBug('ack-before-commit', 'M5: the consumer acknowledges an event before it commits.', {
-    file: 'packages/holdfast/src/core/events/consumer/consumer.ts',
+    file: 'src/core/events/consumer/consumer.ts',
     original: 'return slots.track(ids, consume(route(delivery, first), group))',
     replacement: `void consume(route(delivery, first), group).catch(() => 0)
     return new Set(group.map(({ sent }) => sent))`,
@@ -48,13 +48,13 @@ export const frameworkBugs: readonly Bug[] = [
     'failed-key-not-blocked',
     'M6: a failed message does not block later messages with the same ordering key.',
     {
-      file: 'packages/holdfast/src/core/transaction/outbox/waiting.ts',
+      file: 'src/core/transaction/outbox/waiting.ts',
       original: `then 'blocked'`,
       replacement: `then 'ready'`,
     },
   ),
   frameworkBug('relay-never-polls', 'M7: the relay reads the outbox only when it is notified.', {
-    file: 'packages/holdfast/src/core/events/relay/relay.ts',
+    file: 'src/core/events/relay/relay.ts',
     original: 'POLL_MS_MIN * (1 + random.float())',
     replacement: '2 ** 30 + random.float()',
   }),
@@ -62,7 +62,7 @@ export const frameworkBugs: readonly Bug[] = [
     'response-not-stored',
     'M10: the response is not stored, so a retried command gets an empty one.',
     {
-      file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/idempotent-transaction.ts',
       original: 'insertRecordStatement(keyClaim, stored)',
       replacement: 'insertRecordStatement(keyClaim)',
     },
@@ -71,7 +71,7 @@ export const frameworkBugs: readonly Bug[] = [
     'fingerprint-not-checked',
     'M11: an idempotency key can be reused with a different input.',
     {
-      file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/idempotent-transaction.ts',
       original: '!isSameInput(',
       replacement: 'false && !isSameInput(',
     },
@@ -80,18 +80,18 @@ export const frameworkBugs: readonly Bug[] = [
     'refusal-commits-writes',
     'The writes that a handler made before it refused are committed.',
     {
-      file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/idempotent-transaction.ts',
       original: 'if (!result.isRefused) {',
       replacement: 'if (true) {',
     },
   ),
   frameworkBug('consumer-without-inbox', 'The consumer does not deduplicate events.', {
-    file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+    file: 'src/core/transaction/idempotent-transaction.ts',
     original: 'claimAll(tx, scope, ids)',
     replacement: 'Promise.resolve(new Set(ids))',
   }),
   frameworkBug('command-without-inbox', 'The server does not record idempotency keys.', {
-    file: 'packages/holdfast/src/services/server/execute.ts',
+    file: 'src/services/server/execute.ts',
     original: 'if (key === undefined || operation.kind',
     replacement: 'if (key === undefined || key !== undefined || operation.kind',
   }),
@@ -99,18 +99,18 @@ export const frameworkBugs: readonly Bug[] = [
     'claim-commits-first',
     'The idempotency key is claimed in a separate transaction, before the effect.',
     {
-      file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/idempotent-transaction.ts',
       original: 'whenKeyIsFree(runtime, keyClaim, options, attempt)',
       replacement: `database.transaction(options, (tx) => claimKey(tx, keyClaim)).then((isNew) =>
         isNew ? attempt(options.timeoutMs) : database.transaction(options, (tx) => replay(tx, keyClaim)))`,
     },
     {
-      file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/idempotent-transaction.ts',
       original: 'if (record !== undefined) return toStoredResponse(record, keyClaim)',
       replacement: '',
     },
     {
-      file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/idempotent-transaction.ts',
       original: 'insertRecordStatement(keyClaim, stored)',
       replacement: 'storeResponseStatement(keyClaim, stored)',
     },
@@ -119,7 +119,7 @@ export const frameworkBugs: readonly Bug[] = [
     'dead-letter-on-first-failure',
     'A message is dead-lettered after its first failure.',
     {
-      file: 'packages/holdfast/src/core/events/delivery/edge-sender.ts',
+      file: 'src/core/events/delivery/edge-sender.ts',
       original: `if (kind === 'unknown') return { status: 'ready'`,
       replacement: `if (kind) return { status: 'parked'`,
     },
@@ -128,13 +128,13 @@ export const frameworkBugs: readonly Bug[] = [
     'unknown-commit-as-success',
     'M19: a commit that gets no response is treated as successful.',
     {
-      file: 'packages/holdfast/src/core/db/transaction.ts',
+      file: 'src/core/db/transaction.ts',
       original: 'throw queue.clientError === undefined ? error : commitUnknownError(error)',
       replacement: 'if (queue.clientError === undefined) throw error',
     },
   ),
   frameworkBug('timeout-as-ack', 'A delivery that times out is treated as acknowledged.', {
-    file: 'packages/holdfast/src/services/host/http-push.ts',
+    file: 'src/services/host/http-push.ts',
     original: 'throw timed.signal.aborted ? createTimeoutError() : error',
     replacement: 'if (!timed.signal.aborted) throw error',
   }),

@@ -32,7 +32,7 @@ export const jobBugs: readonly Bug[] = [
     folder,
     patches: [
       {
-        file: 'packages/holdfast/src/core/jobs/lease.ts',
+        file: 'src/core/jobs/lease.ts',
         original: "isLeasedSql('$4',",
         replacement: "isLeasedSql('job.owner is not false and $4::text is not null',",
       },

@@ -3,8 +3,8 @@
  */
 import type { Patch } from './bug.ts'
 
-const LEASE = 'packages/holdfast/src/core/db/leases/lease.ts'
-const FENCE = 'packages/holdfast/src/core/db/tables/leases.ts'
+const LEASE = 'src/core/db/leases/lease.ts'
+const FENCE = 'src/core/db/tables/leases.ts'
 const SUITE = 'test/conformance/lease-store.matrix.test.ts'
 
 const TAKEOVER_WAITS = {
@@ -31,7 +31,7 @@ export const leaseMutants = [
     description: '`(name, token)` is not a unique key',
     patches: [
       patch(
-        'packages/holdfast/src/core/db/tables/leases.ts',
+        'src/core/db/tables/leases.ts',
         'lease_fence unique (name, token)',
         'lease_fence check (true)',
       ),
@@ -106,7 +106,7 @@ export const leaseMutants = [
     description: 'the lease table is unlogged',
     patches: [
       patch(
-        'packages/holdfast/src/core/db/tables/leases.ts',
+        'src/core/db/tables/leases.ts',
         'create table hf.lease (',
         'create unlogged table hf.lease (',
       ),

@@ -5,11 +5,11 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/extensions/sharding/moves/${file}`, original, replacement }
+  return { file: `src/extensions/sharding/moves/${file}`, original, replacement }
 }
 
 function patchFence(original: string, replacement: string): Patch {
-  return { file: 'packages/holdfast/src/core/db/tables/buckets.ts', original, replacement }
+  return { file: 'src/core/db/tables/buckets.ts', original, replacement }
 }
 
 const FENCE = {
@@ -30,7 +30,7 @@ export const moveMutants: readonly Mutant[] = [
     description: 'a transaction on a bucket has no fence',
     patches: [
       {
-        file: 'packages/holdfast/src/core/db/transaction.ts',
+        file: 'src/core/db/transaction.ts',
         original: '[fenceStatement(bucket)]',
         replacement: '[]',
       },
@@ -42,7 +42,7 @@ export const moveMutants: readonly Mutant[] = [
     description: 'the router does not ask for the fence',
     patches: [
       {
-        file: 'packages/holdfast/src/extensions/sharding/routing/router.ts',
+        file: 'src/extensions/sharding/routing/router.ts',
         original: '{ ...options, timeoutMs, bucket }',
         replacement: '{ ...options, timeoutMs }',
       },

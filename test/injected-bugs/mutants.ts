@@ -34,19 +34,19 @@ export const mutants: readonly Mutant[] = [
     description: 'the outbox is read with a cursor over `seq`',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/reader.ts',
+        file: 'src/core/transaction/outbox/reader.ts',
         original: '  const held = heldParams(',
         replacement: `  watermarkOf = (queue) => ({ ...noWatermark(queue), ready: String((cursors.get(edge + queue.partition) ?? 0n) + 1n) })
   const held = heldParams(`,
       },
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/reader.ts',
+        file: 'src/core/transaction/outbox/reader.ts',
         original: '  const isComplete = fetched',
         replacement: `for (const { partition, seq } of fetched) cursors.set(edge + partition, BigInt(seq))
   const isComplete = fetched`,
       },
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/reader.ts',
+        file: 'src/core/transaction/outbox/reader.ts',
         original: 'function totalBytes(',
         replacement: `const cursors = new Map()
 
@@ -63,12 +63,12 @@ function totalBytes(`,
     description: 'messages are ordered by transaction ID, then by `seq`',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/reader.ts',
+        file: 'src/core/transaction/outbox/reader.ts',
         original: 'select seq, id,',
         replacement: 'select xmin::text::bigint as xid, seq, id,',
       },
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/reader.ts',
+        file: 'src/core/transaction/outbox/reader.ts',
         original: 'order by fetched.seq`',
         replacement: 'order by fetched.xid, fetched.seq`',
       },
@@ -83,7 +83,7 @@ function totalBytes(`,
     description: 'every relay processes every partition',
     patches: [
       {
-        file: 'packages/holdfast/src/core/events/relay/partition-leases.ts',
+        file: 'src/core/events/relay/partition-leases.ts',
         original: 'return this.#leases.get(leaseNameOf(partition))?.token',
         replacement: 'return this.#leases.get(leaseNameOf(partition))?.token ?? 1n',
       },
@@ -107,7 +107,7 @@ function totalBytes(`,
     description: 'the key is not locked for a single event with one subscriber',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/writer.ts',
+        file: 'src/core/transaction/outbox/writer.ts',
         original: '  return slot === undefined\n',
         replacement: '  return slot !== null\n',
       },
@@ -122,7 +122,7 @@ function totalBytes(`,
     description: 'the sequence caches 50 values per connection',
     patches: [
       {
-        file: 'packages/holdfast/src/core/db/tables/outbox.ts',
+        file: 'src/core/db/tables/outbox.ts',
         original: 'create sequence hf.seq cache 1;',
         replacement: 'create sequence hf.seq cache 50;',
       },
@@ -137,7 +137,7 @@ function totalBytes(`,
     description: 'a message is deleted before it is sent',
     patches: [
       {
-        file: 'packages/holdfast/src/core/events/relay/dispatcher.ts',
+        file: 'src/core/events/relay/dispatcher.ts',
         original: 'const skipsAll = followsCrash',
         replacement:
           'const skipsAll = followsCrash; await deleteDelivered(database, edge, messages)',
@@ -153,7 +153,7 @@ function totalBytes(`,
     description: 'a message is acknowledged before its effect is committed',
     patches: [
       {
-        file: 'packages/holdfast/src/core/events/consumer/consumer.ts',
+        file: 'src/core/events/consumer/consumer.ts',
         original: 'return slots.track(ids, consume(route(delivery, first), group))',
         replacement: `void consume(route(delivery, first), group).catch(() => 0)
     return new Set(group.map(({ sent }) => sent))`,
@@ -169,7 +169,7 @@ function totalBytes(`,
     description: 'a message that is waiting for a retry does not block its key',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/waiting.ts',
+        file: 'src/core/transaction/outbox/waiting.ts',
         original: `then 'blocked'`,
         replacement: `then 'ready'`,
       },
@@ -184,7 +184,7 @@ function totalBytes(`,
     description: 'the fetch does not check whether a key has waiting events',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/reader.ts',
+        file: 'src/core/transaction/outbox/reader.ts',
         original: ' as "isBlocked"',
         replacement: ' and false as "isBlocked"',
       },
@@ -199,7 +199,7 @@ function totalBytes(`,
     description: 'events enter and leave the queue without locking their edge',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/outbox/waiting.ts',
+        file: 'src/core/transaction/outbox/waiting.ts',
         original: 'count(pg_advisory_xact_lock${mode}(',
         replacement: 'count(greatest(',
       },
@@ -214,7 +214,7 @@ function totalBytes(`,
     description: 'the relay reads the outbox only when it is notified',
     patches: [
       {
-        file: 'packages/holdfast/src/core/events/relay/relay.ts',
+        file: 'src/core/events/relay/relay.ts',
         original: 'POLL_MS_MIN * (1 + random.float())',
         replacement: '2 ** 30 + random.float()',
       },
@@ -229,7 +229,7 @@ function totalBytes(`,
     description: 'the claim is a `select`, then an `insert`, without the lock',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/inbox.ts',
+        file: 'src/core/transaction/inbox.ts',
         original: 'isLocked: hasLocked(lock)',
         replacement: 'isLocked: true',
       },
@@ -244,14 +244,14 @@ function totalBytes(`,
     description: 'the claim of a batch of events is a `select`, then an `insert`',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/inbox.ts',
+        file: 'src/core/transaction/inbox.ts',
         original: 'return new Set(rows.flatMap(',
         replacement: `const had = new Set(before.rows.map(({ id }) => id.replaceAll('-', '')))
   const absent = [...eventIds.keys()].filter((id) => !had.has(id)).map((id) => ({ id }))
   return new Set(absent.flatMap(`,
       },
       {
-        file: 'packages/holdfast/src/core/transaction/inbox.ts',
+        file: 'src/core/transaction/inbox.ts',
         original: '  const { rows } = await tx.query<{ id: string }>(\n',
         replacement: `  const before = await tx.query<{ id: string }>(
     'select id from hf.inbox where id = any($1::uuid[])', [[...eventIds.keys()]])
@@ -268,7 +268,7 @@ function totalBytes(`,
     description: 'the stored response is read before the key is locked',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/inbox.ts',
+        file: 'src/core/transaction/inbox.ts',
         original: `const [lock, found] = await tx.queryAll([
     lockKeyStatement(keyClaim),
     findRecordStatement(keyClaim),`,
@@ -287,13 +287,13 @@ function totalBytes(`,
     description: 'the response is not stored',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+        file: 'src/core/transaction/idempotent-transaction.ts',
         original: 'insertRecordStatement(keyClaim, stored)',
         replacement: 'insertRecordStatement(keyClaim)',
       },
     ],
     killedBy: {
-      file: 'packages/holdfast/src/services/server/execute.sql.test.ts',
+      file: 'src/services/server/execute.sql.test.ts',
       test: 'a repeated command takes effect once, and the replayed response is byte-identical',
     },
   },
@@ -302,7 +302,7 @@ function totalBytes(`,
     description: 'the response is stored after the commit',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+        file: 'src/core/transaction/idempotent-transaction.ts',
         original: 'tx.beforeCommit(insertRecordStatement(keyClaim, stored))',
         replacement: `{
           tx.beforeCommit(insertRecordStatement(keyClaim))
@@ -321,13 +321,13 @@ function totalBytes(`,
     description: 'the input fingerprint is not checked',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+        file: 'src/core/transaction/idempotent-transaction.ts',
         original: '!isSameInput(',
         replacement: 'false && !isSameInput(',
       },
     ],
     killedBy: {
-      file: 'packages/holdfast/src/services/server/execute.sql.test.ts',
+      file: 'src/services/server/execute.sql.test.ts',
       test: 'reusing a key with a different input is rejected with HF_IDEMPOTENCY_KEY_MISMATCH',
     },
   },
@@ -336,13 +336,13 @@ function totalBytes(`,
     description: 'the caller is not part of the scope',
     patches: [
       {
-        file: 'packages/holdfast/src/services/server/idempotency-scope.ts',
+        file: 'src/services/server/idempotency-scope.ts',
         original: "if (command.idempotencyKey === 'from-caller')",
         replacement: 'if (false)',
       },
     ],
     killedBy: {
-      file: 'packages/holdfast/src/services/server/execute.sql.test.ts',
+      file: 'src/services/server/execute.sql.test.ts',
       test: 'idempotency keys are scoped to the caller',
     },
   },
@@ -351,7 +351,7 @@ function totalBytes(`,
     description: 'an event older than the inbox retention is executed',
     patches: [
       {
-        file: 'packages/holdfast/src/core/events/envelope/retention.ts',
+        file: 'src/core/events/envelope/retention.ts',
         original: 'ageMs <= DELIVERABLE_MS',
         replacement: 'ageMs <= Infinity',
       },
@@ -366,7 +366,7 @@ function totalBytes(`,
     description: 'a canceled command is executed when it arrives',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/idempotent-transaction.ts',
+        file: 'src/core/transaction/idempotent-transaction.ts',
         original: 'if (record !== undefined) return',
         replacement: "if (record?.state === 'done') return",
       },
@@ -381,7 +381,7 @@ function totalBytes(`,
     description: 'a canceled event takes effect when it arrives',
     patches: [
       {
-        file: 'packages/holdfast/src/core/transaction/inbox.ts',
+        file: 'src/core/transaction/inbox.ts',
         original: 'on conflict do nothing returning id`',
         replacement: `on conflict (id) do update set state = 'done' where inbox.state = 'cancelled' returning id\``,
       },
@@ -407,7 +407,7 @@ function totalBytes(`,
 
 function removeKeyLock(): Patch {
   return {
-    file: 'packages/holdfast/src/core/transaction/outbox/writer.ts',
+    file: 'src/core/transaction/outbox/writer.ts',
     original: `pendingEvent.key !== ''`,
     replacement: 'false',
   }

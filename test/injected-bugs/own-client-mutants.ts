@@ -5,7 +5,7 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/core/db/sql-clients/${file}`, original, replacement }
+  return { file: `src/core/db/sql-clients/${file}`, original, replacement }
 }
 
 /** The mutants of the option `db`, in the order of `docs/design/mutants.md`. */

@@ -5,7 +5,7 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/extensions/reconciliation/${file}`, original, replacement }
+  return { file: `src/extensions/reconciliation/${file}`, original, replacement }
 }
 
 const RECONCILE = 'test/extensions/reconciliation/reconcile.pg.test.ts'

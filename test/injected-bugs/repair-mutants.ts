@@ -7,7 +7,7 @@ import type { Mutant } from './mutants.ts'
 const REPAIRS = 'test/core/workflows/repairs.pg.test.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/core/${file}`, original, replacement }
+  return { file: `src/core/${file}`, original, replacement }
 }
 
 /** The mutants of repairs, in the order of `docs/design/mutants.md`. */

@@ -1,7 +1,7 @@
 /**
  * Two common mistakes in position tokens, each with the test that detects it.
  */
-const FOLDER = 'packages/holdfast/src/extensions/replicas'
+const FOLDER = 'src/extensions/replicas'
 
 const SEND = 'const results = await runTogether(connection, statements, completed)'
 const RECORD =
@@ -29,7 +29,7 @@ export const replicaMutants = [
     description: 'positions are compared without their timelines',
     patches: [
       {
-        file: 'packages/holdfast/src/calls/positions/token.ts',
+        file: 'src/calls/positions/token.ts',
         original: ' && one.timeline === other.timeline',
         replacement: '',
       },

@@ -5,11 +5,11 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/core/jobs/${file}`, original, replacement }
+  return { file: `src/core/jobs/${file}`, original, replacement }
 }
 
 const SCHEDULER = 'test/core/jobs/schedules/scheduler.pg.test.ts'
-const SLOTS = 'packages/holdfast/src/core/jobs/slots.test.ts'
+const SLOTS = 'src/core/jobs/slots.test.ts'
 const SIMULATION = 'test/core/jobs/schedules/simulation.slow.test.ts'
 
 /** The mutants of schedules, in the order of `docs/design/mutants.md`. */

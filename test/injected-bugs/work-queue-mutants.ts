@@ -5,15 +5,15 @@ import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/core/queue/${file}`, original, replacement }
+  return { file: `src/core/queue/${file}`, original, replacement }
 }
 
 function patchClaim(original: string, replacement: string): Patch {
-  return { file: 'packages/holdfast/src/core/db/queue/claim.sql', original, replacement }
+  return { file: 'src/core/db/queue/claim.sql', original, replacement }
 }
 
 function patchLane(original: string, replacement: string): Patch {
-  return { file: 'packages/holdfast/src/core/db/queue/lane.sql', original, replacement }
+  return { file: 'src/core/db/queue/lane.sql', original, replacement }
 }
 
 const claimTest = (test: string): Mutant['killedBy'] => ({
@@ -166,7 +166,7 @@ export const workQueueMutants: readonly Mutant[] = [
     description: 'a claim completes a job that another attempt has',
     patches: [
       {
-        file: 'packages/holdfast/src/core/jobs/functions.sql',
+        file: 'src/core/jobs/functions.sql',
         original: 'and job.owner = given.owner',
         replacement: '',
       },

@@ -6,7 +6,7 @@ import type { Mutant } from './mutants.ts'
 
 /** A change to a file of the workflow engine. */
 export function patch(file: string, original: string, replacement: string): Patch {
-  return { file: `packages/holdfast/src/core/workflows/${file}`, original, replacement }
+  return { file: `src/core/workflows/${file}`, original, replacement }
 }
 
 const RACES = 'test/core/workflows/races.pg.test.ts'

@@ -13,7 +13,7 @@ const CODE = /^dist\/(.+\.(m?js|d\.m?ts)|package\.json|third-party-licenses\.txt
 const NEVER = /\.test\.(js|d\.ts)$|(^|\/)(\.|node_modules\/)/
 
 const PACKAGES: Readonly<Record<string, { allowed: readonly RegExp[]; bytesMax: number }>> = {
-  [RUNTIME]: { allowed: [CODE, /^bin\/holdfast\.js$/], bytesMax: 5_400_000 },
+  [RUNTIME]: { allowed: [CODE, /^bin\/holdfast\.js$/, /^dist\/guide\.md$/], bytesMax: 5_400_000 },
   [DEV]: {
     allowed: [CODE, /^docs\/.+\.(md|svg|webp|json)$/, /^examples\//, /^[A-Z]+\.md$/],
     bytesMax: 5_000_000,

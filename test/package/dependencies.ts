@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { tarballOf } from '../../packages/create-holdfast/src/manifest.ts'
-import manifest from '../../packages/holdfast/package.json' with { type: 'json' }
+import manifest from '../../package.json' with { type: 'json' }
 import { startCollector } from '../support/collector.ts'
 import { startManagedPostgres } from '../support/managed-postgres.ts'
 import { emptyProject, type Project, ROOT, scaffold } from './project.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import manifest from '../../packages/holdfast/package.json' with { type: 'json' }
+import manifest from '../../package.json' with { type: 'json' }
 
 test('the runtime pins no dependency, and installs no OpenTelemetry package', () => {
   for (const [name, range] of Object.entries(manifest.dependencies)) {

@@ -7,7 +7,7 @@ import { existsSync, globSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path/posix'
 import { test } from 'node:test'
 import { SCRIPTS as PROJECT_SCRIPTS } from '../../packages/create-holdfast/src/manifest.ts'
-import { catalog } from '../../packages/holdfast/src/core/base/errors/catalog.ts'
+import { catalog } from '../../src/core/base/errors/catalog.ts'
 import manifest from '../../package.json' with { type: 'json' }
 import { anchorsOf, linksOf, rowsOf } from './docs/page.ts'
 import { type Source, read } from '../architecture/source.ts'
@@ -69,14 +69,14 @@ test('the configuration reference lists exactly the environment variables that a
     ([cell = '']) => /^`([A-Z][A-Z_]+)(?:<[A-Z]+>)?(?:__<SHARD>)?`$/.exec(cell)?.[1] ?? [],
   )
   const text = read(
-    'packages/holdfast/src/core/telemetry/process/settings.ts',
-    'packages/holdfast/src/core/worker/**/*-config.ts',
-    'packages/holdfast/src/extensions/*/declarations/settings.ts',
-    'packages/holdfast/src/calls/discovery/endpoint-config.ts',
-    'packages/holdfast/src/services/config/*config.ts',
-    'packages/holdfast/src/serve/serve.ts',
-    'packages/holdfast/src/services/jwt/jwt.ts',
-    'packages/holdfast/src/calls/http/safe-fetch.ts',
+    'src/core/telemetry/process/settings.ts',
+    'src/core/worker/**/*-config.ts',
+    'src/extensions/*/declarations/settings.ts',
+    'src/calls/discovery/endpoint-config.ts',
+    'src/services/config/*config.ts',
+    'src/serve/serve.ts',
+    'src/services/jwt/jwt.ts',
+    'src/calls/http/safe-fetch.ts',
   )
     .map((source) => source.text)
     .join('\n')
@@ -131,7 +131,7 @@ test('every ADR is listed and has all sections, and every cited ADR exists', () 
   const decisions = read('docs/adr/0*.md')
   const index = page('docs/adr/README.md')
   const cited = read(
-    'packages/*/src/**/*.ts',
+    '{src,packages/*/src}/**/*.ts',
     'test/**/*.ts',
     'examples/**/*.ts',
     '*.md',
@@ -193,7 +193,7 @@ test('every failure-mode page and test is listed in the table', () => {
 
 test('each mutant names a test that exists', () => {
   const tests = read(
-    'packages/*/src/**/*.test.ts',
+    '{src,packages/*/src}/**/*.test.ts',
     'test/**/*.test.ts',
     'test/conformance/*-suite.ts',
     'bench/method/*.test.ts',

@@ -23,8 +23,9 @@ const FETCHES = new RegExp(
 test('no document, message or template fetches one of our names', () => {
   const files = read(
     '*.md',
+    'bin/*',
     'packages/*/{README.md,bin/*}',
-    '{docs,examples,tools,packages/*/src,packages/*/templates}/**/*.{md,ts,tsx,json,yml,yaml}',
+    '{docs,examples,tools,src,packages/*/src,packages/*/templates}/**/*.{md,ts,tsx,json,yml,yaml}',
   ).filter(({ path }) => !path.endsWith('.test.ts'))
 
   const found = files.flatMap(({ path, text }) =>
@@ -62,7 +63,7 @@ test('the check tells commands that fetch from those that do not', () => {
 })
 
 test('our packages depend on each other only as optional peers, which npm does not fetch', () => {
-  const fetched = read('packages/*/package.json').flatMap(({ path, text }) => {
+  const fetched = read('package.json', 'packages/*/package.json').flatMap(({ path, text }) => {
     const manifest = JSON.parse(text)
     const { dependencies, optionalDependencies, peerDependencies, peerDependenciesMeta } = manifest
     const peers = Object.keys(peerDependencies ?? {}).filter(

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { dirname, join, matchesGlob } from 'node:path/posix'
 import { test } from 'node:test'
 import manifest from '../../packages/dev/package.json' with { type: 'json' }
-import { collectPackagedDocs, createRuntimeReadme } from '../../tools/packaged-docs.ts'
+import { collectPackagedDocs, createRuntimeGuide } from '../../tools/packaged-docs.ts'
 import { read } from '../architecture/source.ts'
 import { anchorsOf, linksOf } from './docs/page.ts'
 
@@ -14,7 +14,7 @@ type Files = ReadonlyMap<string, string | Buffer>
 const packaged = collectPackagedDocs()
 const readmes = [
   ...read('packages/create-holdfast/README.md'),
-  { path: 'packages/holdfast/README.md', text: createRuntimeReadme() },
+  { path: 'dist/guide.md', text: createRuntimeGuide() },
 ]
 
 /** True if `reference` names one of the files or their folders, and any anchor is a heading of that file. */
@@ -71,7 +71,7 @@ test('the manifest of holdfast-dev includes every file of the documentation', ()
   assert.deepEqual(missing, [])
 })
 
-test('the READMEs of the other packages link only to their license, and name the packaged guides', () => {
+test('the guides in the other packages link only to their license, and name the packaged guides', () => {
   assert.equal(readmes.length, 2)
   for (const { path, text } of readmes) {
     const files = new Map([
@@ -87,7 +87,7 @@ test('every page that a README, template, message or docstring cites is packaged
   const cited =
     /(?:(?<=node_modules\/holdfast-dev\/)[\w./-]*\w|(?<![\w/])docs\/[\w./-]+\.(?:md|json)\b)(?:#[\w-]+)?/g
   const sources = read(
-    'packages/*/src/**/*.{ts,tsx}',
+    '{src,packages/*/src}/**/*.{ts,tsx}',
     'packages/create-holdfast/templates/**/*.{md,ts,yml}',
     'examples/**/*.ts',
   ).filter(({ path }) => !path.endsWith('.test.ts'))

@@ -48,14 +48,15 @@ test('a new version reaches the packages and their peer, but no dependency', () 
   const count = (path: string) => edit(path, read(path)).match(/"98\.7\.6"/g)?.length
 
   assert.equal(count('packages/dev/package.json'), 2)
-  assert.equal(count('package-lock.json'), 5)
+  assert.equal(count('package.json'), 1)
+  assert.equal(count('package-lock.json'), 6)
   assert.equal(count('examples/recipes/prisma/package-lock.json'), 1)
 })
 
 test('the scope reaches references to the packages, but not the command or stored values', () => {
   const changed = `from 'NAME'; require("NAME/calls"); 'NAME-dev/sim'; node_modules/NAME/bin/holdfast.js`
   const kept = [
-    `holdfast sim; vendor: 'holdfast'; '/holdfast/events'; packages/holdfast/calls; holdfast-retry`,
+    `holdfast sim; vendor: 'holdfast'; '/holdfast/events'; vendor/holdfast/calls; holdfast-retry`,
     `const NAME = "holdfast-dev"; 'holdfast/routes'; the \`holdfast\` command`,
   ]
 

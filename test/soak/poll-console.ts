@@ -1,8 +1,8 @@
 /** Reads the console of `failing-work.ts` as its open pages do. */
 import assert from 'node:assert/strict'
-import type { JobRoutes } from '../../packages/holdfast/src/console/api/jobs.ts'
-import type { OverviewRoutes } from '../../packages/holdfast/src/console/api/overview.ts'
-import type { WorkflowRoutes } from '../../packages/holdfast/src/console/api/workflows.ts'
+import type { JobRoutes } from '../../src/console/api/jobs.ts'
+import type { OverviewRoutes } from '../../src/console/api/overview.ts'
+import type { WorkflowRoutes } from '../../src/console/api/workflows.ts'
 
 type Routes = JobRoutes & OverviewRoutes & WorkflowRoutes
 type Page = 'overview' | 'charts' | 'errors' | 'jobs' | 'job' | 'workflows' | 'workflow'

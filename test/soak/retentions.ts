@@ -3,17 +3,17 @@ import type { Patch } from '../injected-bugs/bug.ts'
 
 export const SHORT_RETENTIONS: readonly Patch[] = [
   {
-    file: 'packages/holdfast/src/core/events/envelope/retention.ts',
+    file: 'src/core/events/envelope/retention.ts',
     original: 'EVENT_RETENTION_MS = EVENT_AGE_MS_MAX',
     replacement: 'EVENT_RETENTION_MS = 300_000',
   },
   {
-    file: 'packages/holdfast/src/core/events/relay/maintenance.ts',
+    file: 'src/core/events/relay/maintenance.ts',
     original: 'ROUND_INTERVAL_MS_MIN = 600_000',
     replacement: 'ROUND_INTERVAL_MS_MIN = 20_000',
   },
   {
-    file: 'packages/holdfast/src/core/model/schedules/schedule-job.ts',
+    file: 'src/core/model/schedules/schedule-job.ts',
     original: 'RETENTION_MS = 7 * 86_400_000',
     replacement: 'RETENTION_MS = 240_000',
   },
@@ -22,7 +22,7 @@ export const SHORT_RETENTIONS: readonly Patch[] = [
     'widthMs: 900_000, length: 96': 'widthMs: 5_000, length: 11',
     'widthMs: 7_200_000, length: 84': 'widthMs: 10_000, length: 5',
   }).map(([original, replacement]) => ({
-    file: 'packages/holdfast/src/core/jobs/overview/intervals.ts',
+    file: 'src/core/jobs/overview/intervals.ts',
     original,
     replacement,
   })),

@@ -2,9 +2,9 @@
  * Helpers for measuring how fast an outbox drains. Events are inserted directly with SQL, so the
  * measurement covers only the relay and the consumer.
  */
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { nodeClock, nodeTimers } from '../../packages/holdfast/src/core/base/world/node.ts'
-import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { nodeClock, nodeTimers } from '../../src/core/base/world/node.ts'
+import { sleep } from '../../src/core/base/world/wait.ts'
 
 /** The number of rows per insert statement. */
 const CHUNK = 100_000

@@ -10,9 +10,9 @@
  *   uncommitted-events-are-never-applied: No event from a rolled-back transaction is applied.
  *   events-apply-in-commit-order: Events with the same key are applied in commit order.
  */
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { nodeClock, nodeTimers } from '../../packages/holdfast/src/core/base/world/node.ts'
-import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { nodeClock, nodeTimers } from '../../src/core/base/world/node.ts'
+import { sleep } from '../../src/core/base/world/wait.ts'
 import { countUndelivered } from './drain.ts'
 import { openAt, type StressSystem, startStressSystem } from './system.ts'
 import { write, type WriterOptions, type WriteTotals } from './writer.ts'

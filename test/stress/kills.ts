@@ -16,14 +16,10 @@ import fs from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, relative } from 'node:path'
 import { mock } from 'node:test'
-import { connectPglite } from '../../packages/holdfast/src/core/db/pglite/pglite.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPglite } from '../../src/core/db/pglite/pglite.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 
 /** The results of the crash-consistency test. */
 export interface KillsReport {

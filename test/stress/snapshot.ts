@@ -7,8 +7,8 @@
  * much the relay slows down, whether it reports the transaction, and whether it recovers.
  */
 import { Client } from 'pg'
-import { nodeClock, nodeTimers } from '../../packages/holdfast/src/core/base/world/node.ts'
-import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
+import { nodeClock, nodeTimers } from '../../src/core/base/world/node.ts'
+import { sleep } from '../../src/core/base/world/wait.ts'
 import { fill, timeUntil } from './drain.ts'
 import { startStressSystem } from './system.ts'
 

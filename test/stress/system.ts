@@ -5,31 +5,24 @@
  * Each service has its own database on one real PostgreSQL server. They communicate through an
  * in-process network that drops some responses, which causes redeliveries.
  */
-import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../packages/holdfast/src/core/model/event.ts'
-import { type Schema, voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
-import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
-import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
-import { subscribe } from '../../packages/holdfast/src/core/model/subscription.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import type { Network, World } from '../../packages/holdfast/src/core/base/world/world.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import { type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
-import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
-import {
-  connectPostgres,
-  ensureDatabase,
-} from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { command, contract } from '../../src/calls/model/contract.ts'
+import { event } from '../../src/core/model/event.ts'
+import { type Schema, voidSchema } from '../../src/core/model/schema.ts'
+import { service, type Service } from '../../src/services/model/service.ts'
+import { sql } from '../../src/core/model/executor.ts'
+import { system, type System } from '../../src/services/model/system.ts'
+import { subscribe } from '../../src/core/model/subscription.ts'
+import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import type { Network, World } from '../../src/core/base/world/world.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import { type Relay } from '../../src/core/events/relay/relay.ts'
+import { httpPush } from '../../src/services/host/http-push.ts'
+import type { ServiceContext } from '../../src/services/context/service-context.ts'
+import { connectPostgres, ensureDatabase } from '../../src/core/db/postgres/pool.ts'
 import { createServiceRelay, createServiceServer, withWork } from '../support/service-server.ts'
 
 /** The payload of every event. */

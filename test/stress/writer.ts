@@ -6,16 +6,16 @@
  * rolls some back, sleeps between taking `seq` and committing, and sometimes fails at the end. It
  * also records its events in the `written` table.
  */
-import { executeCommand } from '../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
-import type { SqlExecutor } from '../../packages/holdfast/src/core/model/executor.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import type { Statement } from '../../packages/holdfast/src/core/db/connection.ts'
-import { nodeRandom, nodeTimers } from '../../packages/holdfast/src/core/base/world/node.ts'
-import { randomInteger, uuid } from '../../packages/holdfast/src/core/base/world/random.ts'
-import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
-import { createEmitter } from '../../packages/holdfast/src/core/transaction/outbox/emit-buffer.ts'
-import type { PendingEvent } from '../../packages/holdfast/src/core/runtime/pending-event.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
+import { executeCommand } from '../../src/core/transaction/idempotent-transaction.ts'
+import type { SqlExecutor } from '../../src/core/model/executor.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import type { Statement } from '../../src/core/db/connection.ts'
+import { nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { randomInteger, uuid } from '../../src/core/base/world/random.ts'
+import { sleep } from '../../src/core/base/world/wait.ts'
+import { createEmitter } from '../../src/core/transaction/outbox/emit-buffer.ts'
+import type { PendingEvent } from '../../src/core/runtime/pending-event.ts'
+import type { ServiceContext } from '../../src/services/context/service-context.ts'
 import { type Payload, writers } from './system.ts'
 
 export interface WriterOptions {

@@ -1,8 +1,8 @@
 /**
  * Authorization rules for tests that generate their contracts.
  */
-import type { AuthorizationRules } from '../../packages/holdfast/src/services/model/authorization.ts'
-import type { Contract } from '../../packages/holdfast/src/calls/model/contract.ts'
+import type { AuthorizationRules } from '../../src/services/model/authorization.ts'
+import type { Contract } from '../../src/calls/model/contract.ts'
 
 /** Returns the rule `'anyone'` for each public route of the contract. */
 export function openToAnyone<C extends Contract>(contract: C): AuthorizationRules<C, unknown> {

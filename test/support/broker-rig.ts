@@ -4,23 +4,19 @@
  * clocks.
  */
 import assert from 'node:assert/strict'
-import type { BrokerFactory } from '../../packages/holdfast/src/services/context/broker-factory.ts'
-import { listDeadLetters } from '../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
-import type { Message } from '../../packages/holdfast/src/core/events/envelope/message.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { SubscriptionOptions } from '../../packages/holdfast/src/core/model/subscription.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { kafkaExtension } from '../../packages/holdfast/src/extensions/kafka/extension.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import type { Network } from '../../packages/holdfast/src/core/base/world/world.ts'
+import type { BrokerFactory } from '../../src/services/context/broker-factory.ts'
+import { listDeadLetters } from '../../src/core/events/dead-letters/dead-letters.ts'
+import { type Relay } from '../../src/core/events/relay/relay.ts'
+import type { Message } from '../../src/core/events/envelope/message.ts'
+import type { ServiceContext } from '../../src/services/context/service-context.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import type { SubscriptionOptions } from '../../src/core/model/subscription.ts'
+import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { kafkaExtension } from '../../src/extensions/kafka/extension.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import type { Network } from '../../src/core/base/world/world.ts'
 import { postgres } from './databases.ts'
 import {
   type Consume,

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type Call, client, type Edge, serve, type Service, system } from 'holdfast/services'
 import { apiKey } from 'holdfast/auth'
-import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
-import { httpNetwork } from '../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../packages/holdfast/src/core/base/world/node.ts'
+import { createClient } from '../../src/calls/client/client.ts'
+import { httpNetwork } from '../../src/calls/http/network.ts'
+import { nodeWorld } from '../../src/core/base/world/node.ts'
 import { z } from 'zod'
 
 /** A principal with a tenant. */

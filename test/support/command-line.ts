@@ -14,7 +14,7 @@ export interface CliResult {
 
 type Environment = Readonly<Record<string, string>>
 
-const MAIN = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
+const MAIN = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
 
 const ENDS_PROCESS = /^(?:conform|replay|sim(?! init))\b/
 
@@ -62,7 +62,7 @@ async function runInProcess(
   environment: Environment,
   cwd: string,
 ): Promise<CliResult> {
-  const { runProgram } = await import('../../packages/holdfast/src/cli/program.ts')
+  const { runProgram } = await import('../../src/cli/program.ts')
   using restore = new DisposableStack()
   const replace = <T, Key extends keyof T>(target: T, key: Key, value: T[Key]): void => {
     restore.adopt(target[key], (original) => void (target[key] = original))

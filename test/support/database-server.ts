@@ -1,6 +1,6 @@
 /** A PostgreSQL server on which the test files of one process create their databases. */
 import { statfs } from 'node:fs/promises'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { fillTemplate, RENEW_IDENTITY_SQL, type Template } from './migrated-templates.ts'
 import { queryOnce } from './postgres-cluster.ts'
 import { startPostgres } from './postgres-server.ts'

@@ -16,8 +16,8 @@
  */
 import { after } from 'node:test'
 import { Client } from 'pg'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
-import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
+import type { ConnectionPool } from '../../src/core/db/connection.ts'
 import { createRoles } from './documented-roles.ts'
 import type { Template } from './migrated-templates.ts'
 import { type PgBouncer, startPgBouncer } from './pgbouncer.ts'

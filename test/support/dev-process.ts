@@ -10,7 +10,7 @@ import { eventually } from './eventually.ts'
 import { COMPILE_CACHE, NODE_FLAGS } from './node-options.ts'
 import type { Project } from './sim-project.ts'
 
-const MAIN = fileURLToPath(import.meta.resolve('../../packages/holdfast/src/cli/main.ts'))
+const MAIN = fileURLToPath(import.meta.resolve('../../src/cli/main.ts'))
 
 /** A running command. Disposing of it stops it. */
 export interface DevProcess extends AsyncDisposable {

@@ -12,7 +12,7 @@
  *   event-loop-is-deterministic: The same seeds produce the same run.
  */
 import { setImmediate as followed } from 'node:timers/promises'
-import type { Clock, Timers } from '../../packages/holdfast/src/core/base/world/world.ts'
+import type { Clock, Timers } from '../../src/core/base/world/world.ts'
 
 /** A scheduled task. `run` is cleared when the task is canceled. */
 interface Task {

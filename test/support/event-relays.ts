@@ -2,31 +2,25 @@
  * Helpers that start and stop relays on a real database and record what they deliver.
  */
 import assert from 'node:assert/strict'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import { HTTP_PUSH } from '../../packages/holdfast/src/core/model/broker-guarantees.ts'
-import type { SubscriptionOptions } from '../../packages/holdfast/src/core/model/subscription.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { queryByIndex } from '../../packages/holdfast/src/core/db/planner-settings.ts'
-import type { Broker } from '../../packages/holdfast/src/core/events/transport/broker.ts'
-import type { Message } from '../../packages/holdfast/src/core/events/envelope/message.ts'
-import {
-  isOutage,
-  toResultKind,
-} from '../../packages/holdfast/src/core/events/delivery/failures.ts'
-import {
-  type EventResult,
-  PartialDeliveryError,
-} from '../../packages/holdfast/src/core/events/envelope/results.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import { HTTP_PUSH } from '../../src/core/model/broker-guarantees.ts'
+import type { SubscriptionOptions } from '../../src/core/model/subscription.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { queryByIndex } from '../../src/core/db/planner-settings.ts'
+import type { Broker } from '../../src/core/events/transport/broker.ts'
+import type { Message } from '../../src/core/events/envelope/message.ts'
+import { isOutage, toResultKind } from '../../src/core/events/delivery/failures.ts'
+import { type EventResult, PartialDeliveryError } from '../../src/core/events/envelope/results.ts'
 import {
   type ClaimedEvent,
   moveToQueue,
   WAITING_TABLE,
-} from '../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
-import { deleteAndFetch } from '../../packages/holdfast/src/core/transaction/outbox/reader.ts'
-import type { StoredEvent } from '../../packages/holdfast/src/core/transaction/outbox/stored-event.ts'
-import type { Release } from '../../packages/holdfast/src/core/queue/transitions.ts'
-import { type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
+} from '../../src/core/transaction/outbox/waiting.ts'
+import { deleteAndFetch } from '../../src/core/transaction/outbox/reader.ts'
+import type { StoredEvent } from '../../src/core/transaction/outbox/stored-event.ts'
+import type { Release } from '../../src/core/queue/transitions.ts'
+import { type Relay } from '../../src/core/events/relay/relay.ts'
+import type { ServiceContext } from '../../src/services/context/service-context.ts'
 import {
   eventSystem,
   type ManualWorld,

@@ -8,37 +8,27 @@
  */
 import assert from 'node:assert/strict'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { EmitOptions } from '../../packages/holdfast/src/core/model/handler.ts'
-import { type Schema, voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
-import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
-import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
-import { command, contract } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../packages/holdfast/src/core/model/event.ts'
-import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
-import {
-  subscribe,
-  type SubscriptionOptions,
-} from '../../packages/holdfast/src/core/model/subscription.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import type { IncomingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
-import type { Network, World } from '../../packages/holdfast/src/core/base/world/world.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { createEmitter } from '../../packages/holdfast/src/core/transaction/outbox/emit-buffer.ts'
-import { executeCommand } from '../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
-import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
-import {
-  outboxOf,
-  type OwnOutbox,
-} from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
-import { workOf } from '../../packages/holdfast/src/services/context/service-work.ts'
+import type { EmitOptions } from '../../src/core/model/handler.ts'
+import { type Schema, voidSchema } from '../../src/core/model/schema.ts'
+import { service, type Service } from '../../src/services/model/service.ts'
+import { system, type System } from '../../src/services/model/system.ts'
+import { command, contract } from '../../src/calls/model/contract.ts'
+import { event } from '../../src/core/model/event.ts'
+import { sql } from '../../src/core/model/executor.ts'
+import { subscribe, type SubscriptionOptions } from '../../src/core/model/subscription.ts'
+import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
+import type { ConnectionPool } from '../../src/core/db/connection.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import type { IncomingRequest } from '../../src/core/base/world/network.ts'
+import type { Network, World } from '../../src/core/base/world/world.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { createEmitter } from '../../src/core/transaction/outbox/emit-buffer.ts'
+import { executeCommand } from '../../src/core/transaction/idempotent-transaction.ts'
+import type { ServiceContext } from '../../src/services/context/service-context.ts'
+import { outboxOf, type OwnOutbox } from '../../src/core/transaction/external-transaction.ts'
+import { workOf } from '../../src/services/context/service-work.ts'
 
 /** A world whose clock moves only when the test advances it. */
 export interface ManualWorld extends World {

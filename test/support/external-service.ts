@@ -2,14 +2,11 @@
  * An external service with scripted responses, on an in-memory network with a manual clock.
  */
 import { command, contract, edge, query } from 'holdfast/services'
-import {
-  type ClientOptions,
-  createClient,
-} from '../../packages/holdfast/src/calls/client/client.ts'
+import { type ClientOptions, createClient } from '../../src/calls/client/client.ts'
 import { z } from 'zod'
-import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
+import type { WireHandler } from '../../src/core/base/world/network.ts'
 import { ManualWorld, type SentRequest } from './manual-world.ts'
-import { withHeaders } from '../../packages/holdfast/src/calls/http/with-headers.ts'
+import { withHeaders } from '../../src/calls/http/with-headers.ts'
 
 const [input, output] = [z.object({}), z.object({ id: z.string() })]
 const key = (): string => 'order-1'

@@ -11,13 +11,10 @@ import {
   type RuleResult,
   type Target,
 } from '../../packages/dev/src/conform/index.ts'
-import { catalog } from '../../packages/holdfast/src/core/base/errors/catalog.ts'
-import type { Code } from '../../packages/holdfast/src/core/base/errors/code.ts'
-import { sleep } from '../../packages/holdfast/src/core/base/world/wait.ts'
-import type {
-  WireHandler,
-  WireResponse,
-} from '../../packages/holdfast/src/core/base/world/network.ts'
+import { catalog } from '../../src/core/base/errors/catalog.ts'
+import type { Code } from '../../src/core/base/errors/code.ts'
+import { sleep } from '../../src/core/base/world/wait.ts'
+import type { WireHandler, WireResponse } from '../../src/core/base/world/network.ts'
 import { ManualWorld } from './manual-world.ts'
 
 /** The results for a known, a new, an invalid and another new event. Without a mistake, the service sends none. */

@@ -3,20 +3,16 @@
  * nothing depends on the machine's speed. Without the `database` option, their operations must be
  * queries that run no SQL.
  */
-import type { PublicOptions } from '../../packages/holdfast/src/services/context/service-context.ts'
-import type { Server } from '../../packages/holdfast/src/services/server/server.ts'
-import {
-  type DatabaseDeclaration,
-  sql,
-  type SqlExecutor,
-} from '../../packages/holdfast/src/core/model/executor.ts'
-import { type ExternalService, system } from '../../packages/holdfast/src/services/model/system.ts'
-import type { Service } from '../../packages/holdfast/src/services/model/service.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import type { Database, Transaction } from '../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import type { IncomingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
+import type { PublicOptions } from '../../src/services/context/service-context.ts'
+import type { Server } from '../../src/services/server/server.ts'
+import { type DatabaseDeclaration, sql, type SqlExecutor } from '../../src/core/model/executor.ts'
+import { type ExternalService, system } from '../../src/services/model/system.ts'
+import type { Service } from '../../src/services/model/service.ts'
+import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
+import type { Database, Transaction } from '../../src/core/db/database.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import type { IncomingRequest } from '../../src/core/base/world/network.ts'
 import { pglite } from './databases.ts'
 import type { ManualWorld } from './manual-world.ts'
 import { createServiceServer, withWork } from './service-server.ts'

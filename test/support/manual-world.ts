@@ -9,21 +9,15 @@
  *   network-data-is-copied: Data that crosses the network is copied.
  */
 import { setImmediate } from 'node:timers/promises'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
 import type {
   Address,
   Listener,
   OutgoingRequest,
   WireHandler,
   WireResponse,
-} from '../../packages/holdfast/src/core/base/world/network.ts'
-import type {
-  Clock,
-  Network,
-  Random,
-  Timers,
-  World,
-} from '../../packages/holdfast/src/core/base/world/world.ts'
+} from '../../src/core/base/world/network.ts'
+import type { Clock, Network, Random, Timers, World } from '../../src/core/base/world/world.ts'
 
 interface Timer {
   readonly atMs: number

@@ -2,16 +2,16 @@
  * Builds systems for the map tests from a short description of each service's calls and
  * subscriptions.
  */
-import { withPrepare } from '../../packages/holdfast/src/core/model/handler.ts'
-import { contract, query } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../packages/holdfast/src/core/model/event.ts'
-import type { Criticality } from '../../packages/holdfast/src/core/model/criticality.ts'
-import { edge, type Edge } from '../../packages/holdfast/src/calls/model/edge.ts'
-import { voidSchema } from '../../packages/holdfast/src/core/model/schema.ts'
-import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../../packages/holdfast/src/core/model/executor.ts'
-import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
-import { subscribe } from '../../packages/holdfast/src/core/model/subscription.ts'
+import { withPrepare } from '../../src/core/model/handler.ts'
+import { contract, query } from '../../src/calls/model/contract.ts'
+import { event } from '../../src/core/model/event.ts'
+import type { Criticality } from '../../src/core/model/criticality.ts'
+import { edge, type Edge } from '../../src/calls/model/edge.ts'
+import { voidSchema } from '../../src/core/model/schema.ts'
+import { service, type Service } from '../../src/services/model/service.ts'
+import { sql } from '../../src/core/model/executor.ts'
+import { system, type System } from '../../src/services/model/system.ts'
+import { subscribe } from '../../src/core/model/subscription.ts'
 import { openToAnyone } from './authorize.ts'
 
 /** How a service calls another one. */

@@ -1,15 +1,15 @@
 /**
  * An in-memory broker on a manual clock. It can be reliable, or lose and duplicate messages.
  */
-import { assert } from '../../packages/holdfast/src/core/base/errors/assert.ts'
+import { assert } from '../../src/core/base/errors/assert.ts'
 import type {
   BrokerMessage,
   PulledQueues,
   ReceivedMessage,
-} from '../../packages/holdfast/src/extensions/brokers/queues.ts'
-import type { Partition } from '../../packages/holdfast/src/core/transaction/outbox/partition.ts'
-import type { BrokerGuarantees } from '../../packages/holdfast/src/core/model/broker-guarantees.ts'
-import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
+} from '../../src/extensions/brokers/queues.ts'
+import type { Partition } from '../../src/core/transaction/outbox/partition.ts'
+import type { BrokerGuarantees } from '../../src/core/model/broker-guarantees.ts'
+import type { World } from '../../src/core/base/world/world.ts'
 
 /** What the broker does with a message after acknowledging it. */
 export type MessageOutcome = 'kept' | 'lost' | 'doubled'

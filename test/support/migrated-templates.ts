@@ -7,7 +7,7 @@
  *   - a service gets the shared `DATABASE_URL`, because its tables are then in another schema;
  *   - a service has leaders and the template does not, because leaders treat tables that were added later as a restore.
  */
-import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
+import type { ConnectionPool } from '../../src/core/db/connection.ts'
 
 type Tables = 'core' | 'jobs' | 'workflows' | 'projections' | 'leaders' | 'sharding'
 
@@ -26,9 +26,9 @@ export const RENEW_IDENTITY_SQL = `
 /** Creates the tables of a template in an empty database. */
 export async function fillTemplate(pool: ConnectionPool, template: Template): Promise<void> {
   // Every test process imports this module, and many never need the features.
-  const { openDatabase } = await import('../../packages/holdfast/src/core/db/create-database.ts')
-  const { migrate } = await import('../../packages/holdfast/src/core/db/migrations/migrate.ts')
-  const { ALL_TABLES } = await import('../../packages/holdfast/src/serve/extensions.ts')
+  const { openDatabase } = await import('../../src/core/db/create-database.ts')
+  const { migrate } = await import('../../src/core/db/migrations/migrate.ts')
+  const { ALL_TABLES } = await import('../../src/serve/extensions.ts')
   const { VirtualTime } = await import('../conformance/work-queue/virtual-time.ts')
 
   const time = new VirtualTime(pool)

@@ -8,16 +8,12 @@ import {
   system,
 } from 'holdfast/services'
 import { simulate } from 'holdfast-dev/sim'
-import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import type { Migration } from '../../packages/holdfast/src/core/db/migrations/migration.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import { readMigrations } from '../../packages/holdfast/src/services/host/migrations.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
+import type { ConnectionPool } from '../../src/core/db/connection.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import type { Migration } from '../../src/core/db/migrations/migration.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { readMigrations } from '../../src/services/host/migrations.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 
 /** Opens a database in real time. Disposing it closes the pool. */
 export function open(connections: ConnectionPool): Database & AsyncDisposable {

@@ -27,7 +27,7 @@ export const GARBAGE_COLLECTOR_FLAGS: readonly string[] = [
   '--no-memory-reducer',
 ]
 
-export const RUNTIME_SOURCES = new URL('../../packages/holdfast/src/', import.meta.url).href
+export const RUNTIME_SOURCES = new URL('../../src/', import.meta.url).href
 
 export const BUNDLE_FOLDER = new URL('../../node_modules/.cache/bundle/', import.meta.url).href
 

@@ -2,15 +2,9 @@
  * Runs operator actions on a host in this process, as its admin API would.
  */
 import assert from 'node:assert/strict'
-import {
-  type OperationResults,
-  SERVICE_OPERATIONS,
-} from '../../packages/holdfast/src/serve/extensions.ts'
-import {
-  registerOperations,
-  runOperation,
-} from '../../packages/holdfast/src/core/operate/registry.ts'
-import { type ServiceHost, targetOf } from '../../packages/holdfast/src/services/host/host.ts'
+import { type OperationResults, SERVICE_OPERATIONS } from '../../src/serve/extensions.ts'
+import { registerOperations, runOperation } from '../../src/core/operate/registry.ts'
+import { type ServiceHost, targetOf } from '../../src/services/host/host.ts'
 
 /** Runs one operation with a token that may write, or with a read-only one. */
 export async function runOnHost<Name extends keyof OperationResults>(

@@ -1,7 +1,7 @@
 /**
  * Requests for tests that use a `Network` directly.
  */
-import type { OutgoingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
+import type { OutgoingRequest } from '../../src/core/base/world/network.ts'
 
 /** Builds a request with defaults that the test can override. */
 export function outgoingRequest(overrides: Partial<OutgoingRequest> = {}): OutgoingRequest {

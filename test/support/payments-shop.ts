@@ -2,7 +2,7 @@
  * Serves the `payments` service without a network. Its database on PGlite is shared by all tests in a
  * process, and that on PostgreSQL by all tests in a file.
  */
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import type { Database } from '../../src/core/db/database.ts'
 import { afterAllFiles, betweenFiles, type DatabaseEngine, pglite } from './databases.ts'
 import {
   type PaymentsHooks,

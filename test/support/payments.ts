@@ -3,12 +3,12 @@
  * edge treats differently.
  */
 import { z } from 'zod'
-import { withPrepare } from '../../packages/holdfast/src/core/model/handler.ts'
-import { command, contract, query } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { edge } from '../../packages/holdfast/src/calls/model/edge.ts'
-import { service, type Service } from '../../packages/holdfast/src/services/model/service.ts'
-import { sql, type SqlExecutor } from '../../packages/holdfast/src/core/model/executor.ts'
-import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
+import { withPrepare } from '../../src/core/model/handler.ts'
+import { command, contract, query } from '../../src/calls/model/contract.ts'
+import { edge } from '../../src/calls/model/edge.ts'
+import { service, type Service } from '../../src/services/model/service.ts'
+import { sql, type SqlExecutor } from '../../src/core/model/executor.ts'
+import { system, type System } from '../../src/services/model/system.ts'
 
 const Charge = z.object({ orderId: z.string(), cents: z.number().int() })
 

@@ -8,10 +8,10 @@ import {
   type PortableModule,
 } from '../../packages/dev/src/pglite/portable-snapshot.ts'
 import { type Snapshot, Snapshotter } from '../../packages/dev/src/pglite/snapshot.ts'
-import { openPglite } from '../../packages/holdfast/src/core/db/pglite/open.ts'
-import { connectOpenPglite } from '../../packages/holdfast/src/core/db/pglite/pglite.ts'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
+import { openPglite } from '../../src/core/db/pglite/open.ts'
+import { connectOpenPglite } from '../../src/core/db/pglite/pglite.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import type { ConnectionPool } from '../../src/core/db/connection.ts'
 import { fillTemplate, type Template } from './migrated-templates.ts'
 import { getTemplate } from './pglite-template.ts'
 

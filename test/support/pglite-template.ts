@@ -7,7 +7,7 @@ import { openAsBlob } from 'node:fs'
 import { mkdir, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
-import { ensureTemplate } from '../../packages/holdfast/src/core/db/pglite/template.ts'
+import { ensureTemplate } from '../../src/core/db/pglite/template.ts'
 
 /** The folder of the shared template, for the `templates` option of `connectPglite`. */
 export const TEMPLATES: string = join(tmpdir(), 'holdfast-templates')

@@ -7,7 +7,7 @@ import { promisify } from 'node:util'
 import { blocksOf } from '../repository/docs/page.ts'
 import { NODE_FLAGS } from './node-options.ts'
 
-const CLI = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
+const CLI = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
 
 /** Returns the first block of a page in `docs` that contains `part`. */
 export function recipe(page: string, part: string): string {

@@ -12,7 +12,7 @@ import {
   RedisConnection,
   replyToString,
   type RedisArgument,
-} from '../../packages/holdfast/src/extensions/redis/connection.ts'
+} from '../../src/extensions/redis/connection.ts'
 import { requireServer } from '../../tools/test/servers.ts'
 import { eventually } from './eventually.ts'
 import { freePorts } from './free-ports.ts'

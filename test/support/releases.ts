@@ -4,28 +4,24 @@
  */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { ServiceHost } from '../../packages/holdfast/src/services/host/host.ts'
-import { assembleHost } from '../../packages/holdfast/src/serve/assemble-host.ts'
-import { contract } from '../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../packages/holdfast/src/core/model/event.ts'
-import { service } from '../../packages/holdfast/src/services/model/service.ts'
-import { sql, type SqlExecutor } from '../../packages/holdfast/src/core/model/executor.ts'
-import { system, type System } from '../../packages/holdfast/src/services/model/system.ts'
-import { subscribe } from '../../packages/holdfast/src/core/model/subscription.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import type { Network, World } from '../../packages/holdfast/src/core/base/world/world.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import { connectPostgres } from '../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import type { ServiceHost } from '../../src/services/host/host.ts'
+import { assembleHost } from '../../src/serve/assemble-host.ts'
+import { contract } from '../../src/calls/model/contract.ts'
+import { event } from '../../src/core/model/event.ts'
+import { service } from '../../src/services/model/service.ts'
+import { sql, type SqlExecutor } from '../../src/core/model/executor.ts'
+import { system, type System } from '../../src/services/model/system.ts'
+import { subscribe } from '../../src/core/model/subscription.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import type { Network, World } from '../../src/core/base/world/world.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { eventually } from './eventually.ts'
 import { freshPostgresUrl } from './databases.ts'
 import { incomingRequest, outboxIn } from './event-world.ts'
-import type { OwnOutbox } from '../../packages/holdfast/src/core/transaction/external-transaction.ts'
+import type { OwnOutbox } from '../../src/core/transaction/external-transaction.ts'
 
 const Step = z.object({ key: z.string(), n: z.int() })
 

@@ -6,8 +6,8 @@
  */
 import { registerHooks } from 'node:module'
 
-const SOURCES = ['holdfast', 'dev'].map(
-  (name) => new URL(`../../packages/${name}/src/`, import.meta.url).href,
+const SOURCES = ['../../src/', '../../packages/dev/src/'].map(
+  (path) => new URL(path, import.meta.url).href,
 )
 
 registerHooks({

@@ -1,6 +1,6 @@
 /** Records the round trips that a pool's connections make. */
-import type { ConnectionPool } from '../../packages/holdfast/src/core/db/connection.ts'
-import { runTogether } from '../../packages/holdfast/src/core/db/pooled-connection.ts'
+import type { ConnectionPool } from '../../src/core/db/connection.ts'
+import { runTogether } from '../../src/core/db/pooled-connection.ts'
 
 /** A pool that records. */
 export interface RecordedPool {

@@ -1,15 +1,12 @@
 /**
  * A `payments` server with scripted responses, and a client that calls it, in a manual world.
  */
-import { createClient } from '../../packages/holdfast/src/calls/client/client.ts'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import type {
-  WireHandler,
-  WireResponse,
-} from '../../packages/holdfast/src/core/base/world/network.ts'
+import { createClient } from '../../src/calls/client/client.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
+import type { WireHandler, WireResponse } from '../../src/core/base/world/network.ts'
 import { ManualWorld } from './manual-world.ts'
-import type { Call } from '../../packages/holdfast/src/calls/model/call.ts'
+import type { Call } from '../../src/calls/model/call.ts'
 
 /** The origin at which the server listens. */
 export const ORIGIN = 'http://payments:1'

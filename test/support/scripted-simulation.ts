@@ -17,11 +17,11 @@ import { never, runAs } from '../../packages/dev/src/sim/kernel/current-process.
 import type { Process, ProcessMain } from '../../packages/dev/src/sim/kernel/process.ts'
 import type { RunControls } from '../../packages/dev/src/sim/run/driver.ts'
 import { simulateEach } from '../../packages/dev/src/sim/run/simulate.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import type { WorkerDeclarations } from '../../packages/holdfast/src/core/runtime/work.ts'
-import { workerSystem } from '../../packages/holdfast/src/services/model/worker-system.ts'
-import { toEventRecord } from '../../packages/holdfast/src/core/telemetry/event-log.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import type { WorkerDeclarations } from '../../src/core/runtime/work.ts'
+import { workerSystem } from '../../src/services/model/worker-system.ts'
+import { toEventRecord } from '../../src/core/telemetry/event-log.ts'
 
 /** What a script can do. Node's timers use virtual time in it. */
 export class ScriptedCluster {

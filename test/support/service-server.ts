@@ -1,25 +1,22 @@
 /**
  * The server, the consumer and the relay of a service, without its host.
  */
-import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
-import type { CallFactory } from '../../packages/holdfast/src/calls/client/client.ts'
+import type { ServiceContext } from '../../src/services/context/service-context.ts'
+import type { CallFactory } from '../../src/calls/client/client.ts'
 import {
   backgroundCalls,
   createServiceCallFactory,
-} from '../../packages/holdfast/src/services/context/service-calls.ts'
-import { Consumer } from '../../packages/holdfast/src/core/events/consumer/consumer.ts'
-import { topicReaderOf } from '../../packages/holdfast/src/extensions/brokers/topic-principal.ts'
-import { createRpcServer, type Server } from '../../packages/holdfast/src/services/server/server.ts'
-import type {
-  IncomingRequest,
-  WireResponse,
-} from '../../packages/holdfast/src/core/base/world/network.ts'
-import { AccessControl } from '../../packages/holdfast/src/services/server/access-control.ts'
-import type { Broker } from '../../packages/holdfast/src/core/events/transport/broker.ts'
-import { createRelay, type Relay } from '../../packages/holdfast/src/core/events/relay/relay.ts'
-import { withSendSpans } from '../../packages/holdfast/src/core/events/transport/traced-broker.ts'
-import { httpPush } from '../../packages/holdfast/src/services/host/http-push.ts'
-import { workOf } from '../../packages/holdfast/src/services/context/service-work.ts'
+} from '../../src/services/context/service-calls.ts'
+import { Consumer } from '../../src/core/events/consumer/consumer.ts'
+import { topicReaderOf } from '../../src/extensions/brokers/topic-principal.ts'
+import { createRpcServer, type Server } from '../../src/services/server/server.ts'
+import type { IncomingRequest, WireResponse } from '../../src/core/base/world/network.ts'
+import { AccessControl } from '../../src/services/server/access-control.ts'
+import type { Broker } from '../../src/core/events/transport/broker.ts'
+import { createRelay, type Relay } from '../../src/core/events/relay/relay.ts'
+import { withSendSpans } from '../../src/core/events/transport/traced-broker.ts'
+import { httpPush } from '../../src/services/host/http-push.ts'
+import { workOf } from '../../src/services/context/service-work.ts'
 
 /** Creates the consumer of a service. */
 function createConsumer(

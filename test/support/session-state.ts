@@ -1,6 +1,6 @@
 /** What a transaction can leave in its session, and how the next one sees it. */
 import assert from 'node:assert/strict'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import type { Database } from '../../src/core/db/database.ts'
 
 /** `dirty()` leaves one of each kind, and an insert into `audited` leaves a setting through a trigger. */
 export const DIRTYING_ROUTINES: string = `

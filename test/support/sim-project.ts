@@ -11,7 +11,7 @@ import { withEngine } from './command-line.ts'
 import { withoutHeartbeat } from './heartbeat.ts'
 import { NODE_FLAGS } from './node-options.ts'
 
-const MAIN = fileURLToPath(new URL('../../packages/holdfast/src/cli/main.ts', import.meta.url))
+const MAIN = fileURLToPath(new URL('../../src/cli/main.ts', import.meta.url))
 const REUSE_WORKER = new URL('reuse-sim-worker.ts', import.meta.url).href
 
 /** Only a hang takes this long. */

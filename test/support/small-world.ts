@@ -2,9 +2,9 @@
  * A minimal simulation of processes and the network between them, without databases.
  */
 import assert from 'node:assert/strict'
-import { isHoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { WireHandler } from '../../packages/holdfast/src/core/base/world/network.ts'
-import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
+import { isHoldfastError } from '../../src/core/base/errors/error.ts'
+import type { WireHandler } from '../../src/core/base/world/network.ts'
+import type { World } from '../../src/core/base/world/world.ts'
 import { type FaultKind, Faults } from '../../packages/dev/src/sim/kernel/faults/fault.ts'
 import { SimulatedNetwork } from '../../packages/dev/src/sim/network/network.ts'
 import { installRealIoDetector } from '../../packages/dev/src/sim/node/patch/real-io-detector.ts'

@@ -9,12 +9,12 @@ import { drizzle as drizzleOverPostgresJs } from 'drizzle-orm/postgres-js'
 import { CamelCasePlugin, Kysely, ParseJSONResultsPlugin, PostgresDialect } from 'kysely'
 import { Client, Pool } from 'pg'
 import postgres from 'postgres'
-import type { SqlExecutor } from '../../packages/holdfast/src/core/model/executor.ts'
-import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../packages/holdfast/src/core/db/schema.ts'
-import { JOB_MIGRATIONS } from '../../packages/holdfast/src/core/jobs/tables.ts'
-import { WORKFLOW_MIGRATIONS } from '../../packages/holdfast/src/core/workflows/tables.ts'
+import type { SqlExecutor } from '../../src/core/model/executor.ts'
+import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../src/core/db/schema.ts'
+import { JOB_MIGRATIONS } from '../../src/core/jobs/tables.ts'
+import { WORKFLOW_MIGRATIONS } from '../../src/core/workflows/tables.ts'
 import { openTemplate } from './pglite-template.ts'
-import { toExecutor } from '../../packages/holdfast/src/core/db/sql-clients/executor.ts'
+import { toExecutor } from '../../src/core/db/sql-clients/executor.ts'
 
 /** A client library and its transaction API. */
 export interface SqlLibrary {

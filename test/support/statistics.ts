@@ -1,5 +1,5 @@
 /** Makes the reads of a database's single connection visible in the `pg_stat_*` views. */
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import type { Database } from '../../src/core/db/database.ts'
 
 // PostgreSQL 14 cannot be asked to flush. A session reports to the collector after a statement, at most every 500 ms.
 const FLUSH = `do $$ begin

@@ -1,5 +1,5 @@
 /** Blocks every statement on a table, as a migration does. */
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import type { Database } from '../../src/core/db/database.ts'
 
 /** Holds the lock until `during` has finished. */
 export async function withTableLock(

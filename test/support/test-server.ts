@@ -1,24 +1,17 @@
 /**
  * Runs one service on a real database without a network, for tests of the server pipeline.
  */
-import type { ServiceContext } from '../../packages/holdfast/src/services/context/service-context.ts'
-import { HoldfastError } from '../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Service } from '../../packages/holdfast/src/services/model/service.ts'
-import type { System } from '../../packages/holdfast/src/services/model/system.ts'
-import type { TelemetryEvent } from '../../packages/holdfast/src/core/telemetry/events.ts'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../packages/holdfast/src/core/base/world/node.ts'
-import type {
-  WireHandler,
-  WireResponse,
-} from '../../packages/holdfast/src/core/base/world/network.ts'
-import type { World } from '../../packages/holdfast/src/core/base/world/world.ts'
+import type { ServiceContext } from '../../src/services/context/service-context.ts'
+import { HoldfastError } from '../../src/core/base/errors/error.ts'
+import type { Service } from '../../src/services/model/service.ts'
+import type { System } from '../../src/services/model/system.ts'
+import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
+import type { WireHandler, WireResponse } from '../../src/core/base/world/network.ts'
+import type { World } from '../../src/core/base/world/world.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
 import { createServiceServer, withWork } from './service-server.ts'

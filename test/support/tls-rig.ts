@@ -4,8 +4,8 @@
 import { once } from 'node:events'
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls'
 import { type MutualTlsNetwork, mutualTlsNetwork } from 'holdfast/services'
-import type { Network } from '../../packages/holdfast/src/core/base/world/world.ts'
-import type { OutgoingRequest } from '../../packages/holdfast/src/core/base/world/network.ts'
+import type { Network } from '../../src/core/base/world/world.ts'
+import type { OutgoingRequest } from '../../src/core/base/world/network.ts'
 import { IDENTITY, type IssuedCertificate, SecretVolumes, type TlsFiles } from './test-pki.ts'
 
 /** One service of a rig. */

@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { job, type SqlExecutor, workflow } from 'holdfast'
 import { z } from 'zod'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
-import type { WorkerDeclarations } from '../../packages/holdfast/src/core/runtime/work.ts'
+import type { Database } from '../../src/core/db/database.ts'
+import type { WorkerDeclarations } from '../../src/core/runtime/work.ts'
 import { workOn } from '../support/standalone-work.ts'
 
 /** Starts one process of a program. */

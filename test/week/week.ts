@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Database } from '../../packages/holdfast/src/core/db/database.ts'
+import type { Database } from '../../src/core/db/database.ts'
 import { byLevel } from '../support/level.ts'
 import { withTableLock } from '../support/table-lock.ts'
 import { Programs, type StartWorker } from './programs.ts'

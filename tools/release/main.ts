@@ -5,7 +5,7 @@
 import { execFileSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import runtime from '../../packages/holdfast/package.json' with { type: 'json' }
+import runtime from '../../package.json' with { type: 'json' }
 import { publish } from './publish.ts'
 import { type Edit, setVersion } from './version.ts'
 

@@ -8,7 +8,7 @@
  *
  * The text after `published:` replaces the passage, and can be empty.
  */
-import runtime from '../../packages/holdfast/package.json' with { type: 'json' }
+import runtime from '../../package.json' with { type: 'json' }
 
 /** These pages describe the repository, which keeps its names. */
 const ABOUT_THE_REPOSITORY = /^(?:docs\/(?:adr|contributing)\/|ARCHITECTURE\.md)/

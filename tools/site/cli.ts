@@ -2,7 +2,7 @@
  * Generates the CLI reference from the definitions of the commands.
  */
 import type { Command } from 'commander'
-import { createProgram, withSubcommands } from '../../packages/holdfast/src/cli/program.ts'
+import { createProgram, withSubcommands } from '../../src/cli/program.ts'
 
 /** Returns a Markdown section for each command. */
 export async function renderCommands(): Promise<string> {

@@ -16,7 +16,7 @@ export interface Report {
 /** Reads the sources. The working directory must be the repository. */
 export async function generateReports(): Promise<readonly Report[]> {
   const exclude = ['**/*.test.ts', 'packages/console/**']
-  const program = loadSources(globSync('packages/*/src/**/*.ts', { exclude }).toSorted())
+  const program = loadSources(globSync('{src,packages/*/src}/**/*.ts', { exclude }).toSorted())
   const sections = Object.entries(await readSections(program)).map(([title, names]) => {
     const lines = [...new Set(names)].toSorted()
     return [`## ${title} (${lines.length})`, ...lines].join('\n')

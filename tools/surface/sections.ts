@@ -1,8 +1,8 @@
 /** Reads each section of the public surface from the code that defines it. */
 import type { Command } from 'commander'
 import { createCommand } from '../../packages/create-holdfast/src/choices.ts'
-import { catalog } from '../../packages/holdfast/src/core/base/errors/catalog.ts'
-import { createProgram } from '../../packages/holdfast/src/cli/program.ts'
+import { catalog } from '../../src/core/base/errors/catalog.ts'
+import { createProgram } from '../../src/cli/program.ts'
 import { entryFiles, isOurs, ts } from '../compiler.ts'
 import { findOptions } from './options.ts'
 

@@ -5,9 +5,9 @@ const PATTERNS = {
   cluster: /^test\/cluster\//,
   chaos: /^test\/(chaos|stress)\//,
   failures: /^(test\/(failures|combined|week)|examples)\//,
-  extensions: /^(test|packages\/holdfast\/src)\/(calls|services|extensions|serve)\//,
+  extensions: /^(test|src)\/(calls|services|extensions|serve)\//,
   conformance: /^test\/conformance\//,
-  core: /^(test\/(core|console|cli|golden)|packages\/holdfast)\//,
+  core: /^(test\/(core|console|cli|golden)|src)\//,
   simulator: /^(test\/dev|packages\/dev\/src)\/sim\//,
   tools: /./,
 }

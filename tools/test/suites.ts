@@ -17,6 +17,7 @@ const TEST_GLOBS = [
   'test/**/*.test.ts',
   'examples/**/*.test.ts',
   'bench/**/*.test.ts',
+  'src/**/*.test.ts',
   'packages/*/src/**/*.test.ts',
   'tools/**/*.test.ts',
 ]

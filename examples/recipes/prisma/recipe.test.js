@@ -6,17 +6,10 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { connect, isHoldfastError } from 'holdfast'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
-import {
-  connectPostgres,
-  ensureDatabase,
-} from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { migrate } from '../../../src/core/db/migrations/migrate.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
+import { connectPostgres, ensureDatabase } from '../../../src/core/db/postgres/pool.ts'
 import { startPostgres } from '../../../test/support/postgres-server.ts'
 import { PrismaClient } from './.holdfast/client/client.ts'
 import { place } from './place.js'

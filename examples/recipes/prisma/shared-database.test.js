@@ -9,11 +9,8 @@ import { after, test } from 'node:test'
 import { PrismaPg } from '@prisma/adapter-pg'
 import { bindMigrationAwareSqlAdapterFactory } from '@prisma/driver-adapter-utils'
 import { SchemaEngine } from '@prisma/schema-engine-wasm'
-import {
-  connectPostgres,
-  ensureDatabase,
-} from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { connectPostgres, ensureDatabase } from '../../../src/core/db/postgres/pool.ts'
+import { migrate } from '../../../src/core/db/migrations/migrate.ts'
 import { createRoles } from '../../../test/support/documented-roles.ts'
 import { numbered, open } from '../../../test/support/migrating.ts'
 import { queryOnce } from '../../../test/support/postgres-cluster.ts'

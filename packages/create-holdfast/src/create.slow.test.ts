@@ -43,7 +43,7 @@ test('an application is created by default, in a folder that has only .git, with
   assert.equal(read(dependencies[VENDORED[0]].replace('file:', '')), VENDORED[0])
   assert.match(read('main.ts'), /startWorker/)
   assert.match(read('db.ts'), /new Kysely/)
-  assert.match(read('README.md'), /^# my-shop[^]*`node_modules\/holdfast\/README\.md`/)
+  assert.match(read('README.md'), /^# my-shop[^]*`node_modules\/holdfast\/dist\/guide\.md`/)
   assert.match(read('.gitignore'), /\.holdfast/)
 })
 
@@ -135,10 +135,7 @@ test('a project uses the versions that Holdfast is tested with', () => {
 })
 
 test('all packages and the changelog have the same version', () => {
-  for (const folder of readdirSync('packages'))
-    assert.equal(
-      JSON.parse(readFileSync(`packages/${folder}/package.json`, 'utf8')).version,
-      VERSION,
-    )
+  for (const folder of ['.', ...readdirSync('packages').map((name) => `packages/${name}`)])
+    assert.equal(JSON.parse(readFileSync(`${folder}/package.json`, 'utf8')).version, VERSION)
   assert.ok(readFileSync('CHANGELOG.md', 'utf8').includes(`\n## ${VERSION}`))
 })

@@ -4,13 +4,10 @@ import { after, test } from 'node:test'
 import { z } from 'zod'
 import { event, type SqlExecutor, subscribe, subscribeBatch, withPrepare } from 'holdfast'
 import { command, contract, query, service, sql, system } from 'holdfast/services'
-import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
-import { copyForAttempt } from '../../../packages/holdfast/src/core/transaction/copy-for-attempt.ts'
-import {
-  BATCH_MEDIA_TYPE,
-  writeEnvelopes,
-} from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
+import { httpNetwork } from '../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../src/core/base/world/node.ts'
+import { copyForAttempt } from '../../../src/core/transaction/copy-for-attempt.ts'
+import { BATCH_MEDIA_TYPE, writeEnvelopes } from '../../../src/core/events/envelope/envelope.ts'
 import { pglite } from '../../support/databases.ts'
 import { eventDatabase, incomingRequest, createTestContext } from '../../support/event-world.ts'
 import { createServiceServer } from '../../support/service-server.ts'

@@ -1,22 +1,19 @@
 /**
  * Edges, upstream handlers and callers that the defect tests share.
  */
-import {
-  createClient,
-  createEdgeRuntime,
-} from '../../../packages/holdfast/src/calls/client/client.ts'
+import { createClient, createEdgeRuntime } from '../../../src/calls/client/client.ts'
 import type { Duration } from 'holdfast'
-import { type BaseEdgeOptions, edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
-import type { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { WireHandler } from '../../../packages/holdfast/src/core/base/world/network.ts'
-import type { Caller, CallResult } from '../../../packages/holdfast/src/calls/client/types.ts'
-import { startCall } from '../../../packages/holdfast/src/calls/client/call-stages.ts'
-import { Upstream } from '../../../packages/holdfast/src/calls/client/upstream.ts'
-import { compileClientPipeline } from '../../../packages/holdfast/src/calls/client/client-pipeline.ts'
+import { type BaseEdgeOptions, edge } from '../../../src/calls/model/edge.ts'
+import type { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import type { WireHandler } from '../../../src/core/base/world/network.ts'
+import type { Caller, CallResult } from '../../../src/calls/client/types.ts'
+import { startCall } from '../../../src/calls/client/call-stages.ts'
+import { Upstream } from '../../../src/calls/client/upstream.ts'
+import { compileClientPipeline } from '../../../src/calls/client/client-pipeline.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 import { payments } from '../../support/payments.ts'
 import { json, ORIGIN, problem, startScripted } from '../../support/scripted-server.ts'
-import type { Call } from '../../../packages/holdfast/src/calls/model/call.ts'
+import type { Call } from '../../../src/calls/model/call.ts'
 
 /** A handler that returns a valid balance. */
 export const balanceHandler: WireHandler = json(200, { cents: 5 })

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { diagnose } from '../../../packages/holdfast/src/cli/doctor/doctor.ts'
+import { diagnose } from '../../../src/cli/doctor/doctor.ts'
 import { startEtcd } from '../../support/etcd-server.ts'
 import { eventually } from '../../support/eventually.ts'
 import { createCa, issueFor, SecretVolumes } from '../../support/test-pki.ts'

@@ -6,13 +6,10 @@ import assert from 'node:assert/strict'
 import { job } from 'holdfast'
 import { contract, sql } from 'holdfast/services'
 import { z } from 'zod'
-import type { ClaimedJob } from '../../../packages/holdfast/src/core/jobs/attempt.ts'
-import {
-  type QueueOptions,
-  resolveQueueOptions,
-} from '../../../packages/holdfast/src/core/model/work-queue.ts'
-import { scopeOf } from '../../../packages/holdfast/src/core/queue/limits.ts'
-import type { Release } from '../../../packages/holdfast/src/core/queue/transitions.ts'
+import type { ClaimedJob } from '../../../src/core/jobs/attempt.ts'
+import { type QueueOptions, resolveQueueOptions } from '../../../src/core/model/work-queue.ts'
+import { scopeOf } from '../../../src/core/queue/limits.ts'
+import type { Release } from '../../../src/core/queue/transitions.ts'
 import { holdfast } from '../../support/holdfast.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 import type { User } from './driver.ts'

@@ -1,11 +1,11 @@
 /**
  * What the suites of the work queue need from a kind of work. Each driver is listed in `kinds.ts`.
  */
-import type { Duration } from '../../../packages/holdfast/src/core/base/time/duration.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import type { Executor } from '../../../packages/holdfast/src/core/db/connection.ts'
-import type { Service } from '../../../packages/holdfast/src/services/model/service.ts'
-import type { QueueOptions } from '../../../packages/holdfast/src/core/model/work-queue.ts'
+import type { Duration } from '../../../src/core/base/time/duration.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import type { Executor } from '../../../src/core/db/connection.ts'
+import type { Service } from '../../../src/services/model/service.ts'
+import type { QueueOptions } from '../../../src/core/model/work-queue.ts'
 
 /** The user who enqueues an item. */
 export interface User {

@@ -4,17 +4,17 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { Wakeup } from '../../../packages/holdfast/src/core/base/async/wakeup.ts'
-import { nodeTimers } from '../../../packages/holdfast/src/core/base/world/node.ts'
-import { sleep } from '../../../packages/holdfast/src/core/base/world/wait.ts'
+import { Wakeup } from '../../../src/core/base/async/wakeup.ts'
+import { nodeTimers } from '../../../src/core/base/world/node.ts'
+import { sleep } from '../../../src/core/base/world/wait.ts'
 import type {
   Deliver,
   PulledQueues,
   Queues,
   ReceivedMessage,
-} from '../../../packages/holdfast/src/extensions/brokers/queues.ts'
-import { prefixOwnerOf } from '../../../packages/holdfast/src/extensions/brokers/prefix-owner.ts'
-import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
+} from '../../../src/extensions/brokers/queues.ts'
+import { prefixOwnerOf } from '../../../src/extensions/brokers/prefix-owner.ts'
+import type { ServiceContext } from '../../../src/services/context/service-context.ts'
 import { MemoryBroker } from '../../support/memory-queues.ts'
 import type { VirtualTime } from './virtual-time.ts'
 

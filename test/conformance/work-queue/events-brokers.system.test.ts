@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, before } from 'node:test'
-import { KafkaQueues } from '../../../packages/holdfast/src/extensions/kafka/client/queues.ts'
-import { RedisQueues } from '../../../packages/holdfast/src/extensions/redis/queues.ts'
-import { parseKafkaUrl } from '../../../packages/holdfast/src/extensions/kafka/declarations/settings.ts'
+import { KafkaQueues } from '../../../src/extensions/kafka/client/queues.ts'
+import { RedisQueues } from '../../../src/extensions/redis/queues.ts'
+import { parseKafkaUrl } from '../../../src/extensions/kafka/declarations/settings.ts'
 import { postgres } from '../../support/databases.ts'
 import { KafkaCluster } from '../../support/kafka-server.ts'
 import { byLevel } from '../../support/level.ts'

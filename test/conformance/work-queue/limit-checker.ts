@@ -2,9 +2,9 @@
  * Checks the jobs that claims have started against the limits of their queue.
  */
 import assert from 'node:assert/strict'
-import type { QueueLimits } from '../../../packages/holdfast/src/core/model/work-queue.ts'
-import type { ClaimedItem } from '../../../packages/holdfast/src/core/queue/kind.ts'
-import { scopeOf } from '../../../packages/holdfast/src/core/queue/limits.ts'
+import type { QueueLimits } from '../../../src/core/model/work-queue.ts'
+import type { ClaimedItem } from '../../../src/core/queue/kind.ts'
+import { scopeOf } from '../../../src/core/queue/limits.ts'
 
 /** The starts of all queues, which have the same limits. */
 export class LimitChecker {

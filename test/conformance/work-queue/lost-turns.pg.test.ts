@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { JOB_MIGRATIONS } from '../../../packages/holdfast/src/core/jobs/tables.ts'
+import { JOB_MIGRATIONS } from '../../../src/core/jobs/tables.ts'
 import { jobDriver } from '../../core/jobs/driver.ts'
 import { postgres } from '../../support/databases.ts'
 import { assertCovered, keyed, range, SECOND, tenant, WorkRig } from './rig.ts'

@@ -5,12 +5,8 @@
  * `clock_timestamp()` takes a microsecond, so what happens later still has a later time.
  */
 import assert from 'node:assert/strict'
-import type { World } from '../../../packages/holdfast/src/core/base/world/world.ts'
-import type {
-  Connection,
-  ConnectionPool,
-  Statement,
-} from '../../../packages/holdfast/src/core/db/connection.ts'
+import type { World } from '../../../src/core/base/world/world.ts'
+import type { Connection, ConnectionPool, Statement } from '../../../src/core/db/connection.ts'
 import { ManualWorld, settle } from '../../support/manual-world.ts'
 
 /** The time at which every clock starts. */

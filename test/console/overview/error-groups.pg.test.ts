@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
-import type { EndingContext } from '../../../packages/holdfast/src/core/model/attempt-ending.ts'
+import type { EndingContext } from '../../../src/core/model/attempt-ending.ts'
 import { eventually } from '../../support/eventually.ts'
 import { callConsole, openRig } from './rig.ts'
 

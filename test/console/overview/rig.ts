@@ -3,11 +3,8 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import { createConsole } from 'holdfast/console'
 import { startWorker, type WorkerOptions } from 'holdfast'
-import type {
-  ErrorGroup,
-  GroupRepair,
-} from '../../../packages/holdfast/src/console/api/overview.ts'
-import type { WorkRoutes } from '../../../packages/holdfast/src/console/route-table.ts'
+import type { ErrorGroup, GroupRepair } from '../../../src/console/api/overview.ts'
+import type { WorkRoutes } from '../../../src/console/route-table.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 

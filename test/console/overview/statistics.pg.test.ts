@@ -3,13 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
-import type { QueueCharts } from '../../../packages/holdfast/src/console/api/overview.ts'
-import { countEndings } from '../../../packages/holdfast/src/core/jobs/overview/endings.ts'
-import {
-  binOf,
-  increment,
-  percentileOf,
-} from '../../../packages/holdfast/src/core/jobs/overview/intervals.ts'
+import type { QueueCharts } from '../../../src/console/api/overview.ts'
+import { countEndings } from '../../../src/core/jobs/overview/endings.ts'
+import { binOf, increment, percentileOf } from '../../../src/core/jobs/overview/intervals.ts'
 import { eventually } from '../../support/eventually.ts'
 import { callConsole, openRig } from './rig.ts'
 

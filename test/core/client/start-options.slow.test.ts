@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { connect, job, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
-import { forTenant } from '../../../packages/holdfast/src/core/jobs/actor.ts'
-import { jobValues } from '../../../packages/holdfast/src/core/jobs/values.ts'
+import { forTenant } from '../../../src/core/jobs/actor.ts'
+import { jobValues } from '../../../src/core/jobs/values.ts'
 
 const seen: string[] = []
 const note = job({

@@ -8,31 +8,21 @@ import { workflow, schedule } from 'holdfast'
 import { contract, query, service, type Service, sql, system } from 'holdfast/services'
 import { leader } from 'holdfast/leaders'
 import { z } from 'zod'
-import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import {
-  migrate,
-  migrationStatus,
-} from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  serviceContextOf,
-  type ServiceHost,
-} from '../../../packages/holdfast/src/services/host/host.ts'
+import { assembleHost } from '../../../src/serve/assemble-host.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { migrate, migrationStatus } from '../../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { serviceContextOf, type ServiceHost } from '../../../src/services/host/host.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { engines, freshPostgresUrl, postgres } from '../../support/databases.ts'
 import { createRoles } from '../../support/documented-roles.ts'
 import { eventually } from '../../support/eventually.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { holdfast } from '../../support/holdfast.ts'
-import { ALL_TABLES, tablesFor } from '../../../packages/holdfast/src/serve/extensions.ts'
-import { selectTables } from '../../../packages/holdfast/src/core/runtime/table-set.ts'
+import { ALL_TABLES, tablesFor } from '../../../src/serve/extensions.ts'
+import { selectTables } from '../../../src/core/runtime/table-set.ts'
 
 const world = {
   clock: nodeClock,

@@ -3,13 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, startWorker } from 'holdfast'
 import { Pool } from 'pg'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
 import { installTool } from '../../../tools/test/install-servers.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { startPgBouncer } from '../../support/pgbouncer.ts'

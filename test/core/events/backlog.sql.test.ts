@@ -4,23 +4,17 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import { type BacklogOptions, event } from '../../../packages/holdfast/src/core/model/event.ts'
-import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { service } from '../../../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { system } from '../../../packages/holdfast/src/services/model/system.ts'
-import { subscribe } from '../../../packages/holdfast/src/core/model/subscription.ts'
-import { redrive } from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import {
-  adjustBacklog,
-  BacklogGauge,
-} from '../../../packages/holdfast/src/core/transaction/outbox/backlog.ts'
-import { writeEvents } from '../../../packages/holdfast/src/core/transaction/outbox/writer.ts'
-import {
-  NO_WATERMARK,
-  type Watermark,
-} from '../../../packages/holdfast/src/core/transaction/outbox/scan-bounds.ts'
+import { isHoldfastError } from '../../../src/core/base/errors/error.ts'
+import { type BacklogOptions, event } from '../../../src/core/model/event.ts'
+import { contract } from '../../../src/calls/model/contract.ts'
+import { service } from '../../../src/services/model/service.ts'
+import { sql } from '../../../src/core/model/executor.ts'
+import { system } from '../../../src/services/model/system.ts'
+import { subscribe } from '../../../src/core/model/subscription.ts'
+import { redrive } from '../../../src/core/events/dead-letters/dead-letters.ts'
+import { adjustBacklog, BacklogGauge } from '../../../src/core/transaction/outbox/backlog.ts'
+import { writeEvents } from '../../../src/core/transaction/outbox/writer.ts'
+import { NO_WATERMARK, type Watermark } from '../../../src/core/transaction/outbox/scan-bounds.ts'
 import { engines } from '../../support/databases.ts'
 import { DEAD, queueOutbox } from '../../support/event-relays.ts'
 import {

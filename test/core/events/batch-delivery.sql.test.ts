@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/core/base/world/network.ts'
-import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import type { WireResponse } from '../../../src/core/base/world/network.ts'
+import { httpPush } from '../../../src/services/host/http-push.ts'
 import { engines } from '../../support/databases.ts'
 import { numberedSteps, Relays } from '../../support/event-relays.ts'
 import {

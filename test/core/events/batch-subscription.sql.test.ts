@@ -1,18 +1,15 @@
 /** Batch subscriptions: several events in one handler invocation and one transaction. */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../../packages/holdfast/src/core/model/event.ts'
-import { service } from '../../../packages/holdfast/src/services/model/service.ts'
-import type { SqlExecutor } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { system } from '../../../packages/holdfast/src/services/model/system.ts'
-import { subscribe } from '../../../packages/holdfast/src/core/model/subscription.ts'
-import { subscribeBatch } from '../../../packages/holdfast/src/core/model/batch-subscription.ts'
-import {
-  BATCH_MEDIA_TYPE,
-  writeEnvelopes,
-} from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
-import type { Message } from '../../../packages/holdfast/src/core/events/envelope/message.ts'
+import { contract } from '../../../src/calls/model/contract.ts'
+import { event } from '../../../src/core/model/event.ts'
+import { service } from '../../../src/services/model/service.ts'
+import type { SqlExecutor } from '../../../src/core/model/executor.ts'
+import { system } from '../../../src/services/model/system.ts'
+import { subscribe } from '../../../src/core/model/subscription.ts'
+import { subscribeBatch } from '../../../src/core/model/batch-subscription.ts'
+import { BATCH_MEDIA_TYPE, writeEnvelopes } from '../../../src/core/events/envelope/envelope.ts'
+import type { Message } from '../../../src/core/events/envelope/message.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,

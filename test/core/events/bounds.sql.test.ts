@@ -7,10 +7,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { listDeadLetters } from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
+import { isHoldfastError } from '../../../src/core/base/errors/error.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { listDeadLetters } from '../../../src/core/events/dead-letters/dead-letters.ts'
+import { httpPush } from '../../../src/services/host/http-push.ts'
 import { engines } from '../../support/databases.ts'
 import { numberedSteps, Relays } from '../../support/event-relays.ts'
 import {

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
-import { enqueueReceived } from '../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
+import { httpPush } from '../../../src/services/host/http-push.ts'
+import { enqueueReceived } from '../../../src/core/transaction/outbox/waiting.ts'
 import { createMessage } from '../../support/broker-rig.ts'
 import { pglite } from '../../support/databases.ts'
 import {

@@ -2,26 +2,23 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, beforeEach, describe, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import { withPrepare } from '../../../packages/holdfast/src/core/model/handler.ts'
-import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { external, system } from '../../../packages/holdfast/src/services/model/system.ts'
-import { service } from '../../../packages/holdfast/src/services/model/service.ts'
-import { sql, type SqlExecutor } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { subscribe } from '../../../packages/holdfast/src/core/model/subscription.ts'
-import { currentContext } from '../../../packages/holdfast/src/core/telemetry/context.ts'
-import type {
-  IncomingRequest,
-  WireResponse,
-} from '../../../packages/holdfast/src/core/base/world/network.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import { withPrepare } from '../../../src/core/model/handler.ts'
+import { contract } from '../../../src/calls/model/contract.ts'
+import { external, system } from '../../../src/services/model/system.ts'
+import { service } from '../../../src/services/model/service.ts'
+import { sql, type SqlExecutor } from '../../../src/core/model/executor.ts'
+import { subscribe } from '../../../src/core/model/subscription.ts'
+import { currentContext } from '../../../src/core/telemetry/context.ts'
+import type { IncomingRequest, WireResponse } from '../../../src/core/base/world/network.ts'
 import {
   BATCH_MEDIA_TYPE,
   EVENT_MEDIA_TYPE,
   writeEnvelope,
   writeEnvelopes,
-} from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
-import type { Message } from '../../../packages/holdfast/src/core/events/envelope/message.ts'
-import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
+} from '../../../src/core/events/envelope/envelope.ts'
+import type { Message } from '../../../src/core/events/envelope/message.ts'
+import type { ServiceContext } from '../../../src/services/context/service-context.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,

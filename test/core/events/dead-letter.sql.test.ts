@@ -7,14 +7,14 @@ import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import {
   countEvents,
   groupEventErrors,
-} from '../../../packages/holdfast/src/core/jobs/overview/subscription-sample.ts'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+} from '../../../src/core/jobs/overview/subscription-sample.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
 import {
   getDeadLetterDetails,
   listDeadLetters,
   redrive,
   skip,
-} from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+} from '../../../src/core/events/dead-letters/dead-letters.ts'
 import { engines } from '../../support/databases.ts'
 import {
   DEAD,

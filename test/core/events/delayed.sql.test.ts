@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import { isHoldfastError } from '../../../src/core/base/errors/error.ts'
 import { engines } from '../../support/databases.ts'
 import { EDGE, Relays, recordingBroker, sentSteps } from '../../support/event-relays.ts'
 import {

@@ -9,15 +9,15 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Network } from '../../../packages/holdfast/src/core/base/world/world.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/core/base/world/network.ts'
-import { problemReply } from '../../../packages/holdfast/src/core/http/problem-details.ts'
-import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import type { Network } from '../../../src/core/base/world/world.ts'
+import type { WireResponse } from '../../../src/core/base/world/network.ts'
+import { problemReply } from '../../../src/core/http/problem-details.ts'
+import { httpPush } from '../../../src/services/host/http-push.ts'
 import {
   type DeadLetter,
   listDeadLetters,
-} from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+} from '../../../src/core/events/dead-letters/dead-letters.ts'
 import { pglite } from '../../support/databases.ts'
 import { Relays } from '../../support/event-relays.ts'
 import {

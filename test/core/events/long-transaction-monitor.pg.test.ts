@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { Client } from 'pg'
-import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import { LongTransactionMonitor } from '../../../packages/holdfast/src/core/transaction/outbox/long-transaction-monitor.ts'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { isHoldfastError } from '../../../src/core/base/errors/error.ts'
+import { LongTransactionMonitor } from '../../../src/core/transaction/outbox/long-transaction-monitor.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventDatabase, manualWorld } from '../../support/event-world.ts'
 

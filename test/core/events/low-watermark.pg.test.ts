@@ -7,9 +7,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { LowWatermarks } from '../../../packages/holdfast/src/core/transaction/outbox/low-watermark.ts'
-import { deleteAndFetch } from '../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { LowWatermarks } from '../../../src/core/transaction/outbox/low-watermark.ts'
+import { deleteAndFetch } from '../../../src/core/transaction/outbox/reader.ts'
 import { pglite, postgres } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
 import {

@@ -7,10 +7,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { Maintenance } from '../../../packages/holdfast/src/core/events/relay/maintenance.ts'
-import { eventOrphans } from '../../../packages/holdfast/src/core/events/relay/orphans.ts'
-import { findOrphanedWork } from '../../../packages/holdfast/src/core/queue/orphans.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { Maintenance } from '../../../src/core/events/relay/maintenance.ts'
+import { eventOrphans } from '../../../src/core/events/relay/orphans.ts'
+import { findOrphanedWork } from '../../../src/core/queue/orphans.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   eventDatabase,

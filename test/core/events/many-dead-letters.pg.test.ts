@@ -3,13 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
+import type { Database } from '../../../src/core/db/database.ts'
 import {
   listDecisions,
   listDeadLetters,
   redrive,
-} from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { deleteAndFetch } from '../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
+} from '../../../src/core/events/dead-letters/dead-letters.ts'
+import { deleteAndFetch } from '../../../src/core/transaction/outbox/reader.ts'
 import { postgres } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
 import { eventDatabase, outboxSize } from '../../support/event-world.ts'

@@ -7,14 +7,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { Relays, recordingBroker } from '../../support/event-relays.ts'
 import {

@@ -6,13 +6,13 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { writeEvents } from '../../../packages/holdfast/src/core/transaction/outbox/writer.ts'
-import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { service as declareService } from '../../../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { subscribe } from '../../../packages/holdfast/src/core/model/subscription.ts'
-import { system as declareSystem } from '../../../packages/holdfast/src/services/model/system.ts'
-import { withPrepare } from '../../../packages/holdfast/src/core/model/handler.ts'
+import { writeEvents } from '../../../src/core/transaction/outbox/writer.ts'
+import { contract } from '../../../src/calls/model/contract.ts'
+import { service as declareService } from '../../../src/services/model/service.ts'
+import { sql } from '../../../src/core/model/executor.ts'
+import { subscribe } from '../../../src/core/model/subscription.ts'
+import { system as declareSystem } from '../../../src/services/model/system.ts'
+import { withPrepare } from '../../../src/core/model/handler.ts'
 import { engines } from '../../support/databases.ts'
 import {
   EDGE,

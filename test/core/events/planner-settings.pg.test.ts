@@ -4,28 +4,25 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../../packages/holdfast/src/core/model/event.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { nodeClock } from '../../../packages/holdfast/src/core/base/world/node.ts'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { BacklogGauge } from '../../../packages/holdfast/src/core/transaction/outbox/backlog.ts'
-import { LowWatermarks } from '../../../packages/holdfast/src/core/transaction/outbox/low-watermark.ts'
-import {
-  deleteAndFetch,
-  findDueEdges,
-} from '../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
+import { contract } from '../../../src/calls/model/contract.ts'
+import { event } from '../../../src/core/model/event.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { nodeClock } from '../../../src/core/base/world/node.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import { BacklogGauge } from '../../../src/core/transaction/outbox/backlog.ts'
+import { LowWatermarks } from '../../../src/core/transaction/outbox/low-watermark.ts'
+import { deleteAndFetch, findDueEdges } from '../../../src/core/transaction/outbox/reader.ts'
 import {
   enqueueReceived,
   findWaiting,
   moveToQueue,
   settle,
   takeAlong,
-} from '../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
+} from '../../../src/core/transaction/outbox/waiting.ts'
 import {
   NO_WATERMARK,
   type WatermarkLookup,
-} from '../../../packages/holdfast/src/core/transaction/outbox/scan-bounds.ts'
+} from '../../../src/core/transaction/outbox/scan-bounds.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, storedEvent } from '../../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../../support/event-world.ts'

@@ -4,17 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { createQueuedBroker } from '../../../packages/holdfast/src/extensions/brokers/queued-broker.ts'
-import type { PulledQueues } from '../../../packages/holdfast/src/extensions/brokers/queues.ts'
-import {
-  listDeadLetters,
-  skip,
-} from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { WireHandler } from '../../../packages/holdfast/src/core/base/world/network.ts'
-import type { SubscriptionOptions } from '../../../packages/holdfast/src/core/model/subscription.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
+import { createQueuedBroker } from '../../../src/extensions/brokers/queued-broker.ts'
+import type { PulledQueues } from '../../../src/extensions/brokers/queues.ts'
+import { listDeadLetters, skip } from '../../../src/core/events/dead-letters/dead-letters.ts'
+import type { ServiceContext } from '../../../src/services/context/service-context.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import type { WireHandler } from '../../../src/core/base/world/network.ts'
+import type { SubscriptionOptions } from '../../../src/core/model/subscription.ts'
+import type { Database } from '../../../src/core/db/database.ts'
 import { pglite } from '../../support/databases.ts'
 import {
   clear,

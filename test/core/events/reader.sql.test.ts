@@ -5,14 +5,11 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import type { Broker } from '../../../packages/holdfast/src/core/events/transport/broker.ts'
-import { partitionOf } from '../../../packages/holdfast/src/core/transaction/outbox/partition.ts'
-import {
-  deleteAndFetch,
-  type OutboxRow,
-} from '../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
-import { moveToQueue } from '../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import type { Broker } from '../../../src/core/events/transport/broker.ts'
+import { partitionOf } from '../../../src/core/transaction/outbox/partition.ts'
+import { deleteAndFetch, type OutboxRow } from '../../../src/core/transaction/outbox/reader.ts'
+import { moveToQueue } from '../../../src/core/transaction/outbox/waiting.ts'
 import { engines } from '../../support/databases.ts'
 import { DEAD, EDGE, queueOutbox, recordingBroker, Relays } from '../../support/event-relays.ts'
 import {

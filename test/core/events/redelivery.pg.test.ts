@@ -6,17 +6,11 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import {
-  listDeadLetters,
-  redrive,
-} from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { httpPush } from '../../../packages/holdfast/src/services/host/http-push.ts'
-import {
-  CRASHES_PARKED,
-  PARKED_BY_CRASHES,
-} from '../../../packages/holdfast/src/core/queue/crashes.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { listDeadLetters, redrive } from '../../../src/core/events/dead-letters/dead-letters.ts'
+import { httpPush } from '../../../src/services/host/http-push.ts'
+import { CRASHES_PARKED, PARKED_BY_CRASHES } from '../../../src/core/queue/crashes.ts'
 import { engines } from '../../support/databases.ts'
 import {
   EDGE,

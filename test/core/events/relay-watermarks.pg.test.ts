@@ -7,8 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import type { Database } from '../../../src/core/db/database.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   numberedSteps,

@@ -4,24 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import { isHoldfastError } from '../../../src/core/base/errors/error.ts'
 import { z } from 'zod'
-import { command, contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../../packages/holdfast/src/core/model/event.ts'
-import type { Upcasters } from '../../../packages/holdfast/src/core/model/versions.ts'
-import { voidSchema } from '../../../packages/holdfast/src/core/model/schema.ts'
-import { service } from '../../../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { system } from '../../../packages/holdfast/src/services/model/system.ts'
-import { subscribe } from '../../../packages/holdfast/src/core/model/subscription.ts'
-import { formatTimestamp } from '../../../packages/holdfast/src/core/base/world/timestamp.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/core/base/world/network.ts'
-import { purgeInboxRange } from '../../../packages/holdfast/src/core/events/envelope/retention.ts'
-import {
-  EVENT_MEDIA_TYPE,
-  writeEnvelope,
-} from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
-import type { Message } from '../../../packages/holdfast/src/core/events/envelope/message.ts'
+import { command, contract } from '../../../src/calls/model/contract.ts'
+import { event } from '../../../src/core/model/event.ts'
+import type { Upcasters } from '../../../src/core/model/versions.ts'
+import { voidSchema } from '../../../src/core/model/schema.ts'
+import { service } from '../../../src/services/model/service.ts'
+import { sql } from '../../../src/core/model/executor.ts'
+import { system } from '../../../src/services/model/system.ts'
+import { subscribe } from '../../../src/core/model/subscription.ts'
+import { formatTimestamp } from '../../../src/core/base/world/timestamp.ts'
+import type { WireResponse } from '../../../src/core/base/world/network.ts'
+import { purgeInboxRange } from '../../../src/core/events/envelope/retention.ts'
+import { EVENT_MEDIA_TYPE, writeEnvelope } from '../../../src/core/events/envelope/envelope.ts'
+import type { Message } from '../../../src/core/events/envelope/message.ts'
 import { engines } from '../../support/databases.ts'
 import {
   clear,

@@ -5,19 +5,16 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, beforeEach, describe, test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import {
-  redrive,
-  skip,
-} from '../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { redrive, skip } from '../../../src/core/events/dead-letters/dead-letters.ts'
 import {
   enqueueReceived,
   findWaiting,
   settle,
   takeAlong,
-} from '../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
-import type { StoredEvent } from '../../../packages/holdfast/src/core/transaction/outbox/stored-event.ts'
-import type { Release } from '../../../packages/holdfast/src/core/queue/transitions.ts'
+} from '../../../src/core/transaction/outbox/waiting.ts'
+import type { StoredEvent } from '../../../src/core/transaction/outbox/stored-event.ts'
+import type { Release } from '../../../src/core/queue/transitions.ts'
 import { postgres } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, queueOutbox, storedEvent } from '../../support/event-relays.ts'
 import { clear, eventDatabase, outboxSize } from '../../support/event-world.ts'

@@ -1,7 +1,7 @@
 /** The notifications that a service sends after its commits. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { JobEngine } from '../../../packages/holdfast/src/core/jobs/engine.ts'
+import { JobEngine } from '../../../src/core/jobs/engine.ts'
 
 test('the names that follow a notification share the next one', () => {
   const sent: unknown[] = []

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { job } from 'holdfast'
-import { poll } from '../../../packages/holdfast/src/core/queue/poll.ts'
-import { JOB_TABLE } from '../../../packages/holdfast/src/core/jobs/worker.ts'
+import { poll } from '../../../src/core/queue/poll.ts'
+import { JOB_TABLE } from '../../../src/core/jobs/worker.ts'
 import { engines } from '../../support/databases.ts'
 import { database, defaults, JobRig, log, media } from './rig.ts'
 

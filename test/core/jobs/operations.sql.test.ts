@@ -5,23 +5,19 @@ import { contract, edge, query, service, sql, system } from 'holdfast/services'
 import { buildMap, diffMaps } from '../../../packages/dev/src/map/index.ts'
 import { z } from 'zod'
 import { backgroundJson } from '../../../packages/dev/src/map/render/background-json.ts'
-import { readAudit } from '../../../packages/holdfast/src/core/db/audit.ts'
-import {
-  breakerThresholds,
-  isStuckSql,
-  measureQueues,
-} from '../../../packages/holdfast/src/core/queue/measure.ts'
-import { findJobs } from '../../../packages/holdfast/src/core/jobs/admin.ts'
-import type { Bind } from '../../../packages/holdfast/src/core/jobs/selection.ts'
-import { JOBS } from '../../../packages/holdfast/src/core/jobs/snapshots.ts'
-import type { Job } from '../../../packages/holdfast/src/core/model/jobs/job.ts'
-import { createRecorder } from '../../../packages/holdfast/src/services/metrics/recorder.ts'
-import { readGauges } from '../../../packages/holdfast/src/services/metrics/gauges.ts'
+import { readAudit } from '../../../src/core/db/audit.ts'
+import { breakerThresholds, isStuckSql, measureQueues } from '../../../src/core/queue/measure.ts'
+import { findJobs } from '../../../src/core/jobs/admin.ts'
+import type { Bind } from '../../../src/core/jobs/selection.ts'
+import { JOBS } from '../../../src/core/jobs/snapshots.ts'
+import type { Job } from '../../../src/core/model/jobs/job.ts'
+import { createRecorder } from '../../../src/services/metrics/recorder.ts'
+import { readGauges } from '../../../src/services/metrics/gauges.ts'
 import { engines } from '../../support/databases.ts'
 import { runOnHost } from '../../support/operations.ts'
 import { database, defaults, JobRig, media } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
-import { EXTENSIONS } from '../../../packages/holdfast/src/serve/extensions.ts'
+import { EXTENSIONS } from '../../../src/serve/extensions.ts'
 
 const encode = job(media, database, { ...defaults, run: ({ fail }) => fail('no codec') })
 const studio = system('studio', {

@@ -3,9 +3,9 @@
  */
 import type { Job, Workflow } from 'holdfast'
 import { service } from 'holdfast/services'
-import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'
+import { nodeWorld } from '../../../src/core/base/world/node.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import type { TelemetryEvent } from '../../../src/core/telemetry/events.ts'
 import { startHost } from '../../conformance/work-queue/rig.ts'
 import { postgres } from '../../support/databases.ts'
 import { holdfast } from '../../support/holdfast.ts'

@@ -14,22 +14,16 @@ import type {
 } from 'holdfast'
 import { contract, service, system } from 'holdfast/services'
 import { z } from 'zod'
-import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
-import { nodeRandom } from '../../../packages/holdfast/src/core/base/world/node.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { executeTransaction } from '../../../packages/holdfast/src/core/transaction/idempotent-transaction.ts'
-import {
-  serviceContextOf,
-  type ServiceHost,
-} from '../../../packages/holdfast/src/services/host/host.ts'
-import type { SqlExecutor } from '../../../packages/holdfast/src/core/model/executor.ts'
-import type {
-  JobChange,
-  TelemetryEvent,
-} from '../../../packages/holdfast/src/core/telemetry/events.ts'
-import { newTrace } from '../../../packages/holdfast/src/core/telemetry/trace-context.ts'
-import { runInContext } from '../../../packages/holdfast/src/core/telemetry/context.ts'
+import { assembleHost } from '../../../src/serve/assemble-host.ts'
+import { nodeRandom } from '../../../src/core/base/world/node.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { executeTransaction } from '../../../src/core/transaction/idempotent-transaction.ts'
+import { serviceContextOf, type ServiceHost } from '../../../src/services/host/host.ts'
+import type { SqlExecutor } from '../../../src/core/model/executor.ts'
+import type { JobChange, TelemetryEvent } from '../../../src/core/telemetry/events.ts'
+import { newTrace } from '../../../src/core/telemetry/trace-context.ts'
+import { runInContext } from '../../../src/core/telemetry/context.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
 import { database, type InstanceOptions } from '../workflows/rig.ts'
 import { holdfast } from '../../support/holdfast.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { KeyRate } from '../../../packages/holdfast/src/core/model/work-queue.ts'
+import type { KeyRate } from '../../../src/core/model/work-queue.ts'
 import type { User } from '../../conformance/work-queue/driver.ts'
 import { HOUR, keyed, MINUTE, SECOND, tenant, WorkRig } from '../../conformance/work-queue/rig.ts'
 import { engines } from '../../support/databases.ts'

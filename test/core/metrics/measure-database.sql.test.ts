@@ -1,19 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { measureDatabase } from '../../../packages/holdfast/src/core/metrics/measure-database.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { migrate } from '../../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { measureDatabase } from '../../../src/core/metrics/measure-database.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
 import { engines, postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { notebook, notesService } from './notes.ts'
-import { workOf } from '../../../packages/holdfast/src/services/context/service-work.ts'
+import { workOf } from '../../../src/services/context/service-work.ts'
 
 const world = {
   clock: nodeClock,

@@ -15,7 +15,7 @@ import {
 import { buildMap, type MapOptions } from 'holdfast-dev/map'
 import { judgeEvent, METRICS, prometheusName } from 'holdfast/internal'
 import { z } from 'zod'
-import type { OperationObjectives } from '../../../packages/holdfast/src/services/model/objective.ts'
+import type { OperationObjectives } from '../../../src/services/model/objective.ts'
 import { market } from '../../../examples/market/system.ts'
 import { burnRules, evaluateObjective } from '../../../packages/dev/src/slo/burn-rate.ts'
 

@@ -6,11 +6,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { generateAlertRules } from '../../../packages/dev/src/slo/index.ts'
-import {
-  LABELS,
-  METRICS,
-  prometheusName,
-} from '../../../packages/holdfast/src/core/metrics/definitions.ts'
+import { LABELS, METRICS, prometheusName } from '../../../src/core/metrics/definitions.ts'
 import { read } from '../../architecture/source.ts'
 import { anchorsOf, blocksOf, sectionsOf } from '../../repository/docs/page.ts'
 import { shardedShop } from '../../support/kafka-shop/sharded/system.ts'

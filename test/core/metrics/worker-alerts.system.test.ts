@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { job } from 'holdfast'
 import { generateAlertRules } from '../../../packages/dev/src/slo/index.ts'
 import { select } from '../../../packages/dev/src/slo/promql.ts'
-import { workerSystem } from '../../../packages/holdfast/src/services/model/worker-system.ts'
+import { workerSystem } from '../../../src/services/model/worker-system.ts'
 import { promtool } from '../../support/prometheus-server.ts'
 import { notebook } from './notes.ts'
 

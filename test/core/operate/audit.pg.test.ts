@@ -3,13 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { registerOperations } from '../../../packages/holdfast/src/core/operate/registry.ts'
+import { registerOperations } from '../../../src/core/operate/registry.ts'
 import { eventually } from '../../support/eventually.ts'
 import { isFull } from '../../support/level.ts'
 import { PARK_OUTBOX_SQL } from '../../support/park-outbox.ts'
 import { assertAuditedOnce, byCommand, CHANGES, type Request } from './changes.ts'
 import { startOffice, TOKENS } from './rig.ts'
-import { SERVICE_OPERATIONS } from '../../../packages/holdfast/src/serve/extensions.ts'
+import { SERVICE_OPERATIONS } from '../../../src/serve/extensions.ts'
 
 const OPERATIONS = [...registerOperations(SERVICE_OPERATIONS)]
 const CHANGING = OPERATIONS.flatMap(([name, { isChange }]) => (isChange ? name : []))

@@ -2,9 +2,9 @@
  * One case for each operation that changes something. They run in order on one system.
  */
 import assert from 'node:assert/strict'
-import type { AuditEntry } from '../../../packages/holdfast/src/core/db/audit.ts'
-import type { OperationResults } from '../../../packages/holdfast/src/serve/extensions.ts'
-import { bucketOf } from '../../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
+import type { AuditEntry } from '../../../src/core/db/audit.ts'
+import type { OperationResults } from '../../../src/serve/extensions.ts'
+import { bucketOf } from '../../../src/extensions/sharding/routing/bucket.ts'
 import { eventually } from '../../support/eventually.ts'
 import { declareOffice } from './desk/office.ts'
 import type { DeskDatabases, Office } from './rig.ts'

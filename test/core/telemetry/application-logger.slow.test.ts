@@ -8,7 +8,7 @@ import { Logger } from '@nestjs/common'
 import type { InstrumentListeners } from 'holdfast'
 import pino from 'pino'
 import winston from 'winston'
-import { Instruments } from '../../../packages/holdfast/src/core/telemetry/process/instruments.ts'
+import { Instruments } from '../../../src/core/telemetry/process/instruments.ts'
 
 function logWith(listeners: InstrumentListeners): void {
   const service = 'orders'

@@ -3,9 +3,9 @@
  */
 
 import type { WatchEvent } from 'holdfast'
-import { createHoldfast } from '../../../packages/holdfast/src/core/client/client.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { frameworkExecutor } from '../../../packages/holdfast/src/core/db/framework-schema.ts'
+import { createHoldfast } from '../../../src/core/client/client.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { frameworkExecutor } from '../../../src/core/db/framework-schema.ts'
 import { openQuotaRig } from '../workflows/quota-rig.ts'
 
 /** `client` has the methods of `connect`. */

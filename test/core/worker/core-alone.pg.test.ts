@@ -22,7 +22,7 @@ test("the README's program runs as it is printed, from a copy of the core", asyn
     'database.js': `process.env.DATABASE_URL = '${await freshPostgresUrl()}'`,
   })
   for (const path of ['index.ts', 'core'])
-    await cp(`packages/holdfast/src/${path}`, files.url(`src/${path}`), { recursive: true })
+    await cp(`src/${path}`, files.url(`src/${path}`), { recursive: true })
   for (const path of ['jobs.ts', 'db.ts'])
     await cp(`examples/payouts/${path}`, files.url(`payouts/${path}`))
 

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { connect, startWorker } from 'holdfast'
 import { contract, serve, service, sql, system } from 'holdfast/services'
-import { assertKnownVariables } from '../../../packages/holdfast/src/core/runtime/known-variables.ts'
+import { assertKnownVariables } from '../../../src/core/runtime/known-variables.ts'
 import { runCli } from '../../support/command-line.ts'
 import { wire } from '../../support/copied/jobs.ts'
 

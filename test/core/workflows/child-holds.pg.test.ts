@@ -5,14 +5,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type Workflow, workflow } from 'holdfast'
-import { operatorStore } from '../../../packages/holdfast/src/core/jobs/store.ts'
-import {
-  abandonRun,
-  retryRun,
-  showRun,
-} from '../../../packages/holdfast/src/core/workflows/admin.ts'
-import { explainRun } from '../../../packages/holdfast/src/core/workflows/explanations.ts'
-import { explainSteps, timelineOf } from '../../../packages/holdfast/src/core/workflows/timeline.ts'
+import { operatorStore } from '../../../src/core/jobs/store.ts'
+import { abandonRun, retryRun, showRun } from '../../../src/core/workflows/admin.ts'
+import { explainRun } from '../../../src/core/workflows/explanations.ts'
+import { explainSteps, timelineOf } from '../../../src/core/workflows/timeline.ts'
 import { type DatabaseEngine, engines } from '../../support/databases.ts'
 import { holdfast } from '../../support/holdfast.ts'
 import { JobRig, media } from '../jobs/rig.ts'

@@ -4,12 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { sqlTag } from '../../../packages/holdfast/src/core/db/statement-tags.ts'
-import {
-  workflow,
-  type Workflow,
-} from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import { sqlTag } from '../../../src/core/db/statement-tags.ts'
+import { workflow, type Workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import { recordRoundTrips, summarizeRoundTrip } from '../../support/round-trips.ts'
 import { database, defaults, log, rooms, undoable, WorkflowRig, trips } from './rig.ts'

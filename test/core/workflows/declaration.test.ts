@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { z } from 'zod'
-import { command, contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
-import { service } from '../../../packages/holdfast/src/services/model/service.ts'
+import { command, contract } from '../../../src/calls/model/contract.ts'
+import { edge } from '../../../src/calls/model/edge.ts'
+import { service } from '../../../src/services/model/service.ts'
 import { begin, declare } from './planner-rig.ts'
 import { database, rooms, trips } from './rig.ts'
 

@@ -3,11 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { HandlerExecutor } from '../../../packages/holdfast/src/core/model/executor.ts'
-import {
-  workflow,
-  type Workflow,
-} from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import type { HandlerExecutor } from '../../../src/core/model/executor.ts'
+import { workflow, type Workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { type DatabaseEngine, engines, postgres } from '../../support/databases.ts'
 import { database, defaults, log, WorkflowRig, trips } from './rig.ts'
 import { readLog } from '../../conformance/work-queue/rig.ts'

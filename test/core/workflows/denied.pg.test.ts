@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import { workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
-import { problemReply } from '../../../packages/holdfast/src/core/http/problem-details.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import { workflow } from '../../../src/core/model/workflows/workflow.ts'
+import { problemReply } from '../../../src/core/http/problem-details.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, defaults, rooms, WorkflowRig, trips } from './rig.ts'
 

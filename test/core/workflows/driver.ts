@@ -4,12 +4,12 @@
 import { quota, workflow } from 'holdfast'
 import { contract, service, sql } from 'holdfast/services'
 import { z } from 'zod'
-import type { Executor } from '../../../packages/holdfast/src/core/db/connection.ts'
-import { CANCEL_SQL } from '../../../packages/holdfast/src/core/queue/transitions.ts'
-import { retryRun } from '../../../packages/holdfast/src/core/workflows/admin.ts'
-import { insertRuns, toRunRow } from '../../../packages/holdfast/src/core/workflows/client.ts'
-import { durationMs } from '../../../packages/holdfast/src/core/base/time/duration.ts'
-import { operatorStore } from '../../../packages/holdfast/src/core/jobs/store.ts'
+import type { Executor } from '../../../src/core/db/connection.ts'
+import { CANCEL_SQL } from '../../../src/core/queue/transitions.ts'
+import { retryRun } from '../../../src/core/workflows/admin.ts'
+import { insertRuns, toRunRow } from '../../../src/core/workflows/client.ts'
+import { durationMs } from '../../../src/core/base/time/duration.ts'
+import { operatorStore } from '../../../src/core/jobs/store.ts'
 import type { Driver, Work } from '../../conformance/work-queue/driver.ts'
 
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })

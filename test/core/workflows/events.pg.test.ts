@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import { workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, decisions, defaults, Gate, trips, WorkflowRig } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'

@@ -1,31 +1,25 @@
 /**
  * Plans one run without I/O. The test chooses the time, and the outcome of each action.
  */
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { AttemptRecord } from '../../../packages/holdfast/src/core/queue/history.ts'
-import type { Journal } from '../../../packages/holdfast/src/core/workflows/journal.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import type { AttemptRecord } from '../../../src/core/queue/history.ts'
+import type { Journal } from '../../../src/core/workflows/journal.ts'
 import {
   type Action,
   recordInterruptions,
   recordOutcome,
   type StepOutcome,
-} from '../../../packages/holdfast/src/core/workflows/outcomes.ts'
-import type { PendingEvent } from '../../../packages/holdfast/src/core/workflows/pending-events.ts'
-import { isTransactional, type Next } from '../../../packages/holdfast/src/core/workflows/plan.ts'
-import { plan } from '../../../packages/holdfast/src/core/workflows/planner.ts'
-import { Replay, type ReplaySource } from '../../../packages/holdfast/src/core/workflows/replay.ts'
-import {
-  toJournal,
-  writeCheckpoint,
-} from '../../../packages/holdfast/src/core/workflows/stored-journal.ts'
-import { encodeResult } from '../../../packages/holdfast/src/core/workflows/values.ts'
-import { service } from '../../../packages/holdfast/src/services/model/service.ts'
-import {
-  workflow,
-  type Workflow,
-} from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+} from '../../../src/core/workflows/outcomes.ts'
+import type { PendingEvent } from '../../../src/core/workflows/pending-events.ts'
+import { isTransactional, type Next } from '../../../src/core/workflows/plan.ts'
+import { plan } from '../../../src/core/workflows/planner.ts'
+import { Replay, type ReplaySource } from '../../../src/core/workflows/replay.ts'
+import { toJournal, writeCheckpoint } from '../../../src/core/workflows/stored-journal.ts'
+import { encodeResult } from '../../../src/core/workflows/values.ts'
+import { service } from '../../../src/services/model/service.ts'
+import { workflow, type Workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { database, decisions, defaults, rooms, type Steps, trips } from './rig.ts'
-import { workOf } from '../../../packages/holdfast/src/services/context/service-work.ts'
+import { workOf } from '../../../src/services/context/service-work.ts'
 import { system } from 'holdfast/services'
 
 export const HOUR_MS = 3_600_000

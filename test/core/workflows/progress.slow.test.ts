@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
-import { formatDetails } from '../../../packages/holdfast/src/cli/workflows/format-workflow.ts'
-import { showRun } from '../../../packages/holdfast/src/core/workflows/admin.ts'
+import { formatDetails } from '../../../src/cli/workflows/format-workflow.ts'
+import { showRun } from '../../../src/core/workflows/admin.ts'
 import { openVirtualWorker, task } from './virtual-worker.ts'
 
 test('readers see the latest report of the function or a step, also after a replay', async () => {

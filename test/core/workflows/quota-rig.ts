@@ -4,9 +4,9 @@
 
 import type { Job, Workflow } from 'holdfast'
 import { service } from 'holdfast/services'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import type { HostOptions } from '../../../packages/holdfast/src/services/host/host-options.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import type { HostOptions } from '../../../src/services/host/host-options.ts'
 import { startHost } from '../../conformance/work-queue/rig.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type { Connection } from '../../../packages/holdfast/src/core/db/connection.ts'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import { workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import type { Connection } from '../../../src/core/db/connection.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import { workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,

@@ -5,19 +5,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { z } from 'zod'
-import {
-  receive,
-  type StoredValue,
-} from '../../../packages/holdfast/src/core/workflows/received-values.ts'
-import { command, contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
-import { job } from '../../../packages/holdfast/src/core/model/jobs/job.ts'
-import { unchecked } from '../../../packages/holdfast/src/core/model/unchecked.ts'
-import {
-  decodeResult,
-  encodeResult,
-  formatResult,
-} from '../../../packages/holdfast/src/core/workflows/values.ts'
+import { receive, type StoredValue } from '../../../src/core/workflows/received-values.ts'
+import { command, contract } from '../../../src/calls/model/contract.ts'
+import { edge } from '../../../src/calls/model/edge.ts'
+import { job } from '../../../src/core/model/jobs/job.ts'
+import { unchecked } from '../../../src/core/model/unchecked.ts'
+import { decodeResult, encodeResult, formatResult } from '../../../src/core/workflows/values.ts'
 import { showTemporal, TEMPORAL_VALUES } from '../../support/temporal.ts'
 import { declare, HOUR_MS, PlannedRun } from './planner-rig.ts'
 import { database, type Steps, trips } from './rig.ts'

@@ -4,10 +4,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import {
-  workflow,
-  type Workflow,
-} from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { workflow, type Workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, decisions, defaults, log, type Steps, trips, WorkflowRig } from './rig.ts'
 

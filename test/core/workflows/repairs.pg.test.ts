@@ -10,13 +10,13 @@ import {
   cancelSelectedRun,
   retryRun,
   showRun,
-} from '../../../packages/holdfast/src/core/workflows/admin.ts'
+} from '../../../src/core/workflows/admin.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, Gate, JobRig, media } from '../jobs/rig.ts'
-import { operatorStore } from '../../../packages/holdfast/src/core/jobs/store.ts'
-import { changeJobs } from '../../../packages/holdfast/src/core/jobs/changes.ts'
-import { JOBS } from '../../../packages/holdfast/src/core/jobs/snapshots.ts'
-import { RUNS } from '../../../packages/holdfast/src/core/workflows/snapshots.ts'
+import { operatorStore } from '../../../src/core/jobs/store.ts'
+import { changeJobs } from '../../../src/core/jobs/changes.ts'
+import { JOBS } from '../../../src/core/jobs/snapshots.ts'
+import { RUNS } from '../../../src/core/workflows/snapshots.ts'
 import { quick, Vendor } from './repair-rig.ts'
 
 type Body = (w: WorkflowSteps, note: string) => Promise<unknown>

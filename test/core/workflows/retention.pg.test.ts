@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { purge } from '../../../packages/holdfast/src/core/queue/purge.ts'
-import { JOB_TABLE } from '../../../packages/holdfast/src/core/jobs/worker.ts'
-import { workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { purge } from '../../../src/core/queue/purge.ts'
+import { JOB_TABLE } from '../../../src/core/jobs/worker.ts'
+import { workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, decisions, defaults, rooms, trips, WorkflowRig } from './rig.ts'
 

@@ -5,54 +5,41 @@
  */
 import assert from 'node:assert/strict'
 import { z } from 'zod'
-import type { ServiceHost } from '../../../packages/holdfast/src/services/host/host.ts'
-import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
-import type {
-  Connection,
-  ConnectionPool,
-} from '../../../packages/holdfast/src/core/db/connection.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import {
-  retryRun,
-  showRun,
-  type WorkflowDetails,
-} from '../../../packages/holdfast/src/core/workflows/admin.ts'
+import type { ServiceHost } from '../../../src/services/host/host.ts'
+import { assembleHost } from '../../../src/serve/assemble-host.ts'
+import type { Connection, ConnectionPool } from '../../../src/core/db/connection.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { retryRun, showRun, type WorkflowDetails } from '../../../src/core/workflows/admin.ts'
 import type {
   WorkflowSnapshot,
   WorkflowWaiter,
   WorkflowWriter,
-} from '../../../packages/holdfast/src/core/model/workflows/workflow-client.ts'
-import { command, contract, query } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../../packages/holdfast/src/core/model/event.ts'
-import { compensation } from '../../../packages/holdfast/src/calls/model/compensation.ts'
+} from '../../../src/core/model/workflows/workflow-client.ts'
+import { command, contract, query } from '../../../src/calls/model/contract.ts'
+import { event } from '../../../src/core/model/event.ts'
+import { compensation } from '../../../src/calls/model/compensation.ts'
 import {
   type DatabaseDeclaration,
   type HandlerExecutor,
   sql,
   type SqlExecutor,
-} from '../../../packages/holdfast/src/core/model/executor.ts'
-import { edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
-import { on, type Workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
-import type { WorkflowSteps } from '../../../packages/holdfast/src/core/model/workflows/workflow-steps.ts'
-import { service, type Service } from '../../../packages/holdfast/src/services/model/service.ts'
-import { system } from '../../../packages/holdfast/src/services/model/system.ts'
-import { withPrepare } from '../../../packages/holdfast/src/core/model/handler.ts'
-import {
-  EVENT_MEDIA_TYPE,
-  writeEnvelope,
-} from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
-import { EVENTS_PATH, header } from '../../../packages/holdfast/src/core/http/headers.ts'
-import {
-  formatTraceparent,
-  newTrace,
-} from '../../../packages/holdfast/src/core/telemetry/trace-context.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'
-import { nodeRandom } from '../../../packages/holdfast/src/core/base/world/node.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/core/base/world/network.ts'
-import type { World } from '../../../packages/holdfast/src/core/base/world/world.ts'
+} from '../../../src/core/model/executor.ts'
+import { edge } from '../../../src/calls/model/edge.ts'
+import { on, type Workflow } from '../../../src/core/model/workflows/workflow.ts'
+import type { WorkflowSteps } from '../../../src/core/model/workflows/workflow-steps.ts'
+import { service, type Service } from '../../../src/services/model/service.ts'
+import { system } from '../../../src/services/model/system.ts'
+import { withPrepare } from '../../../src/core/model/handler.ts'
+import { EVENT_MEDIA_TYPE, writeEnvelope } from '../../../src/core/events/envelope/envelope.ts'
+import { EVENTS_PATH, header } from '../../../src/core/http/headers.ts'
+import { formatTraceparent, newTrace } from '../../../src/core/telemetry/trace-context.ts'
+import type { TelemetryEvent } from '../../../src/core/telemetry/events.ts'
+import { nodeRandom } from '../../../src/core/base/world/node.ts'
+import type { WireResponse } from '../../../src/core/base/world/network.ts'
+import type { World } from '../../../src/core/base/world/world.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
-import { operatorStore } from '../../../packages/holdfast/src/core/jobs/store.ts'
+import { operatorStore } from '../../../src/core/jobs/store.ts'
 import { holdfast } from '../../support/holdfast.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 

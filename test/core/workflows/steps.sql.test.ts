@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
-import { workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+import { workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { engines } from '../../support/databases.ts'
 import { database, decisions, defaults, log, rooms, trips, undoable, WorkflowRig } from './rig.ts'
 

@@ -3,19 +3,15 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { isFenced } from '../../../packages/holdfast/src/core/queue/classify-error.ts'
-import type { Lease } from '../../../packages/holdfast/src/core/queue/kind.ts'
-import { GroupCommit } from '../../../packages/holdfast/src/core/queue/group-commit.ts'
-import { toJournal } from '../../../packages/holdfast/src/core/workflows/stored-journal.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { migrate } from '../../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { isFenced } from '../../../src/core/queue/classify-error.ts'
+import type { Lease } from '../../../src/core/queue/kind.ts'
+import { GroupCommit } from '../../../src/core/queue/group-commit.ts'
+import { toJournal } from '../../../src/core/workflows/stored-journal.ts'
 import {
   readInbox,
   type Save,
@@ -24,7 +20,7 @@ import {
   type SaveOptions,
   toSave,
   toStatements,
-} from '../../../packages/holdfast/src/core/workflows/store.ts'
+} from '../../../src/core/workflows/store.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { flushStatistics } from '../../support/statistics.ts'

@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { z } from 'zod'
-import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { workflow } from '../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { sql } from '../../../src/core/model/executor.ts'
+import { workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,

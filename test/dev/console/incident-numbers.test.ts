@@ -13,7 +13,7 @@ import { addLogs, findEventRootCause } from '../../../packages/dev/src/console/s
 import { Storage } from '../../../packages/dev/src/console/store/storage.ts'
 import { addSlices, floorTo } from '../../../packages/dev/src/console/store/tallies.ts'
 import { addSpans } from '../../../packages/dev/src/console/store/traces.ts'
-import { countEvent } from '../../../packages/holdfast/src/core/worker/admin/tally.ts'
+import { countEvent } from '../../../src/core/worker/admin/tally.ts'
 import { noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 

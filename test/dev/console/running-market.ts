@@ -40,7 +40,7 @@ export async function startMarket(
   buildConsole()
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
   await linkTemplate(directory)
-  const cli = resolve('packages/holdfast/src/cli/main.ts')
+  const cli = resolve('src/cli/main.ts')
   const dev = spawn(process.execPath, [...NODE_FLAGS, cli, 'dev', folder], {
     env: {
       ...COMPILE_CACHE,

@@ -1,7 +1,7 @@
 /** Tests which projects get a Dockerfile, and what it copies. `npm run test:package` builds and runs it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import runtime from '../../../packages/holdfast/package.json' with { type: 'json' }
+import runtime from '../../../package.json' with { type: 'json' }
 import { generateDockerfile } from '../../../packages/dev/src/deploy/index.ts'
 
 type Files = Readonly<Record<string, object | string>>

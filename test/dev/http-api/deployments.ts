@@ -56,13 +56,7 @@ export async function startConduit(stack: AsyncDisposableStack): Promise<string>
 
 /** Starts the market with `holdfast dev`, which also runs the provider's stub. Returns its origin. */
 export async function startMarket(stack: AsyncDisposableStack, directory: string): Promise<string> {
-  const command = [
-    'packages/holdfast/src/cli/main.ts',
-    'dev',
-    'examples/market',
-    '--no-watch',
-    '--no-console',
-  ]
+  const command = ['src/cli/main.ts', 'dev', 'examples/market', '--no-watch', '--no-console']
   return startProcess(stack, command, await freePorts(9), {
     ...marketIssuer.environment,
     DATABASE_URL: await startDatabase(stack),

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { kafkaGuarantees } from '../../../packages/holdfast/src/extensions/kafka/client/guarantees.ts'
+import { kafkaGuarantees } from '../../../src/extensions/kafka/client/guarantees.ts'
 import { toJson, buildMap, renderSvg, renderText } from '../../../packages/dev/src/map/index.ts'
-import type { SubscriptionOptions } from '../../../packages/holdfast/src/core/model/subscription.ts'
+import type { SubscriptionOptions } from '../../../src/core/model/subscription.ts'
 import { eventSystem } from '../../support/event-world.ts'
 
 const KAFKA = kafkaGuarantees(3)

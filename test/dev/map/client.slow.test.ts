@@ -10,12 +10,7 @@ import { test, type TestContext } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { z } from 'zod'
 import { generateClient } from '../../../packages/dev/src/codegen/index.ts'
-import {
-  command,
-  contract,
-  type Contract,
-  query,
-} from '../../../packages/holdfast/src/calls/model/contract.ts'
+import { command, contract, type Contract, query } from '../../../src/calls/model/contract.ts'
 import { orders } from '../../../examples/market/orders/contract.ts'
 import { findCompileErrors } from '../../support/compile.ts'
 import { payments } from '../../support/payments.ts'

@@ -4,20 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createClient } from '../../../packages/holdfast/src/calls/client/client.ts'
-import { HoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import { createClient } from '../../../src/calls/client/client.ts'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
 import { callLatency } from '../../../packages/dev/src/map/analysis/latency.ts'
-import {
-  BREAKER_WINDOW_MS,
-  FIRST_ATTEMPT_RATIO,
-} from '../../../packages/holdfast/src/core/model/limits.ts'
-import { edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'
-import { CircuitBreaker } from '../../../packages/holdfast/src/calls/policy/circuit-breaker.ts'
-import type {
-  WireHandler,
-  WireResponse,
-} from '../../../packages/holdfast/src/core/base/world/network.ts'
+import { BREAKER_WINDOW_MS, FIRST_ATTEMPT_RATIO } from '../../../src/core/model/limits.ts'
+import { edge } from '../../../src/calls/model/edge.ts'
+import type { TelemetryEvent } from '../../../src/core/telemetry/events.ts'
+import { CircuitBreaker } from '../../../src/calls/policy/circuit-breaker.ts'
+import type { WireHandler, WireResponse } from '../../../src/core/base/world/network.ts'
 import { attemptsThatFit } from '../../../packages/dev/src/map/analysis/attempts.ts'
 import * as enforced from '../../../packages/dev/src/map/edge-policy.ts'
 import { ManualWorld } from '../../support/manual-world.ts'

@@ -9,16 +9,11 @@ import { toJsonSchema } from '../../../packages/dev/src/map/json-schema.ts'
 import { z } from 'zod'
 import { generateOpenApi } from '../../../packages/dev/src/codegen/index.ts'
 import type { JsonObject } from '../../../packages/dev/src/map/index.ts'
-import {
-  command,
-  contract,
-  type Operations,
-  query,
-} from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { compensation } from '../../../packages/holdfast/src/calls/model/compensation.ts'
-import { service } from '../../../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { system } from '../../../packages/holdfast/src/services/model/system.ts'
+import { command, contract, type Operations, query } from '../../../src/calls/model/contract.ts'
+import { compensation } from '../../../src/calls/model/compensation.ts'
+import { service } from '../../../src/services/model/service.ts'
+import { sql } from '../../../src/core/model/executor.ts'
+import { system } from '../../../src/services/model/system.ts'
 import { market } from '../../../examples/market/system.ts'
 import { paymentsService, paymentsSystem } from '../../support/payments.ts'
 import { charge, paymentsShop } from '../../support/payments-shop.ts'

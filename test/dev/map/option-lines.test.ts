@@ -16,7 +16,7 @@ test('each example of an edge option is followed by its line from the map', () =
 })
 
 test('every option that can be declared has an example, and no two have the same line', () => {
-  const source = readFileSync('packages/holdfast/src/calls/model/edge.ts', 'utf8')
+  const source = readFileSync('src/calls/model/edge.ts', 'utf8')
   const declarable = [...source.matchAll(/_OPTIONS: readonly string\[\] = \[([^\]]*)\]/g)]
     .flatMap(([, names = '']) => [...names.matchAll(/'(\w+)'/g)].map(([, name = '']) => name))
     .filter((name) => name !== 'ops')

@@ -12,13 +12,13 @@ import {
   type MapOptions,
   type SystemMap,
 } from '../../../packages/dev/src/map/index.ts'
-import { withPrepare } from '../../../packages/holdfast/src/core/model/handler.ts'
-import { command, contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { edge, type Edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
-import { voidSchema } from '../../../packages/holdfast/src/core/model/schema.ts'
-import { service } from '../../../packages/holdfast/src/services/model/service.ts'
-import { sql } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { system, type System } from '../../../packages/holdfast/src/services/model/system.ts'
+import { withPrepare } from '../../../src/core/model/handler.ts'
+import { command, contract } from '../../../src/calls/model/contract.ts'
+import { edge, type Edge } from '../../../src/calls/model/edge.ts'
+import { voidSchema } from '../../../src/core/model/schema.ts'
+import { service } from '../../../src/services/model/service.ts'
+import { sql } from '../../../src/core/model/executor.ts'
+import { system, type System } from '../../../src/services/model/system.ts'
 import { aggregateTelemetry } from '../../support/aggregate-telemetry.ts'
 
 const keyed = { input: voidSchema, output: voidSchema, idempotencyKey: 'from-caller' } as const

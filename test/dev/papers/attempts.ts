@@ -1,13 +1,10 @@
 /**
  * Experiments on how retries and hedging affect load and tail latency (N1, N3 and N13).
  */
-import {
-  type AttemptOutcome,
-  AttemptScheduler,
-} from '../../../packages/holdfast/src/calls/policy/attempts.ts'
-import { Hedge } from '../../../packages/holdfast/src/calls/policy/hedge.ts'
-import { RetryBudget } from '../../../packages/holdfast/src/calls/policy/retry-budget.ts'
-import { backoffMs } from '../../../packages/holdfast/src/calls/policy/backoff.ts'
+import { type AttemptOutcome, AttemptScheduler } from '../../../src/calls/policy/attempts.ts'
+import { Hedge } from '../../../src/calls/policy/hedge.ts'
+import { RetryBudget } from '../../../src/calls/policy/retry-budget.ts'
+import { backoffMs } from '../../../src/calls/policy/backoff.ts'
 import { percentile, seededRandom } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'
 

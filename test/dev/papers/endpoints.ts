@@ -1,10 +1,7 @@
 /**
  * Experiments on load balancing (N4, N5 and N6).
  */
-import {
-  type Endpoint,
-  LoadBalancer,
-} from '../../../packages/holdfast/src/calls/policy/balancer.ts'
+import { type Endpoint, LoadBalancer } from '../../../src/calls/policy/balancer.ts'
 import { QueueSimulator, seededRandom } from '../../support/queue-simulator.ts'
 import type { Paper } from './paper.ts'
 

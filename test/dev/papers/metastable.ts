@@ -5,19 +5,13 @@
  * after 200 ms and retry. The failure is metastable because the server still processes abandoned
  * requests, while retries keep the queue full.
  */
-import { edge } from '../../../packages/holdfast/src/calls/model/edge.ts'
-import {
-  AdmissionController,
-  priorityLevel,
-} from '../../../packages/holdfast/src/calls/policy/admission.ts'
-import { AttemptScheduler } from '../../../packages/holdfast/src/calls/policy/attempts.ts'
-import {
-  type BreakerOptions,
-  CircuitBreaker,
-} from '../../../packages/holdfast/src/calls/policy/circuit-breaker.ts'
-import { OUTCOME_TRAITS } from '../../../packages/holdfast/src/calls/policy/outcome-class.ts'
-import type { OutcomeClass } from '../../../packages/holdfast/src/core/http/status.ts'
-import { RetryBudget } from '../../../packages/holdfast/src/calls/policy/retry-budget.ts'
+import { edge } from '../../../src/calls/model/edge.ts'
+import { AdmissionController, priorityLevel } from '../../../src/calls/policy/admission.ts'
+import { AttemptScheduler } from '../../../src/calls/policy/attempts.ts'
+import { type BreakerOptions, CircuitBreaker } from '../../../src/calls/policy/circuit-breaker.ts'
+import { OUTCOME_TRAITS } from '../../../src/calls/policy/outcome-class.ts'
+import type { OutcomeClass } from '../../../src/core/http/status.ts'
+import { RetryBudget } from '../../../src/calls/policy/retry-budget.ts'
 import { payments } from '../../support/payments.ts'
 import { QueueSimulator } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'

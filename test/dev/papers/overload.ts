@@ -10,8 +10,8 @@ import {
   criticalities,
   type Criticality,
   priorityLevel,
-} from '../../../packages/holdfast/src/calls/policy/admission.ts'
-import { LatencyHistogram } from '../../../packages/holdfast/src/calls/policy/latency-histogram.ts'
+} from '../../../src/calls/policy/admission.ts'
+import { LatencyHistogram } from '../../../src/calls/policy/latency-histogram.ts'
 import { percentile, QueueSimulator } from '../../support/queue-simulator.ts'
 import { type Measurement, type Paper } from './paper.ts'
 

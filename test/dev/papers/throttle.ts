@@ -6,8 +6,8 @@
  * rejection rate. A Holdfast edge sends every first attempt and limits only retries, because the
  * service sheds load cheaply and by criticality.
  */
-import { AttemptScheduler } from '../../../packages/holdfast/src/calls/policy/attempts.ts'
-import { RetryBudget } from '../../../packages/holdfast/src/calls/policy/retry-budget.ts'
+import { AttemptScheduler } from '../../../src/calls/policy/attempts.ts'
+import { RetryBudget } from '../../../src/calls/policy/retry-budget.ts'
 import { seededRandom } from '../../support/queue-simulator.ts'
 import type { Measurement, Paper } from './paper.ts'
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { TransactionState } from '../../../packages/dev/src/sim/database/transaction-state.ts'
-import { LEASE_TABLES } from '../../../packages/holdfast/src/core/db/tables/leases.ts'
+import { LEASE_TABLES } from '../../../src/core/db/tables/leases.ts'
 import { attemptAndCommit, InterleaverFixture, query, READ, script } from './interleaver-fixture.ts'
 
 const SETUP = `

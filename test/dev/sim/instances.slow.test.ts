@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import { isHoldfastError } from '../../../src/core/base/errors/error.ts'
 import { system } from 'holdfast/services'
 import { simulate, type SimulateOptions, type SimulationResult } from 'holdfast-dev/sim'
 import { byLevel, isFull } from '../../support/level.ts'

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { IDLE_US } from '../../../packages/dev/src/sim/database/interleaver.ts'
 import { TransactionState } from '../../../packages/dev/src/sim/database/transaction-state.ts'
-import { lockKeyStatement } from '../../../packages/holdfast/src/core/transaction/inbox.ts'
+import { lockKeyStatement } from '../../../src/core/transaction/inbox.ts'
 import {
   cents,
   InterleaverFixture,

@@ -27,7 +27,7 @@ import { NODE_FLAGS } from '../../support/node-options.ts'
 
 selectSimulatorPrograms()
 
-const MAIN = fileURLToPath(new URL('../../../packages/holdfast/src/cli/main.ts', import.meta.url))
+const MAIN = fileURLToPath(new URL('../../../src/cli/main.ts', import.meta.url))
 
 async function runSteps(...statements: readonly string[]): Promise<readonly (string | null)[]> {
   const steps = statements.map((sql) => ({ session: 'a', sql }))

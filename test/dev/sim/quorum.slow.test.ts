@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Durability } from '../../../packages/holdfast/src/core/model/executor.ts'
+import type { Durability } from '../../../src/core/model/executor.ts'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { byLevel, isFull } from '../../support/level.ts'
 import { createVault, vault } from '../../support/vault/vault.ts'

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast/services'
-import { isHoldfastError } from '../../../packages/holdfast/src/core/base/errors/error.ts'
+import { isHoldfastError } from '../../../src/core/base/errors/error.ts'
 import { type Scenario, simulate, type SimulationResult } from 'holdfast-dev/sim'
 
 const NOTES = 40

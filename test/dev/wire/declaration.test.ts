@@ -15,7 +15,7 @@ import {
   renderMermaid,
 } from '../../../packages/dev/src/map/index.ts'
 import { buildDiagram } from '../../../packages/dev/src/map/render/diagram.ts'
-import { listTopics } from '../../../packages/holdfast/src/extensions/kafka/client/topics.ts'
+import { listTopics } from '../../../src/extensions/kafka/client/topics.ts'
 import { ledger, ledgerService, legacy, legacyService, mixed } from './system.ts'
 
 const language = 'Go'

@@ -8,14 +8,14 @@ import { event, subscribe } from 'holdfast'
 import { contract, serve, service, sql, system, topic } from 'holdfast/services'
 import { z } from 'zod'
 import { buildGraph } from '../../../packages/dev/src/map/graph.ts'
-import { toPublishedRecord } from '../../../packages/holdfast/src/extensions/kafka/client/records.ts'
-import { readEnvelope } from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
+import { toPublishedRecord } from '../../../src/extensions/kafka/client/records.ts'
+import { readEnvelope } from '../../../src/core/events/envelope/envelope.ts'
 import {
   decodeTopicEnvelope,
   writeTopicEnvelope,
-} from '../../../packages/holdfast/src/extensions/brokers/topic-envelope.ts'
-import { parseKafkaUrl } from '../../../packages/holdfast/src/extensions/kafka/declarations/settings.ts'
-import { readConfig } from '../../../packages/holdfast/src/services/config/config.ts'
+} from '../../../src/extensions/brokers/topic-envelope.ts'
+import { parseKafkaUrl } from '../../../src/extensions/kafka/declarations/settings.ts'
+import { readConfig } from '../../../src/services/config/config.ts'
 import { declareShop } from '../../support/kafka-shop/system.ts'
 
 const { shop, orders, billing } = declareShop('shop')

@@ -3,9 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { Election, type Term } from '../../../packages/holdfast/src/extensions/leaders/election.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { Election, type Term } from '../../../src/extensions/leaders/election.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { migrate } from '../../../src/core/db/migrations/migrate.ts'
 import { engines } from '../../support/databases.ts'
 import { clear, eventDatabase, manualWorld, until } from '../../support/event-world.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'

@@ -1,8 +1,8 @@
 /** Tests replica routing and the position token on real servers. Each test has its own database. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { checkReplicas } from '../../../packages/holdfast/src/extensions/replicas/commands/doctor.ts'
-import { nodeClock } from '../../../packages/holdfast/src/core/base/world/node.ts'
+import { checkReplicas } from '../../../src/extensions/replicas/commands/doctor.ts'
+import { nodeClock } from '../../../src/core/base/world/node.ts'
 import { eventually } from '../../support/eventually.ts'
 import { queryOnce, startCluster } from '../../support/postgres-cluster.ts'
 import {

@@ -2,15 +2,11 @@
  * Hosts the payments service, as in production, on a real PostgreSQL database that a test can
  * switch between read-only and writable.
  */
-import type { ServiceHost } from '../../../packages/holdfast/src/services/host/host.ts'
-import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
-import type { ConnectionPool } from '../../../packages/holdfast/src/core/db/connection.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
-import type { World } from '../../../packages/holdfast/src/core/base/world/world.ts'
+import type { ServiceHost } from '../../../src/services/host/host.ts'
+import { assembleHost } from '../../../src/serve/assemble-host.ts'
+import type { ConnectionPool } from '../../../src/core/db/connection.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
+import type { World } from '../../../src/core/base/world/world.ts'
 import { postgres } from '../../support/databases.ts'
 import { ManualNetwork } from '../../support/manual-world.ts'
 import { paymentsService, paymentsSystem, paymentsTables } from '../../support/payments.ts'

@@ -2,7 +2,7 @@
  * Wall clocks that jump, as they do when an operator sets the time, a virtual machine is migrated
  * or a time server is wrong.
  */
-import type { Clock } from '../../../packages/holdfast/src/core/base/world/world.ts'
+import type { Clock } from '../../../src/core/base/world/world.ts'
 
 const DAY_MS = 86_400_000
 

@@ -4,17 +4,14 @@
  * The naive consumer checks and then acts. The Holdfast consumer inserts the inbox row first. The
  * instances share only the database.
  */
-import { contract } from '../../../packages/holdfast/src/calls/model/contract.ts'
-import { service, type Service } from '../../../packages/holdfast/src/services/model/service.ts'
-import { sql, type SqlExecutor } from '../../../packages/holdfast/src/core/model/executor.ts'
-import { system, type System } from '../../../packages/holdfast/src/services/model/system.ts'
-import { subscribe } from '../../../packages/holdfast/src/core/model/subscription.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import type { WireResponse } from '../../../packages/holdfast/src/core/base/world/network.ts'
-import {
-  EVENT_MEDIA_TYPE,
-  writeEnvelope,
-} from '../../../packages/holdfast/src/core/events/envelope/envelope.ts'
+import { contract } from '../../../src/calls/model/contract.ts'
+import { service, type Service } from '../../../src/services/model/service.ts'
+import { sql, type SqlExecutor } from '../../../src/core/model/executor.ts'
+import { system, type System } from '../../../src/services/model/system.ts'
+import { subscribe } from '../../../src/core/model/subscription.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import type { WireResponse } from '../../../src/core/base/world/network.ts'
+import { EVENT_MEDIA_TYPE, writeEnvelope } from '../../../src/core/events/envelope/envelope.ts'
 import {
   eventSystem,
   incomingRequest,

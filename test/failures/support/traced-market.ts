@@ -2,10 +2,10 @@
  * The network around a market on real ports: its provider, a customer and a faulty proxy.
  */
 import assert from 'node:assert/strict'
-import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
+import { httpNetwork } from '../../../src/calls/http/network.ts'
 import { ChargeLog } from '../../support/provider/charge-log.ts'
 import { createProvider, defaultBehavior, LOST } from '../../support/provider/provider.ts'
-import type { IncomingRequest } from '../../../packages/holdfast/src/core/base/world/network.ts'
+import type { IncomingRequest } from '../../../src/core/base/world/network.ts'
 
 /** Starts a provider that never fails, and returns its origin. */
 export async function startProvider(resources: AsyncDisposableStack): Promise<string> {

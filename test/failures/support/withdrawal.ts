@@ -12,7 +12,7 @@ import {
   type Service,
   type System,
 } from 'holdfast/services'
-import type { TransactionIsolation } from '../../../packages/holdfast/src/core/model/executor.ts'
+import type { TransactionIsolation } from '../../../src/core/model/executor.ts'
 import { z } from 'zod'
 
 /** The migrations folder of the accounts service. */

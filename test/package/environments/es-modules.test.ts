@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import dev from '../../../packages/dev/package.json' with { type: 'json' }
-import runtime from '../../../packages/holdfast/package.json' with { type: 'json' }
+import runtime from '../../../package.json' with { type: 'json' }
 import { checkConsole } from '../../support/console-check.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { checkProgram, DEV_PACKAGE, install, startDatabase } from './environment.ts'

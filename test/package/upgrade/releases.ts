@@ -36,7 +36,7 @@ export async function installReleases(checkout: string): Promise<Record<Release,
   // Until a release, both versions have the same number, so the files show which one is installed.
   await current.run(`cp -a '${previous.folder}/.' .
     npm --prefix '${ROOT}' run add -- . --packages '${ROOT}'
-    cmp node_modules/holdfast/package.json '${ROOT}/packages/holdfast/package.json'
+    cmp node_modules/holdfast/package.json '${ROOT}/package.json'
     if diff -rq node_modules/holdfast/dist '${previous.folder}/node_modules/holdfast/dist'; then exit 1; fi`)
   return { previous, current }
 }

@@ -40,7 +40,7 @@ test('every block is in a language that is checked, or is an excerpt or output',
 
 test('TypeScript blocks and examples in comments compile', async () => {
   const modules = pages.filter(({ path }) => path !== TUTORIAL).flatMap(modulesOf)
-  const examples = exampleModulesOf(read('packages/*/src/**/*.ts'))
+  const examples = exampleModulesOf(read('{src,packages/*/src}/**/*.ts'))
 
   const errors = findTypeErrors('docs', [...modules, ...examples, await ticketsClient(modules)])
 

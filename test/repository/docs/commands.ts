@@ -2,7 +2,7 @@
  * Checks the `holdfast` commands that a page shows against the real command definitions.
  */
 import { CommanderError } from 'commander'
-import { createProgram, withSubcommands } from '../../../packages/holdfast/src/cli/program.ts'
+import { createProgram, withSubcommands } from '../../../src/cli/program.ts'
 
 const INVOCATION =
   /(?:^|[(;&|]|\$ )\s*(?:\w+=\S+ +)*(?:npx (?:--no-install )?holdfast|npm run (?:-s )?holdfast(?: -s)? --|holdfast|node .*\.bin\/holdfast) +(.*)/gm

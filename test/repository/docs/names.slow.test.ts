@@ -72,7 +72,10 @@ test('the paths that pages name exist', () => {
 })
 
 test('the names that pages use exist, and the guides and the reference name no private function', () => {
-  const product = readCode('packages/*/{src,templates}/**/!(*.test).{ts,tsx}', 'examples/**/*.ts')
+  const product = readCode(
+    '{src,packages/*/src,packages/*/templates}/**/!(*.test).{ts,tsx}',
+    'examples/**/*.ts',
+  )
   const inSources = new Set(namesOf(product + readCode('{test,tools,bench}/**/*.ts')))
   // A function is private unless its name is also that of an export, an option or a member.
   const members = product.match(/\.\w+|readonly \w+|^ {2}\w+[(<]/gm) ?? []

@@ -6,22 +6,19 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { type AccessMode, edge, type IncomingRequest, system, type System } from 'holdfast/services'
 import type { TelemetryEvent } from 'holdfast'
-import { createClient } from '../../../packages/holdfast/src/calls/client/client.ts'
-import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
-import type { ConnectionPool } from '../../../packages/holdfast/src/core/db/connection.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { readConfig } from '../../../packages/holdfast/src/services/config/config.ts'
-import { assertAcknowledged } from '../../../packages/holdfast/src/core/events/transport/acknowledgment.ts'
-import { isOutage } from '../../../packages/holdfast/src/core/events/delivery/failures.ts'
+import { createClient } from '../../../src/calls/client/client.ts'
+import { httpNetwork } from '../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../src/core/base/world/node.ts'
+import type { ConnectionPool } from '../../../src/core/db/connection.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { readConfig } from '../../../src/services/config/config.ts'
+import { assertAcknowledged } from '../../../src/core/events/transport/acknowledgment.ts'
+import { isOutage } from '../../../src/core/events/delivery/failures.ts'
 import {
   REPORT_INTERVAL_MS,
   UNKNOWN_CALLERS_MAX,
-} from '../../../packages/holdfast/src/services/server/access-control.ts'
-import type {
-  WireHandler,
-  WireResponse,
-} from '../../../packages/holdfast/src/core/base/world/network.ts'
+} from '../../../src/services/server/access-control.ts'
+import type { WireHandler, WireResponse } from '../../../src/core/base/world/network.ts'
 import {
   accessSystem,
   cloudEvent,
@@ -30,7 +27,7 @@ import {
   TABLES,
 } from '../../support/access-system.ts'
 import { pglite } from '../../support/databases.ts'
-import { assembleHost } from '../../../packages/holdfast/src/serve/assemble-host.ts'
+import { assembleHost } from '../../../src/serve/assemble-host.ts'
 
 type Denied = Extract<TelemetryEvent, { type: 'access.denied' }>
 type Request = Partial<IncomingRequest> & { readonly body?: unknown }

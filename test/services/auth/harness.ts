@@ -2,19 +2,15 @@
  * Runs services in a `ManualWorld` for the authentication tests, and records everything they send.
  */
 import { inspect } from 'node:util'
-import type { ServiceContext } from '../../../packages/holdfast/src/services/context/service-context.ts'
-import type { Database } from '../../../packages/holdfast/src/core/db/database.ts'
-import {
-  type ExternalService,
-  system,
-  type System,
-} from '../../../packages/holdfast/src/services/model/system.ts'
-import type { Service } from '../../../packages/holdfast/src/services/model/service.ts'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'
-import type { WireHandler } from '../../../packages/holdfast/src/core/base/world/network.ts'
+import type { ServiceContext } from '../../../src/services/context/service-context.ts'
+import type { Database } from '../../../src/core/db/database.ts'
+import { type ExternalService, system, type System } from '../../../src/services/model/system.ts'
+import type { Service } from '../../../src/services/model/service.ts'
+import type { TelemetryEvent } from '../../../src/core/telemetry/events.ts'
+import type { WireHandler } from '../../../src/core/base/world/network.ts'
 import type { ManualWorld } from '../../support/manual-world.ts'
 import { createServiceServer, withWork } from '../../support/service-server.ts'
-import { hooksOf } from '../../../packages/holdfast/src/services/host/service-checks.ts'
+import { hooksOf } from '../../../src/services/host/service-checks.ts'
 
 /** A request, such as `send('POST /orders', headers, body)`. */
 export type Send = (

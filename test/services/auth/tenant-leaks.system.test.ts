@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { checkTenancy } from '../../../packages/holdfast/src/cli/doctor/tenancy.ts'
-import { inspectTenantAccess } from '../../../packages/holdfast/src/services/auth/tenant-leaks.ts'
+import { checkTenancy } from '../../../src/cli/doctor/tenancy.ts'
+import { inspectTenantAccess } from '../../../src/services/auth/tenant-leaks.ts'
 import { engines } from '../../support/databases.ts'
 import { createDatabaseWithTables } from '../../support/test-server.ts'
 

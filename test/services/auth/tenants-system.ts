@@ -29,15 +29,11 @@ import { leader } from 'holdfast/leaders'
 import { jwt } from 'holdfast/jwt'
 import { createTestIssuer } from 'holdfast-dev/tokens'
 import { z } from 'zod'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import type { WorkflowWaiter } from '../../../packages/holdfast/src/core/model/workflows/workflow-client.ts'
-import type { Emit } from '../../../packages/holdfast/src/core/model/handler.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import type { WorkflowWaiter } from '../../../src/core/model/workflows/workflow-client.ts'
+import type { Emit } from '../../../src/core/model/handler.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodePrincipal } from '../../../packages/holdfast/src/core/runtime/principal.ts'
-import { qualifyId, unqualifyId } from '../../../packages/holdfast/src/core/runtime/tenant-id.ts'
+import { decodePrincipal } from '../../../src/core/runtime/principal.ts'
+import { qualifyId, unqualifyId } from '../../../src/core/runtime/tenant-id.ts'
 import { RedisServer } from '../../support/redis-server.ts'
 import { order, startTenants } from './tenants-system.ts'
 import { holdfast } from '../../support/holdfast.ts'

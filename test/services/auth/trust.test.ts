@@ -15,7 +15,7 @@ import {
   service,
 } from 'holdfast/services'
 import { z } from 'zod'
-import { encodePrincipal } from '../../../packages/holdfast/src/core/runtime/principal.ts'
+import { encodePrincipal } from '../../../src/core/runtime/principal.ts'
 import { manualDatabase, noDatabase } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 import { startHarness } from './harness.ts'

@@ -1,7 +1,7 @@
 /** A shard that hangs delays only the queries that wait for an event. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { InboxWatcher } from '../../../packages/holdfast/src/services/server/receipts/inbox-watcher.ts'
+import { InboxWatcher } from '../../../src/services/server/receipts/inbox-watcher.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
 
 test('an old receipt is reported as missing without the answer of every shard', async () => {

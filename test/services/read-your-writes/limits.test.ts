@@ -10,7 +10,7 @@ import {
   readerSuffix,
   ReceiptSet,
   toPlaceholder,
-} from '../../../packages/holdfast/src/calls/positions/receipts.ts'
+} from '../../../src/calls/positions/receipts.ts'
 import { buildBlog } from '../../support/read-model/system.ts'
 
 const receiptAt = (ms: number, reader = 'feed'): string =>

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { simulate, type WorkloadContext } from 'holdfast-dev/sim'
-import { readerSuffix } from '../../../packages/holdfast/src/calls/positions/receipts.ts'
+import { readerSuffix } from '../../../src/calls/positions/receipts.ts'
 import { articles, buildBlog, failingNames } from '../../support/read-model/system.ts'
 
 const { blog, feed, web } = buildBlog()

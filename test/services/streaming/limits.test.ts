@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
-import { parseMultipart } from '../../../packages/holdfast/src/services/server/http/multipart.ts'
-import { Transfers } from '../../../packages/holdfast/src/services/server/streaming/transfers.ts'
-import { Upload } from '../../../packages/holdfast/src/services/server/streaming/upload.ts'
+import { parseMultipart } from '../../../src/services/server/http/multipart.ts'
+import { Transfers } from '../../../src/services/server/streaming/transfers.ts'
+import { Upload } from '../../../src/services/server/streaming/upload.ts'
 import { ManualWorld, settle } from '../../support/manual-world.ts'
 import { filePart, FORM_HEADERS, formOf, textPart } from './gallery.ts'
 

@@ -1,14 +1,14 @@
 /** Grants leases directly, without an election that would renew them. */
 import assert from 'node:assert/strict'
 import type { LeaderLease } from 'holdfast/leaders'
-import { connectPostgres } from '../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { httpNetwork } from '../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../packages/holdfast/src/core/base/world/node.ts'
-import { leadersExtension } from '../../../packages/holdfast/src/extensions/leaders/extension.ts'
-import { leaderStores } from '../../../packages/holdfast/src/extensions/leaders/leader-store.ts'
-import { migrate } from '../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../../packages/holdfast/src/core/db/create-database.ts'
-import { createLeaseStore } from '../../../packages/holdfast/src/core/db/leases/lease.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import { httpNetwork } from '../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../src/core/base/world/node.ts'
+import { leadersExtension } from '../../../src/extensions/leaders/extension.ts'
+import { leaderStores } from '../../../src/extensions/leaders/leader-store.ts'
+import { migrate } from '../../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { createLeaseStore } from '../../../src/core/db/leases/lease.ts'
 import { write } from './rig.ts'
 
 const TTL_MS = 60_000

@@ -1,7 +1,7 @@
 /** Tests `toExecutor` and `transactThrough` with one client. The invariants are in `core/db/sql-clients`. */
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
-import { toExecutor } from '../../../packages/holdfast/src/core/db/sql-clients/executor.ts'
+import { toExecutor } from '../../../src/core/db/sql-clients/executor.ts'
 import { queryOnce } from '../postgres-cluster.ts'
 import { commitsOf, nest, type OwnClient } from './own-client.ts'
 import { transact as transactWith } from './transact.ts'

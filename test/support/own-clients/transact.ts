@@ -1,11 +1,7 @@
 /** Opens a transaction as Holdfast does, without a worker. */
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../packages/holdfast/src/core/base/world/node.ts'
-import type { ClientHandle } from '../../../packages/holdfast/src/core/db/database.ts'
-import { transactThrough } from '../../../packages/holdfast/src/core/db/sql-clients/client-transaction.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
+import type { ClientHandle } from '../../../src/core/db/database.ts'
+import { transactThrough } from '../../../src/core/db/sql-clients/client-transaction.ts'
 
 const HOST = {
   database: undefined,

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { serve } from 'holdfast/services'
 import pg from 'pg'
-import type { ReconciliationStatus } from '../../../packages/holdfast/src/extensions/reconciliation/declarations/reconciliation-status.ts'
+import type { ReconciliationStatus } from '../../../src/extensions/reconciliation/declarations/reconciliation-status.ts'
 import { freshPostgresUrl } from '../databases.ts'
 import { eventually } from '../eventually.ts'
 import { queryOnce } from '../postgres-cluster.ts'

@@ -1,6 +1,6 @@
 /** Runs the system of the replica tests, and calls it as a client that keeps a position token. */
 import { serve } from 'holdfast/services'
-import type { TelemetryEvent } from '../../../packages/holdfast/src/core/telemetry/events.ts'
+import type { TelemetryEvent } from '../../../src/core/telemetry/events.ts'
 import { eventually } from '../eventually.ts'
 import { createRegisters, type Variant } from './system.ts'
 

@@ -13,7 +13,7 @@ import {
   system,
   type System,
 } from 'holdfast/services'
-import type { Durability } from '../../../packages/holdfast/src/core/model/executor.ts'
+import type { Durability } from '../../../src/core/model/executor.ts'
 import { z } from 'zod'
 
 const Item = z.object({ id: z.string() })

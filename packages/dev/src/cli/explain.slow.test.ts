@@ -11,7 +11,7 @@ import { NODE_FLAGS } from '../../../../test/support/node-options.ts'
 const market = fileURLToPath(new URL('../../../../examples/market', import.meta.url))
 const guarded = fileURLToPath(new URL('../../../../test/support/guarded', import.meta.url))
 const command = new URL('./explain.ts', import.meta.url).href
-const output = new URL('../../../holdfast/src/cli/output.ts', import.meta.url).href
+const output = new URL('../../../../src/cli/output.ts', import.meta.url).href
 const script = `
   import { explainEdge } from '${command}'
   import { reportFailure } from '${output}'

@@ -6,9 +6,9 @@ import { once } from 'node:events'
 import { createServer } from 'node:net'
 import { test } from 'node:test'
 import { edge } from 'holdfast/services'
-import { createClient } from '../../../../packages/holdfast/src/calls/client/client.ts'
-import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { createClient } from '../../../../src/calls/client/client.ts'
+import { httpNetwork } from '../../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../../src/core/base/world/node.ts'
 import { api } from '../../../support/external-service.ts'
 
 test('only the deadline ends a TLS handshake that does not complete', async (t) => {

@@ -1,6 +1,6 @@
 /**
  * Ordinary responses of external services are understood: business errors, any 2xx, compression and
- * redirects. The redirect rules are tested in packages/holdfast/src/calls/client/external/redirect.test.ts.
+ * redirects. The redirect rules are tested in src/calls/client/external/redirect.test.ts.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -9,9 +9,9 @@ import { test } from 'node:test'
 import { brotliCompressSync, deflateRawSync, deflateSync, gzipSync } from 'node:zlib'
 import { withPrepare } from 'holdfast'
 import { command, contract, edge, external, query, service, sql, system } from 'holdfast/services'
-import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import { createClient } from '../../../../packages/holdfast/src/calls/client/client.ts'
+import { httpNetwork } from '../../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../../src/core/base/world/node.ts'
+import { createClient } from '../../../../src/calls/client/client.ts'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { api, apiEdge, externalService, respond } from '../../../support/external-service.ts'

@@ -9,12 +9,9 @@ import { connect, createServer as createTcpServer } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { getCACertificates, setDefaultCACertificates } from 'node:tls'
 import { contract, edge, query } from 'holdfast/services'
-import {
-  type ClientOptions,
-  createClient,
-} from '../../../../packages/holdfast/src/calls/client/client.ts'
-import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { type ClientOptions, createClient } from '../../../../src/calls/client/client.ts'
+import { httpNetwork } from '../../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../../src/core/base/world/node.ts'
 import { z } from 'zod'
 import { cert, key } from '../../../support/certificate.ts'
 

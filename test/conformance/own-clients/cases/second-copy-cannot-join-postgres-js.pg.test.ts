@@ -14,7 +14,7 @@ test("each copy can enqueue in a transaction, and neither commits apart from the
   t.after(() => rmSync(folder, { recursive: true }))
   const outfile = join(folder, 'copy.mjs')
   const contents = `export { connect, job } from './index.ts'`
-  const resolveDir = join(import.meta.dirname, '../../../../packages/holdfast/src')
+  const resolveDir = join(import.meta.dirname, '../../../../src')
   await build({
     stdin: { contents, resolveDir },
     outfile,

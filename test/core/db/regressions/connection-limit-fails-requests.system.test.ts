@@ -1,7 +1,7 @@
 /** When the server refused one more connection, the request failed although the pool had others. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'

@@ -11,21 +11,17 @@ import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { test } from 'node:test'
 import { inspect } from 'node:util'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import pg from 'pg'
-import { postgresOptionsOf } from '../../../../packages/holdfast/src/serve/connections.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import { readConfig } from '../../../../packages/holdfast/src/services/config/config.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { postgresOptionsOf } from '../../../../src/serve/connections.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import { readConfig } from '../../../../src/services/config/config.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { createRoles } from '../../../support/documented-roles.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { ordersService, place, shop, startShop, waitForOrder } from '../../../support/shop/shop.ts'
-import { toExecutor } from '../../../../packages/holdfast/src/core/db/sql-clients/executor.ts'
+import { toExecutor } from '../../../../src/core/db/sql-clients/executor.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import pg from 'pg'
-import { findLibrary } from '../../../../packages/holdfast/src/core/db/sql-clients/find-library.ts'
+import { findLibrary } from '../../../../src/core/db/sql-clients/find-library.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 
 test('the transaction fails, and the pool has room for the next one', async () => {

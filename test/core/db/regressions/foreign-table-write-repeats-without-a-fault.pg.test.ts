@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { findNonAtomicWrites } from '../../../../packages/holdfast/src/core/db/atomic-commit.ts'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { findNonAtomicWrites } from '../../../../src/core/db/atomic-commit.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { foreignTableSql, migrationFolder, serveOrders } from '../../../support/foreign-tables.ts'

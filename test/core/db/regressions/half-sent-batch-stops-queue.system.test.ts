@@ -3,14 +3,10 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect, createServer } from 'node:net'
 import { test } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import type { Database } from '../../../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
+import type { Database } from '../../../../src/core/db/database.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'

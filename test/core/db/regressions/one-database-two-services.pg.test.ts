@@ -5,19 +5,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { campaign, connectSystem, external, fence, system } from 'holdfast/services'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { readMigrations } from '../../../../packages/holdfast/src/services/host/migrations.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { readMigrations } from '../../../../src/services/host/migrations.ts'
 import { Client, Pool } from 'pg'
-import { claimSchema } from '../../../../packages/holdfast/src/core/db/schema-owner.ts'
-import { inspectPrivileges } from '../../../../packages/holdfast/src/core/db/migrations/privileges.ts'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import type { LeaderLease } from '../../../../packages/holdfast/src/core/model/leader-lease.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { claimSchema } from '../../../../src/core/db/schema-owner.ts'
+import { inspectPrivileges } from '../../../../src/core/db/migrations/privileges.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import type { LeaderLease } from '../../../../src/core/model/leader-lease.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { createRoles } from '../../../support/documented-roles.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
@@ -33,7 +29,7 @@ import {
 } from '../../../support/shop/shop.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { holdfast } from '../../../support/holdfast.ts'
-import { toExecutor } from '../../../../packages/holdfast/src/core/db/sql-clients/executor.ts'
+import { toExecutor } from '../../../../src/core/db/sql-clients/executor.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 

@@ -9,12 +9,9 @@ import { fileURLToPath } from 'node:url'
 import { drizzle } from 'drizzle-orm/pg-proxy'
 import { migrate as migrateWithDrizzle } from 'drizzle-orm/pg-proxy/migrator'
 import { serve } from 'holdfast/services'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import type { Database } from '../../../../packages/holdfast/src/core/db/database.ts'
-import {
-  migrate,
-  migrationStatus,
-} from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import type { Database } from '../../../../src/core/db/database.ts'
+import { migrate, migrationStatus } from '../../../../src/core/db/migrations/migrate.ts'
 import { engines, postgres } from '../../../support/databases.ts'
 import {
   column,

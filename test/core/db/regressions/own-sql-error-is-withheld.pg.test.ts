@@ -2,20 +2,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { drizzle } from 'drizzle-orm/node-postgres'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import knex from 'knex'
 import { Kysely, PostgresDialect, sql } from 'kysely'
 import { Pool } from 'pg'
 import postgresJs from 'postgres'
 import { DataSource } from 'typeorm'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import { describeError } from '../../../../packages/holdfast/src/core/runtime/background/stored-values.ts'
-import { redactFields } from '../../../../packages/holdfast/src/core/telemetry/redact.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import { describeError } from '../../../../src/core/runtime/background/stored-values.ts'
+import { redactFields } from '../../../../src/core/telemetry/redact.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }

@@ -5,17 +5,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { campaign, fence } from 'holdfast/services'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import { Client } from 'pg'
-import { detectPoolerMode } from '../../../../packages/holdfast/src/core/db/postgres/pooler-mode.ts'
-import { confineToTenant } from '../../../../packages/holdfast/src/services/auth/tenancy.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import type { LeaderLease } from '../../../../packages/holdfast/src/core/model/leader-lease.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { detectPoolerMode } from '../../../../src/core/db/postgres/pooler-mode.ts'
+import { confineToTenant } from '../../../../src/services/auth/tenancy.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import type { LeaderLease } from '../../../../src/core/model/leader-lease.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'

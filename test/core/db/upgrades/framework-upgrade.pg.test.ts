@@ -1,8 +1,8 @@
 /** Tests cite the invariants of `framework-upgrade.ts` and `framework-migrations.ts` in `core/db/migrations`. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { verifyFrameworkVersion } from '../../../../packages/holdfast/src/core/db/migrations/framework-migrations.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { verifyFrameworkVersion } from '../../../../src/core/db/migrations/framework-migrations.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { createRoles } from '../../../support/documented-roles.ts'

@@ -2,24 +2,18 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
 import {
   featureScope,
   neededNumberOf,
-} from '../../../../packages/holdfast/src/core/db/migrations/framework-migrations.ts'
-import {
-  checksumOf,
-  fileNameOf,
-} from '../../../../packages/holdfast/src/core/db/migrations/migration.ts'
-import {
-  CORE_MIGRATIONS,
-  MIGRATION_TABLE,
-} from '../../../../packages/holdfast/src/core/db/schema.ts'
+} from '../../../../src/core/db/migrations/framework-migrations.ts'
+import { checksumOf, fileNameOf } from '../../../../src/core/db/migrations/migration.ts'
+import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../../../src/core/db/schema.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { postgres } from '../../../support/databases.ts'
 import { open, script } from '../../../support/migrating.ts'
 import { findViolations, readFacts } from './migration-policy.ts'
-import { ALL_TABLES } from '../../../../packages/holdfast/src/serve/extensions.ts'
+import { ALL_TABLES } from '../../../../src/serve/extensions.ts'
 
 const HISTORY = 'test/golden/framework-migrations.txt'
 

@@ -3,13 +3,10 @@
  * version. It runs the migration and observes PostgreSQL's locks, scans and catalog, so the result
  * depends neither on how a statement is written nor on the size of the tables.
  */
-import type { Database, Transaction } from '../../../../packages/holdfast/src/core/db/database.ts'
-import type { Migration } from '../../../../packages/holdfast/src/core/db/migrations/migration.ts'
-import { neededNumberOf } from '../../../../packages/holdfast/src/core/db/migrations/framework-migrations.ts'
-import {
-  atomicScriptOf,
-  nextStep,
-} from '../../../../packages/holdfast/src/core/db/migrations/migration-plan.ts'
+import type { Database, Transaction } from '../../../../src/core/db/database.ts'
+import type { Migration } from '../../../../src/core/db/migrations/migration.ts'
+import { neededNumberOf } from '../../../../src/core/db/migrations/framework-migrations.ts'
+import { atomicScriptOf, nextStep } from '../../../../src/core/db/migrations/migration-plan.ts'
 import { column } from '../../../support/migrating.ts'
 
 const OPTIONS = { timeoutMs: 60_000 }

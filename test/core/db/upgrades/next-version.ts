@@ -1,9 +1,9 @@
 /** Migrates a database as a later version of Holdfast would. */
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import { Client } from 'pg'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
 import { open } from '../../../support/migrating.ts'
-import { JOB_TABLES } from '../../../../packages/holdfast/src/core/jobs/table-set.ts'
+import { JOB_TABLES } from '../../../../src/core/jobs/table-set.ts'
 
 /** The number of the first migration that `jobsWith` adds. */
 export const NEXT = JOB_TABLES.migrations.length + 1

@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url'
 import { subscribe } from 'holdfast'
 import { simulate } from 'holdfast-dev/sim'
 import { startTestSystem } from 'holdfast-dev/testing'
-import { workerSystem } from '../../../../packages/holdfast/src/services/model/worker-system.ts'
+import { workerSystem } from '../../../../src/services/model/worker-system.ts'
 import { migration } from '../../../conformance/adoption/support.ts'
 import { orders, recording, SEEN_TABLE } from './orders.ts'
 

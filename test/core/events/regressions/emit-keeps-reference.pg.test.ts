@@ -6,8 +6,8 @@ import { test } from 'node:test'
 import { event, subscribe } from 'holdfast'
 import { command, connectSystem, contract, edge, service, system } from 'holdfast/services'
 import { z } from 'zod'
-import { createEmitter } from '../../../../packages/holdfast/src/core/transaction/outbox/emit-buffer.ts'
-import { upcastPayload } from '../../../../packages/holdfast/src/core/events/envelope/upcast.ts'
+import { createEmitter } from '../../../../src/core/transaction/outbox/emit-buffer.ts'
+import { upcastPayload } from '../../../../src/core/events/envelope/upcast.ts'
 import { database, received, startServices } from '../../../support/value-system.ts'
 
 const Count = z.object({ n: z.int(), seen: z.array(z.int()) })

@@ -4,27 +4,20 @@
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { Network } from '../../../../packages/holdfast/src/core/base/world/world.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import { httpPush } from '../../../../packages/holdfast/src/services/host/http-push.ts'
-import { createQueuedBroker } from '../../../../packages/holdfast/src/extensions/brokers/queued-broker.ts'
-import { contract } from '../../../../packages/holdfast/src/calls/model/contract.ts'
-import { service } from '../../../../packages/holdfast/src/services/model/service.ts'
-import type { SqlExecutor } from '../../../../packages/holdfast/src/core/model/executor.ts'
-import {
-  subscribe,
-  type Subscription,
-} from '../../../../packages/holdfast/src/core/model/subscription.ts'
-import { subscribeBatch } from '../../../../packages/holdfast/src/core/model/batch-subscription.ts'
-import { system } from '../../../../packages/holdfast/src/services/model/system.ts'
-import { withPrepare } from '../../../../packages/holdfast/src/core/model/handler.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { HoldfastError } from '../../../../src/core/base/errors/error.ts'
+import type { Network } from '../../../../src/core/base/world/world.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import { httpPush } from '../../../../src/services/host/http-push.ts'
+import { createQueuedBroker } from '../../../../src/extensions/brokers/queued-broker.ts'
+import { contract } from '../../../../src/calls/model/contract.ts'
+import { service } from '../../../../src/services/model/service.ts'
+import type { SqlExecutor } from '../../../../src/core/model/executor.ts'
+import { subscribe, type Subscription } from '../../../../src/core/model/subscription.ts'
+import { subscribeBatch } from '../../../../src/core/model/batch-subscription.ts'
+import { system } from '../../../../src/services/model/system.ts'
+import { withPrepare } from '../../../../src/core/model/handler.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import {
   clear,

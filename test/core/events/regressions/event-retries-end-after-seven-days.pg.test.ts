@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { event, job, subscribe } from 'holdfast'
 import { contract } from 'holdfast/services'
 import { z } from 'zod'
-import { totalDelayMs } from '../../../../packages/holdfast/src/core/model/retry-policy.ts'
+import { totalDelayMs } from '../../../../src/core/model/retry-policy.ts'
 import { openRigs } from '../../../conformance/attempts/rig.ts'
 
 const startRig = await openRigs()

@@ -9,15 +9,15 @@ import {
   activateSubscriptions,
   declaredRoutes,
   retireSubscriptions,
-} from '../../../../packages/holdfast/src/core/transaction/outbox/subscriptions.ts'
-import { listDeadLetters } from '../../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { eventOrphans } from '../../../../packages/holdfast/src/core/events/relay/orphans.ts'
-import { purgeOrphanedEvents } from '../../../../packages/holdfast/src/core/events/dead-letters/orphaned.ts'
-import { nodeClock, nodeTimers } from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import { writeEvents } from '../../../../packages/holdfast/src/core/transaction/outbox/writer.ts'
+} from '../../../../src/core/transaction/outbox/subscriptions.ts'
+import { listDeadLetters } from '../../../../src/core/events/dead-letters/dead-letters.ts'
+import { eventOrphans } from '../../../../src/core/events/relay/orphans.ts'
+import { purgeOrphanedEvents } from '../../../../src/core/events/dead-letters/orphaned.ts'
+import { nodeClock, nodeTimers } from '../../../../src/core/base/world/node.ts'
+import { writeEvents } from '../../../../src/core/transaction/outbox/writer.ts'
 import { pglite } from '../../../support/databases.ts'
 import { eventDatabase, manualWorld, createTestContext } from '../../../support/event-world.ts'
-import { findOrphanedWork } from '../../../../packages/holdfast/src/core/queue/orphans.ts'
+import { findOrphanedWork } from '../../../../src/core/queue/orphans.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { Deployment, orders, release } from '../../../support/releases.ts'
 

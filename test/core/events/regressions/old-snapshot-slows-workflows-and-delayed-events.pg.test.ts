@@ -4,21 +4,21 @@
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { BacklogGauge } from '../../../../packages/holdfast/src/core/transaction/outbox/backlog.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { BacklogGauge } from '../../../../src/core/transaction/outbox/backlog.ts'
 import {
   deleteAndFetch,
   deleteDelivered,
   findDueEdges,
-} from '../../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
+} from '../../../../src/core/transaction/outbox/reader.ts'
 import {
   LowWatermarks,
   watermarksOf,
-} from '../../../../packages/holdfast/src/core/transaction/outbox/low-watermark.ts'
-import { partitionsOf } from '../../../../packages/holdfast/src/core/transaction/outbox/partition.ts'
-import { moveToQueue } from '../../../../packages/holdfast/src/core/transaction/outbox/waiting.ts'
-import { selectNextDue } from '../../../../packages/holdfast/src/core/transaction/outbox/next-due.ts'
-import { measureDatabase } from '../../../../packages/holdfast/src/core/metrics/measure-database.ts'
+} from '../../../../src/core/transaction/outbox/low-watermark.ts'
+import { partitionsOf } from '../../../../src/core/transaction/outbox/partition.ts'
+import { moveToQueue } from '../../../../src/core/transaction/outbox/waiting.ts'
+import { selectNextDue } from '../../../../src/core/transaction/outbox/next-due.ts'
+import { measureDatabase } from '../../../../src/core/metrics/measure-database.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { DEAD, EDGE, queueOutbox, recordingBroker, Relays } from '../../../support/event-relays.ts'
 import {
@@ -32,7 +32,7 @@ import {
   until,
 } from '../../../support/event-world.ts'
 import { flushStatistics } from '../../../support/statistics.ts'
-import { workOf } from '../../../../packages/holdfast/src/services/context/service-work.ts'
+import { workOf } from '../../../../src/services/context/service-work.ts'
 
 const url = await freshPostgresUrl()
 // One connection, because a backend keeps its read statistics private until it flushes them.

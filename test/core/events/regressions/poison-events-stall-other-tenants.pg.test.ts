@@ -3,10 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { HoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
-import { sleep } from '../../../../packages/holdfast/src/core/base/world/wait.ts'
-import type { Message } from '../../../../packages/holdfast/src/core/events/envelope/message.ts'
-import { PartialDeliveryError } from '../../../../packages/holdfast/src/core/events/envelope/results.ts'
+import { HoldfastError } from '../../../../src/core/base/errors/error.ts'
+import { sleep } from '../../../../src/core/base/world/wait.ts'
+import type { Message } from '../../../../src/core/events/envelope/message.ts'
+import { PartialDeliveryError } from '../../../../src/core/events/envelope/results.ts'
 import { engines } from '../../../support/databases.ts'
 import { EDGE, recordingBroker, Relays } from '../../../support/event-relays.ts'
 import {

@@ -8,7 +8,7 @@ import { Pool } from 'pg'
 import postgres from 'postgres'
 import { latest, mail, openProducers, startOn, sweep, trial } from '../producer-rig.ts'
 import { asPrismaTransaction, autocommit, holdfast } from '../../../support/holdfast.ts'
-import { toExecutor } from '../../../../packages/holdfast/src/core/db/sql-clients/executor.ts'
+import { toExecutor } from '../../../../src/core/db/sql-clients/executor.ts'
 
 type Work = (tx: SqlExecutor) => Promise<unknown>
 

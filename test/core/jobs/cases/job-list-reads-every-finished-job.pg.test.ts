@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
-import { isOwnedSql } from '../../../../packages/holdfast/src/core/db/bucket-fence.ts'
-import { findJobs } from '../../../../packages/holdfast/src/core/jobs/admin.ts'
-import { JOBS } from '../../../../packages/holdfast/src/core/jobs/snapshots.ts'
+import { isOwnedSql } from '../../../../src/core/db/bucket-fence.ts'
+import { findJobs } from '../../../../src/core/jobs/admin.ts'
+import { JOBS } from '../../../../src/core/jobs/snapshots.ts'
 import { holdfast } from '../../../support/holdfast.ts'
 import { startCountedWorker } from '../counted-worker.ts'
 

@@ -1,9 +1,9 @@
 /** `hf.enqueue` used the caller's search path, so it preferred a `to_json(text)` in `public` to the built-in function. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
+import { nodeWorld } from '../../../../src/core/base/world/node.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { postgres } from '../../../support/databases.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'

@@ -26,7 +26,7 @@ test('jobs show and workflows show print each attempt after its worker has gone'
   await worker.drain()
 
   const folder = fileURLToPath(new URL('./letters/', import.meta.url))
-  const cli = ['--conditions=holdfast-src', 'packages/holdfast/src/cli/main.ts']
+  const cli = ['--conditions=holdfast-src', 'src/cli/main.ts']
   for (const command of [
     ['jobs', 'show', 'letter', id],
     ['workflows', 'show', 'mailing', 'c1'],

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect, job } from 'holdfast'
 import pg from 'pg'
-import type { Executor } from '../../../../packages/holdfast/src/core/db/connection.ts'
-import { countRows } from '../../../../packages/holdfast/src/core/jobs/search.ts'
-import { JOBS } from '../../../../packages/holdfast/src/core/jobs/snapshots.ts'
+import type { Executor } from '../../../../src/core/db/connection.ts'
+import { countRows } from '../../../../src/core/jobs/search.ts'
+import { JOBS } from '../../../../src/core/jobs/snapshots.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 
 const JIT_ABOVE_COST_DEFAULT = 100_000

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { job, schedule, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
-import { workerSystem } from '../../../../packages/holdfast/src/services/model/worker-system.ts'
+import { workerSystem } from '../../../../src/services/model/worker-system.ts'
 import { simulatedSleep } from '../../../support/simulated-sleep.ts'
 
 const MINUTE = 60_000

@@ -6,22 +6,19 @@ import { randomUUID } from 'node:crypto'
 import {
   SCHEDULE_OPERATIONS,
   type ScheduleResults,
-} from '../../../../packages/holdfast/src/core/jobs/schedule-operations.ts'
-import type { AdminOperations } from '../../../../packages/holdfast/src/core/operate/operation.ts'
-import { Parameters } from '../../../../packages/holdfast/src/core/operate/parameters.ts'
-import { serviceContextOf } from '../../../../packages/holdfast/src/services/host/host.ts'
+} from '../../../../src/core/jobs/schedule-operations.ts'
+import type { AdminOperations } from '../../../../src/core/operate/operation.ts'
+import { Parameters } from '../../../../src/core/operate/parameters.ts'
+import { serviceContextOf } from '../../../../src/services/host/host.ts'
 import {
   OVERRIDE_OPERATIONS,
   type OverrideResults,
-} from '../../../../packages/holdfast/src/core/operate/overrides/operations.ts'
-import {
-  JOB_OPERATIONS,
-  type JobResults,
-} from '../../../../packages/holdfast/src/core/jobs/admin-operations.ts'
+} from '../../../../src/core/operate/overrides/operations.ts'
+import { JOB_OPERATIONS, type JobResults } from '../../../../src/core/jobs/admin-operations.ts'
 import {
   WORKFLOW_OPERATIONS,
   type WorkflowResults,
-} from '../../../../packages/holdfast/src/core/workflows/admin-operations.ts'
+} from '../../../../src/core/workflows/admin-operations.ts'
 import type { JobRig } from '../rig.ts'
 
 type Results = ScheduleResults & OverrideResults & JobResults & WorkflowResults

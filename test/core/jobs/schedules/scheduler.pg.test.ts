@@ -5,13 +5,10 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { schedule, withPrepare } from 'holdfast'
 import { service } from 'holdfast/services'
-import type { ScheduleOptions } from '../../../../packages/holdfast/src/core/model/schedules/schedule.ts'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import {
-  selectUnsettled,
-  storeDeclared,
-} from '../../../../packages/holdfast/src/core/jobs/declared-schedules.ts'
-import { readMigrations } from '../../../../packages/holdfast/src/services/host/migrations.ts'
+import type { ScheduleOptions } from '../../../../src/core/model/schedules/schedule.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { selectUnsettled, storeDeclared } from '../../../../src/core/jobs/declared-schedules.ts'
+import { readMigrations } from '../../../../src/services/host/migrations.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { engines, postgres } from '../../../support/databases.ts'

@@ -20,8 +20,8 @@ import { leader } from 'holdfast/leaders'
 import { findExposedCommands } from 'holdfast/internal'
 import { buildMap, type MapOptions } from 'holdfast-dev/map'
 import { z } from 'zod'
-import { listTargets } from '../../../../packages/holdfast/src/console/routes/overrides.ts'
-import { applicationOf } from '../../../../packages/holdfast/src/services/context/service-work.ts'
+import { listTargets } from '../../../../src/console/routes/overrides.ts'
+import { applicationOf } from '../../../../src/services/context/service-work.ts'
 
 const input = z.object({})
 const database = sql({ migrations: new URL('./migrations/', import.meta.url) })

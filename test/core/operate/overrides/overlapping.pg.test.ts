@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { job } from 'holdfast'
-import { describeLimits } from '../../../../packages/holdfast/src/core/runtime/active-overrides.ts'
+import { describeLimits } from '../../../../src/core/runtime/active-overrides.ts'
 import { openStoredWork } from '../../../console/stored-work.ts'
 
 const target = 'worker#sync'

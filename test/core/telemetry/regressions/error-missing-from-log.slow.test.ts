@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { test } from 'node:test'
 
-const SOURCE = new URL('../../../../packages/holdfast/src/', import.meta.url)
+const SOURCE = new URL('../../../../src/', import.meta.url)
 
 /** Reports an error and a lifecycle event in a new process, and returns the logged messages. */
 function listLogged(options: string): readonly string[] {

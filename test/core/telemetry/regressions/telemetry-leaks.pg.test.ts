@@ -12,7 +12,7 @@ import { event, HoldfastError, type LogRecord, subscribe, workflow } from 'holdf
 import { command, contract, edge, query, serve, service, sql, system } from 'holdfast/services'
 import { wrap } from 'holdfast/calls'
 import { z } from 'zod'
-import { redactFields } from '../../../../packages/holdfast/src/core/telemetry/redact.ts'
+import { redactFields } from '../../../../src/core/telemetry/redact.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 
@@ -139,7 +139,7 @@ test("the error of a wrapped function does not quote a query's values", async ()
   assert.ok(!line.includes(EMAIL), line)
 })
 
-const SOURCE = new URL('../../../../packages/holdfast/src/', import.meta.url)
+const SOURCE = new URL('../../../../src/', import.meta.url)
 
 /** Runs `work` in a new process that cannot write to its output, and returns the bytes it keeps. */
 function measureRetention(setup: string, work: string): number {

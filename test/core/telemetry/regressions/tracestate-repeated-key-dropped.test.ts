@@ -1,7 +1,7 @@
 /** A repeated key in `tracestate` does not cost the other vendors their entries. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseTracestate } from '../../../../packages/holdfast/src/core/telemetry/tracestate.ts'
+import { parseTracestate } from '../../../../src/core/telemetry/tracestate.ts'
 
 test('the first entry of a repeated key is kept, and so are all other keys', () => {
   assert.equal(parseTracestate('a=1,b=2,a=1'), 'a=1,b=2')

@@ -6,11 +6,12 @@ import { execFile } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { promisify } from 'node:util'
 import { freePorts } from '../../../support/free-ports.ts'
-import { COMPILE_CACHE } from '../../../support/node-options.ts'
+import { COMPILE_CACHE, RUNTIME_SOURCES } from '../../../support/node-options.ts'
 
 /** In the bundle, a comment above each part names its source file. */
 function sourcesOf(url: string): readonly string[] {
-  if (!url.includes('/holdfast/dist/')) return /(?<=\/holdfast\/src\/).+/.exec(url) ?? []
+  if (url.startsWith(RUNTIME_SOURCES)) return [url.slice(RUNTIME_SOURCES.length)]
+  if (!url.includes('/holdfast/dist/')) return []
   return readFileSync(new URL(url), 'utf8').match(/(?<=^\/\/(#region)? src\/).+/gm) ?? []
 }
 

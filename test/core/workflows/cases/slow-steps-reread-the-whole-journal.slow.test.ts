@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from 'holdfast'
-import { appendStatement } from '../../../../packages/holdfast/src/core/operate/overrides/store.ts'
-import { jobOperation } from '../../../../packages/holdfast/src/core/model/jobs/job.ts'
-import type { QueueOptions } from '../../../../packages/holdfast/src/core/model/work-queue.ts'
+import { appendStatement } from '../../../../src/core/operate/overrides/store.ts'
+import { jobOperation } from '../../../../src/core/model/jobs/job.ts'
+import type { QueueOptions } from '../../../../src/core/model/work-queue.ts'
 import { openVirtualWorker, task } from '../virtual-worker.ts'
 
 const STEPS = 8

@@ -6,10 +6,10 @@ import assert from 'node:assert/strict'
 import { job, workflow } from 'holdfast'
 import { service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
-import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
-import type { World } from '../../../../packages/holdfast/src/core/base/world/world.ts'
-import type { ConnectionPool } from '../../../../packages/holdfast/src/core/db/connection.ts'
-import type { ServiceHost } from '../../../../packages/holdfast/src/services/host/host.ts'
+import { assembleHost } from '../../../../src/serve/assemble-host.ts'
+import type { World } from '../../../../src/core/base/world/world.ts'
+import type { ConnectionPool } from '../../../../src/core/db/connection.ts'
+import type { ServiceHost } from '../../../../src/services/host/host.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'
 import type { BankClient } from './bank.ts'
 import {
@@ -26,7 +26,7 @@ import { Interpreter } from './interpreter.ts'
 import type { Seen } from './ledger.ts'
 import { type Run, SECONDS } from './program.ts'
 import { isInSpareReplay } from './spare-replays.ts'
-import { workOf } from '../../../../packages/holdfast/src/services/context/service-work.ts'
+import { workOf } from '../../../../src/services/context/service-work.ts'
 
 /** The retries of every step without its own. */
 export const RETRY = { maxAttempts: 3, maxDelay: '8s', maxDuration: '20s' } as const

@@ -2,14 +2,14 @@
  * Starts, informs, cancels and reads runs and jobs as an application does, and records the answers.
  */
 import assert from 'node:assert/strict'
-import { createWorkflowWriter } from '../../../../packages/holdfast/src/core/workflows/verbs.ts'
-import type { Job } from '../../../../packages/holdfast/src/core/model/jobs/job.ts'
-import type { WorkflowWriter } from '../../../../packages/holdfast/src/core/model/workflows/workflow-client.ts'
+import { createWorkflowWriter } from '../../../../src/core/workflows/verbs.ts'
+import type { Job } from '../../../../src/core/model/jobs/job.ts'
+import type { WorkflowWriter } from '../../../../src/core/model/workflows/workflow-client.ts'
 import type { declareRelease } from './application.ts'
 import type { Platform } from './faults.ts'
 import type { Ledger } from './ledger.ts'
-import { createJobWriter } from '../../../../packages/holdfast/src/core/jobs/client.ts'
-import { operatorStore } from '../../../../packages/holdfast/src/core/jobs/store.ts'
+import { createJobWriter } from '../../../../src/core/jobs/client.ts'
+import { operatorStore } from '../../../../src/core/jobs/store.ts'
 import { type Action, isJobKind, runOf } from './program.ts'
 
 /** The last release, as code outside the workers has it. */

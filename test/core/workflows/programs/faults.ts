@@ -1,8 +1,8 @@
 /**
  * Keeps two workers running, and crashes, pauses and replaces them until the faults end.
  */
-import type { World } from '../../../../packages/holdfast/src/core/base/world/world.ts'
-import type { Database } from '../../../../packages/holdfast/src/core/db/database.ts'
+import type { World } from '../../../../src/core/base/world/world.ts'
+import type { Database } from '../../../../src/core/db/database.ts'
 import type { BankClient } from './bank.ts'
 import type { Request } from './ledger.ts'
 import { SECONDS } from './program.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { type HandlerExecutor, StepFailed, type WorkflowSteps } from 'holdfast'
-import type { WorkflowReference } from '../../../../packages/holdfast/src/core/model/workflows/workflow-client.ts'
+import type { WorkflowReference } from '../../../../src/core/model/workflows/workflow-client.ts'
 import { type EffectSite, type payments, startEffect } from './effects.ts'
 import type { Seen } from './ledger.ts'
 import {

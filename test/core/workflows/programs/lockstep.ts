@@ -4,12 +4,8 @@
  * server places rows differently, which reorders the work that becomes ready in one statement.
  */
 import { setImmediate } from 'node:timers/promises'
-import type { Random } from '../../../../packages/holdfast/src/core/base/world/world.ts'
-import type {
-  Connection,
-  ConnectionPool,
-  Statement,
-} from '../../../../packages/holdfast/src/core/db/connection.ts'
+import type { Random } from '../../../../src/core/base/world/world.ts'
+import type { Connection, ConnectionPool, Statement } from '../../../../src/core/db/connection.ts'
 
 /** A statement that takes longer than this may be waiting for a lock. */
 const PATIENCE_MS = 20

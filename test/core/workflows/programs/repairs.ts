@@ -6,16 +6,10 @@
  */
 import assert from 'node:assert/strict'
 import type { Risk } from 'holdfast'
-import { isHoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
-import {
-  type OperationResults,
-  SERVICE_OPERATIONS,
-} from '../../../../packages/holdfast/src/serve/extensions.ts'
-import type { WorkflowSummary } from '../../../../packages/holdfast/src/core/workflows/admin.ts'
-import {
-  registerOperations,
-  runOperation,
-} from '../../../../packages/holdfast/src/core/operate/registry.ts'
+import { isHoldfastError } from '../../../../src/core/base/errors/error.ts'
+import { type OperationResults, SERVICE_OPERATIONS } from '../../../../src/serve/extensions.ts'
+import type { WorkflowSummary } from '../../../../src/core/workflows/admin.ts'
+import { registerOperations, runOperation } from '../../../../src/core/operate/registry.ts'
 import { type Deployment, openJob, openRun } from './clients.ts'
 import type { Ledger } from './ledger.ts'
 import { wordOf } from './program.ts'

@@ -1,9 +1,9 @@
 /**
  * Workers in this process, on PostgreSQL in virtual time.
  */
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import type { Connection } from '../../../../packages/holdfast/src/core/db/connection.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import type { Connection } from '../../../../src/core/db/connection.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
 import { type VirtualProcess, VirtualTime } from '../../../conformance/work-queue/virtual-time.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'
 import { startRelease } from './application.ts'

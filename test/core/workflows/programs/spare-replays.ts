@@ -2,8 +2,8 @@
  * Recognizes the spare replays in which the engine gives a function invented outcomes (`open-steps.ts`). What a
  * function receives in them does not belong in the ledger. A request to the bank would still be recorded.
  */
-import { Replay } from '../../../../packages/holdfast/src/core/workflows/replay.ts'
-import { currentContext } from '../../../../packages/holdfast/src/core/telemetry/context.ts'
+import { Replay } from '../../../../src/core/workflows/replay.ts'
+import { currentContext } from '../../../../src/core/telemetry/context.ts'
 
 const spare = new WeakSet<object>()
 

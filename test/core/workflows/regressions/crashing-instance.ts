@@ -2,13 +2,13 @@
  * The process that `workflow-crash-loop-never-counted.pg.test.ts` restarts. It starts seven runs, and is
  * killed whenever it runs the step of the one with the ID `poison`.
  */
-import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { httpNetwork } from '../../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../../src/core/base/world/node.ts'
 import { workflow } from 'holdfast'
 import { service, system } from 'holdfast/services'
-import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
+import { assembleHost } from '../../../../src/serve/assemble-host.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
 import { database, defaults, trips } from '../rig.ts'
 import { holdfast } from '../../../support/holdfast.ts'
 

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { workflow } from '../../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { workflow } from '../../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../../support/databases.ts'
 import { database, defaults, WorkflowRig, trips } from '../rig.ts'
 

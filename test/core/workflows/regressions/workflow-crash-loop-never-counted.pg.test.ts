@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { test } from 'node:test'
-import { workflow } from '../../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { workflow } from '../../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../../support/databases.ts'
 import { expireClaims, database, defaults, WorkflowRig, trips } from '../rig.ts'
 import { NODE_FLAGS } from '../../../support/node-options.ts'

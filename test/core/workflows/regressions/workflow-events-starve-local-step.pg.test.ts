@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../../packages/holdfast/src/core/model/workflows/workflow.ts'
-import { sql } from '../../../../packages/holdfast/src/core/model/executor.ts'
+import { workflow } from '../../../../src/core/model/workflows/workflow.ts'
+import { sql } from '../../../../src/core/model/executor.ts'
 import { postgres } from '../../../support/databases.ts'
 import { database, decisions, defaults, Gate, log, WorkflowRig, trips } from '../rig.ts'
 import { eventually } from '../../../support/eventually.ts'

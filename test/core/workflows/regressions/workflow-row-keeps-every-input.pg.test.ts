@@ -3,13 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { abandonRun } from '../../../../packages/holdfast/src/core/workflows/admin.ts'
-import {
-  workflow,
-  type Workflow,
-} from '../../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { abandonRun } from '../../../../src/core/workflows/admin.ts'
+import { workflow, type Workflow } from '../../../../src/core/model/workflows/workflow.ts'
 import { engines } from '../../../support/databases.ts'
-import { operatorStore } from '../../../../packages/holdfast/src/core/jobs/store.ts'
+import { operatorStore } from '../../../../src/core/jobs/store.ts'
 import { database, decisions, defaults, log, rooms, undoable, WorkflowRig, trips } from '../rig.ts'
 
 const INPUT_BYTES = 5_000

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../../packages/holdfast/src/core/model/workflows/workflow.ts'
+import { workflow } from '../../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../../support/databases.ts'
 import { database, decisions, defaults, trips, WorkflowRig } from '../rig.ts'
 

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { workflow } from '../../../../packages/holdfast/src/core/model/workflows/workflow.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
+import { workflow } from '../../../../src/core/model/workflows/workflow.ts'
+import { HoldfastError } from '../../../../src/core/base/errors/error.ts'
 import { postgres } from '../../../support/databases.ts'
 import { PlannedRun } from '../planner-rig.ts'
 import { database, defaults, rooms, WorkflowRig, trips } from '../rig.ts'

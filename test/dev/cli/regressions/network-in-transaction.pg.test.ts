@@ -48,7 +48,7 @@ test('holdfast dev reports each use of the network in a transaction once, with i
     DATABASE_URL: await freshPostgresUrl(),
   }
   const args = [
-    'packages/holdfast/src/cli/main.ts',
+    'src/cli/main.ts',
     'dev',
     '--no-watch',
     'test/dev/sim/regressions/failing-handler-passes-sim',

@@ -2,7 +2,7 @@
  * Runs `holdfast sim FILE --seeds 1` for each file argument, sequentially in one process.
  */
 import { basename } from 'node:path'
-import { reportFailure } from '../../../../packages/holdfast/src/cli/output.ts'
+import { reportFailure } from '../../../../src/cli/output.ts'
 import { sim } from '../../../../packages/dev/src/cli/sim/sim.ts'
 
 // Use one stream so that the output stays in order.

@@ -9,6 +9,6 @@ module.exports = {
     testTimeout: 120_000,
     hookTimeout: 120_000,
     execArgv: ['--conditions=holdfast-src'],
-    server: { deps: { external: [/\/packages\//] } },
+    server: { deps: { external: [/\/src\//] } },
   },
 }

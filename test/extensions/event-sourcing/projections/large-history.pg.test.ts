@@ -1,7 +1,7 @@
 /** Tests that the work of one batch does not grow with the events of other streams. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Projector } from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/projector.ts'
+import { Projector } from '../../../../src/extensions/event-sourcing/projections/projector.ts'
 import { release, totals } from './ledger/system.ts'
 import { Rig } from './rig.ts'
 

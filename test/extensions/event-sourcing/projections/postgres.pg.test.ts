@@ -12,12 +12,12 @@ import { contract, service, system } from 'holdfast/services'
 import { projection, stream } from 'holdfast/event-sourcing'
 import { kysely } from 'holdfast/kysely'
 import { z } from 'zod'
-import { createProjectionReader } from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/reader.ts'
-import { Projector } from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/projector.ts'
+import { createProjectionReader } from '../../../../src/extensions/event-sourcing/projections/reader.ts'
+import { Projector } from '../../../../src/extensions/event-sourcing/projections/projector.ts'
 import {
   rebuildProjection,
   retryProjection,
-} from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/operations.ts'
+} from '../../../../src/extensions/event-sourcing/projections/operations.ts'
 import { postgresServers, requireServer } from '../../../../tools/test/servers.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { eventually } from '../../../support/eventually.ts'

@@ -1,7 +1,7 @@
 /** Tests projections while two releases declare different tables or events. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Projector } from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/projector.ts'
+import { Projector } from '../../../../src/extensions/event-sourcing/projections/projector.ts'
 import { account, release, totals } from './ledger/system.ts'
 import { Rig } from './rig.ts'
 

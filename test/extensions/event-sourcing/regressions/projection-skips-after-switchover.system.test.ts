@@ -5,12 +5,9 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { isHoldfastError } from 'holdfast'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { LowWatermarks } from '../../../../packages/holdfast/src/core/transaction/outbox/low-watermark.ts'
-import {
-  deleteAndFetch,
-  findDueEdges,
-} from '../../../../packages/holdfast/src/core/transaction/outbox/reader.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { LowWatermarks } from '../../../../src/core/transaction/outbox/low-watermark.ts'
+import { deleteAndFetch, findDueEdges } from '../../../../src/core/transaction/outbox/reader.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { manualWorld } from '../../../support/event-world.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'

@@ -9,19 +9,15 @@ import {
   service,
   system,
 } from 'holdfast/services'
-import type { TransactionIsolation } from '../../../../packages/holdfast/src/core/model/executor.ts'
+import type { TransactionIsolation } from '../../../../src/core/model/executor.ts'
 import type { Follower, Stream } from 'holdfast/event-sourcing'
-import { encodePrincipal } from '../../../../packages/holdfast/src/core/runtime/principal.ts'
-import { readWorkerSettings } from '../../../../packages/holdfast/src/core/worker/worker-config.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import type { ServiceHost } from '../../../../packages/holdfast/src/services/host/host.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
-import type { TelemetryEvent } from '../../../../packages/holdfast/src/core/telemetry/events.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import { encodePrincipal } from '../../../../src/core/runtime/principal.ts'
+import { readWorkerSettings } from '../../../../src/core/worker/worker-config.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import type { ServiceHost } from '../../../../src/services/host/host.ts'
+import { assembleHost } from '../../../../src/serve/assemble-host.ts'
+import type { TelemetryEvent } from '../../../../src/core/telemetry/events.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'

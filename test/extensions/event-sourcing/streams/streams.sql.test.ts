@@ -4,13 +4,13 @@ import { test } from 'node:test'
 import { isHoldfastError } from 'holdfast'
 import type { StreamReader } from 'holdfast/event-sourcing'
 import { z } from 'zod'
-import { serviceContextOf } from '../../../../packages/holdfast/src/services/host/host.ts'
-import { buildAuditInsert } from '../../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
+import { serviceContextOf } from '../../../../src/services/host/host.ts'
+import { buildAuditInsert } from '../../../../src/core/events/dead-letters/dead-letters.ts'
 import {
   listStreams,
   showEvents,
   showState,
-} from '../../../../packages/holdfast/src/extensions/event-sourcing/streams/operations.ts'
+} from '../../../../src/extensions/event-sourcing/streams/operations.ts'
 import { engines, postgres } from '../../../support/databases.ts'
 import {
   account,

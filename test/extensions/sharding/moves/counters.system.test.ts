@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { acceptToken } from '../../../../packages/holdfast/src/core/db/leases/fence.ts'
+import { acceptToken } from '../../../../src/core/db/leases/fence.ts'
 import { openOnServers } from './servers.ts'
 
 const REQUEST = { buckets: [1], to: 'b', method: 'held' } as const

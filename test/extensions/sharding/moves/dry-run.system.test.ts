@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMover } from '../../../../packages/holdfast/src/extensions/sharding/moves/mover.ts'
+import { createMover } from '../../../../src/extensions/sharding/moves/mover.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
 import { setStandbyNames } from '../../../support/replication.ts'

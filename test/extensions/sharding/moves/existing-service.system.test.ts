@@ -3,17 +3,14 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMover } from '../../../../packages/holdfast/src/extensions/sharding/moves/mover.ts'
-import type { MoveCheck } from '../../../../packages/holdfast/src/extensions/sharding/moves/move.ts'
-import { checkShards } from '../../../../packages/holdfast/src/extensions/sharding/routing/membership.ts'
+import { createMover } from '../../../../src/extensions/sharding/moves/mover.ts'
+import type { MoveCheck } from '../../../../src/extensions/sharding/moves/move.ts'
+import { checkShards } from '../../../../src/extensions/sharding/routing/membership.ts'
 import {
   publishRoutes,
   writeOwnership,
-} from '../../../../packages/holdfast/src/extensions/sharding/routing/ownership.ts'
-import {
-  schedule,
-  type Schedule,
-} from '../../../../packages/holdfast/src/core/model/schedules/schedule.ts'
+} from '../../../../src/extensions/sharding/routing/ownership.ts'
+import { schedule, type Schedule } from '../../../../src/core/model/schedules/schedule.ts'
 import { type MoveRig, SKIP_FENCE } from './rig.ts'
 import { openOnServers } from './servers.ts'
 

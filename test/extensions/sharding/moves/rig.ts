@@ -3,35 +3,28 @@
  */
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
-import type {
-  Connection,
-  ConnectionPool,
-} from '../../../../packages/holdfast/src/core/db/connection.ts'
-import type { Database } from '../../../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
-import type { ServiceHost } from '../../../../packages/holdfast/src/services/host/host.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
-import { header } from '../../../../packages/holdfast/src/core/http/headers.ts'
-import { createMover } from '../../../../packages/holdfast/src/extensions/sharding/moves/mover.ts'
+import type { Connection, ConnectionPool } from '../../../../src/core/db/connection.ts'
+import type { Database } from '../../../../src/core/db/database.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import { HoldfastError } from '../../../../src/core/base/errors/error.ts'
+import type { ServiceHost } from '../../../../src/services/host/host.ts'
+import { assembleHost } from '../../../../src/serve/assemble-host.ts'
+import { header } from '../../../../src/core/http/headers.ts'
+import { createMover } from '../../../../src/extensions/sharding/moves/mover.ts'
 import type {
   Move,
   Mover,
   MoveRequest,
   MoverShard,
-} from '../../../../packages/holdfast/src/extensions/sharding/moves/move.ts'
-import { bucketOf } from '../../../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
+} from '../../../../src/extensions/sharding/moves/move.ts'
+import { bucketOf } from '../../../../src/extensions/sharding/routing/bucket.ts'
 import {
   readDirectory,
   readOwnership,
-} from '../../../../packages/holdfast/src/extensions/sharding/routing/ownership.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import type { World } from '../../../../packages/holdfast/src/core/base/world/world.ts'
+} from '../../../../src/extensions/sharding/routing/ownership.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
+import type { World } from '../../../../src/core/base/world/world.ts'
 import type { DatabaseEngine } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { ManualNetwork } from '../../../support/manual-world.ts'

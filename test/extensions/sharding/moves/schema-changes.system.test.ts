@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMover } from '../../../../packages/holdfast/src/extensions/sharding/moves/mover.ts'
-import { whileOpen } from '../../../../packages/holdfast/src/extensions/sharding/moves/statement-options.ts'
+import { createMover } from '../../../../src/extensions/sharding/moves/mover.ts'
+import { whileOpen } from '../../../../src/extensions/sharding/moves/statement-options.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { type MoveRig } from './rig.ts'
 import { openOnServers } from './servers.ts'

@@ -2,7 +2,7 @@
  * Three PostgreSQL servers with logical replication, which the tests of one process share.
  */
 import assert from 'node:assert/strict'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import { afterAllFiles, betweenFiles } from '../../../support/databases.ts'
 import { type SharedServer, startSharedServer } from '../../../support/database-server.ts'
 import type { Template } from '../../../support/migrated-templates.ts'

@@ -3,26 +3,26 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { buildAuditInsert } from '../../../../packages/holdfast/src/core/events/dead-letters/dead-letters.ts'
-import { serviceContextOf } from '../../../../packages/holdfast/src/services/host/host.ts'
+import { buildAuditInsert } from '../../../../src/core/events/dead-letters/dead-letters.ts'
+import { serviceContextOf } from '../../../../src/services/host/host.ts'
 import {
   forgetProjection,
   rebuildProjection,
   retryProjection,
-} from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/operations.ts'
-import { listProjections } from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/status.ts'
-import { onAppended } from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/inline.ts'
-import { Projector } from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/projector.ts'
-import { registerProjection } from '../../../../packages/holdfast/src/extensions/event-sourcing/projections/registration.ts'
-import { readDirectory } from '../../../../packages/holdfast/src/extensions/sharding/routing/ownership.ts'
-import { STREAM_BUCKET_TABLES } from '../../../../packages/holdfast/src/extensions/sharding/routing/bucket-tables.ts'
+} from '../../../../src/extensions/event-sourcing/projections/operations.ts'
+import { listProjections } from '../../../../src/extensions/event-sourcing/projections/status.ts'
+import { onAppended } from '../../../../src/extensions/event-sourcing/projections/inline.ts'
+import { Projector } from '../../../../src/extensions/event-sourcing/projections/projector.ts'
+import { registerProjection } from '../../../../src/extensions/event-sourcing/projections/registration.ts'
+import { readDirectory } from '../../../../src/extensions/sharding/routing/ownership.ts'
+import { STREAM_BUCKET_TABLES } from '../../../../src/extensions/sharding/routing/bucket-tables.ts'
 import {
   listStreams,
   showEvents,
   showState,
-} from '../../../../packages/holdfast/src/extensions/event-sourcing/streams/operations.ts'
-import { nodeTimers } from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import { sleep } from '../../../../packages/holdfast/src/core/base/world/wait.ts'
+} from '../../../../src/extensions/event-sourcing/streams/operations.ts'
+import { nodeTimers } from '../../../../src/core/base/world/node.ts'
+import { sleep } from '../../../../src/core/base/world/wait.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { byLevel } from '../../../support/level.ts'

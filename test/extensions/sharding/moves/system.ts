@@ -2,15 +2,15 @@
  * The system whose buckets the tests move: `wallets` is sharded, and `audit` records its events.
  */
 import { z } from 'zod'
-import { command, contract, query } from '../../../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../../../packages/holdfast/src/core/model/event.ts'
-import { workflow } from '../../../../packages/holdfast/src/core/model/workflows/workflow.ts'
-import { service, type Service } from '../../../../packages/holdfast/src/services/model/service.ts'
-import { sharded } from '../../../../packages/holdfast/src/extensions/sharding/declarations/sharding.ts'
-import type { Sharding } from '../../../../packages/holdfast/src/extensions/sharding/declarations/sharding-options.ts'
-import { sql } from '../../../../packages/holdfast/src/core/model/executor.ts'
-import { subscribe } from '../../../../packages/holdfast/src/core/model/subscription.ts'
-import { system, type System } from '../../../../packages/holdfast/src/services/model/system.ts'
+import { command, contract, query } from '../../../../src/calls/model/contract.ts'
+import { event } from '../../../../src/core/model/event.ts'
+import { workflow } from '../../../../src/core/model/workflows/workflow.ts'
+import { service, type Service } from '../../../../src/services/model/service.ts'
+import { sharded } from '../../../../src/extensions/sharding/declarations/sharding.ts'
+import type { Sharding } from '../../../../src/extensions/sharding/declarations/sharding-options.ts'
+import { sql } from '../../../../src/core/model/executor.ts'
+import { subscribe } from '../../../../src/core/model/subscription.ts'
+import { system, type System } from '../../../../src/services/model/system.ts'
 
 const Owner = z.object({ owner: z.string() })
 const Deposit = Owner.extend({ request: z.string() })

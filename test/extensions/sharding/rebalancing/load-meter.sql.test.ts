@@ -3,16 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Database } from '../../../../packages/holdfast/src/core/db/database.ts'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import { LoadMeter } from '../../../../packages/holdfast/src/extensions/sharding/load/load-meter.ts'
-import { readLoad } from '../../../../packages/holdfast/src/extensions/sharding/load/load-store.ts'
-import {
-  nodeClock,
-  nodeRandom,
-  nodeTimers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
+import type { Database } from '../../../../src/core/db/database.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import { LoadMeter } from '../../../../src/extensions/sharding/load/load-meter.ts'
+import { readLoad } from '../../../../src/extensions/sharding/load/load-store.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../../../../src/core/base/world/node.ts'
 import { engines } from '../../../support/databases.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 

@@ -4,20 +4,18 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { globSync, readFileSync } from 'node:fs'
-import { CORE_MIGRATIONS } from '../../../../packages/holdfast/src/core/db/schema.ts'
-import { createMover } from '../../../../packages/holdfast/src/extensions/sharding/moves/mover.ts'
-import { FRAMEWORK_TABLES } from '../../../../packages/holdfast/src/extensions/sharding/routing/bucket-tables.ts'
+import { CORE_MIGRATIONS } from '../../../../src/core/db/schema.ts'
+import { createMover } from '../../../../src/extensions/sharding/moves/mover.ts'
+import { FRAMEWORK_TABLES } from '../../../../src/extensions/sharding/routing/bucket-tables.ts'
 import { engines } from '../../../support/databases.ts'
 import { type ExtraTables, MoveRig } from '../moves/rig.ts'
-import { ALL_TABLES } from '../../../../packages/holdfast/src/serve/extensions.ts'
+import { ALL_TABLES } from '../../../../src/serve/extensions.ts'
 
 const REQUEST = { buckets: [1], to: 'b', method: 'held' } as const
 const PAYMENTS = 'create schema billing; create table billing.payment (owner text not null);'
 
 test('every table of Holdfast is classified', () => {
-  const sources = globSync(
-    `${import.meta.dirname}/../../../../packages/holdfast/src/{core,extensions}/**/*.ts`,
-  )
+  const sources = globSync(`${import.meta.dirname}/../../../../src/{core,extensions}/**/*.ts`)
     .filter((path) => !path.endsWith('.test.ts'))
     .map((path) => readFileSync(path, 'utf8'))
   // The work queue computes the names of its tables.

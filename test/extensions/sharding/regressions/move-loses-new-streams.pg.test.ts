@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { createMover } from '../../../../packages/holdfast/src/extensions/sharding/moves/mover.ts'
+import { createMover } from '../../../../src/extensions/sharding/moves/mover.ts'
 import { engines } from '../../../support/databases.ts'
 import { declareEventSourced, PROJECTION_TABLES } from '../moves/event-sourced/system.ts'
 import { MoveRig } from '../moves/rig.ts'

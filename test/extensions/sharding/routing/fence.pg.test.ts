@@ -3,18 +3,12 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import type {
-  Database,
-  TransactionOptions,
-} from '../../../../packages/holdfast/src/core/db/database.ts'
-import type { Executor } from '../../../../packages/holdfast/src/core/db/connection.ts'
-import { isHeldSql } from '../../../../packages/holdfast/src/core/db/bucket-fence.ts'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import {
-  bucketOf,
-  bucketSql,
-} from '../../../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
-import { writeOwnership } from '../../../../packages/holdfast/src/extensions/sharding/routing/ownership.ts'
+import type { Database, TransactionOptions } from '../../../../src/core/db/database.ts'
+import type { Executor } from '../../../../src/core/db/connection.ts'
+import { isHeldSql } from '../../../../src/core/db/bucket-fence.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { bucketOf, bucketSql } from '../../../../src/extensions/sharding/routing/bucket.ts'
+import { writeOwnership } from '../../../../src/extensions/sharding/routing/ownership.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { Rig } from './rig.ts'

@@ -4,30 +4,30 @@
  */
 import assert from 'node:assert/strict'
 import type { Call, Service } from 'holdfast/services'
-import { createClient } from '../../../../packages/holdfast/src/calls/client/client.ts'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import { nodeWorld } from '../../../../packages/holdfast/src/core/base/world/node.ts'
-import type { ConnectionPool } from '../../../../packages/holdfast/src/core/db/connection.ts'
-import type { Database } from '../../../../packages/holdfast/src/core/db/database.ts'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import { HoldfastError } from '../../../../packages/holdfast/src/core/base/errors/error.ts'
-import { readConfig } from '../../../../packages/holdfast/src/services/config/config.ts'
-import { runSystem } from '../../../../packages/holdfast/src/services/host/run-system.ts'
-import type { ServiceHost } from '../../../../packages/holdfast/src/services/host/host.ts'
-import { bucketOf } from '../../../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
-import { bucketTablesOf } from '../../../../packages/holdfast/src/extensions/sharding/routing/bucket-tables.ts'
+import { createClient } from '../../../../src/calls/client/client.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { httpNetwork } from '../../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../../src/core/base/world/node.ts'
+import type { ConnectionPool } from '../../../../src/core/db/connection.ts'
+import type { Database } from '../../../../src/core/db/database.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import { HoldfastError } from '../../../../src/core/base/errors/error.ts'
+import { readConfig } from '../../../../src/services/config/config.ts'
+import { runSystem } from '../../../../src/services/host/run-system.ts'
+import type { ServiceHost } from '../../../../src/services/host/host.ts'
+import { bucketOf } from '../../../../src/extensions/sharding/routing/bucket.ts'
+import { bucketTablesOf } from '../../../../src/extensions/sharding/routing/bucket-tables.ts'
 import {
   prepareUnassignedRows,
   syncUnassignedInbox,
-} from '../../../../packages/holdfast/src/extensions/sharding/routing/unassigned.ts'
+} from '../../../../src/extensions/sharding/routing/unassigned.ts'
 import {
   publishRoutes,
   readOwnership,
   writeOwnership,
-} from '../../../../packages/holdfast/src/extensions/sharding/routing/ownership.ts'
+} from '../../../../src/extensions/sharding/routing/ownership.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
+import { assembleHost } from '../../../../src/serve/assemble-host.ts'
 import { eventually } from '../../../support/eventually.ts'
 import type { Template } from '../../../support/migrated-templates.ts'
 import { cartsService, database, shop } from './carts/system.ts'

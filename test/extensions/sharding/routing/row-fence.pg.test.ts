@@ -3,18 +3,18 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { openDatabase } from '../../../../packages/holdfast/src/core/db/create-database.ts'
-import { migrate } from '../../../../packages/holdfast/src/core/db/migrations/migrate.ts'
-import { connectPostgres } from '../../../../packages/holdfast/src/core/db/postgres/pool.ts'
-import { bucketOf } from '../../../../packages/holdfast/src/extensions/sharding/routing/bucket.ts'
-import { installRowFence } from '../../../../packages/holdfast/src/extensions/sharding/routing/row-fence.ts'
-import { serviceContextOf } from '../../../../packages/holdfast/src/services/host/host.ts'
-import { readMigrations } from '../../../../packages/holdfast/src/services/host/migrations.ts'
+import { openDatabase } from '../../../../src/core/db/create-database.ts'
+import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { bucketOf } from '../../../../src/extensions/sharding/routing/bucket.ts'
+import { installRowFence } from '../../../../src/extensions/sharding/routing/row-fence.ts'
+import { serviceContextOf } from '../../../../src/services/host/host.ts'
+import { readMigrations } from '../../../../src/services/host/migrations.ts'
 import {
   nodeClock as clock,
   nodeRandom as random,
   nodeTimers as timers,
-} from '../../../../packages/holdfast/src/core/base/world/node.ts'
+} from '../../../../src/core/base/world/node.ts'
 import { cartsEdge as carts, cartsService, database as declared } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
 

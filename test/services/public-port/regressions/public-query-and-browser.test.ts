@@ -9,7 +9,7 @@ import { test } from 'node:test'
 import { contract, fetchHandler, query, service, system } from 'holdfast/services'
 import { z } from 'zod'
 import { generateClient } from '../../../../packages/dev/src/codegen/index.ts'
-import { withCors } from '../../../../packages/holdfast/src/services/server/http/cors.ts'
+import { withCors } from '../../../../src/services/server/http/cors.ts'
 import { noDatabase, startServices } from '../../../support/manual-services.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'
 

@@ -7,18 +7,15 @@ import { createServer, type RequestListener } from 'node:http'
 import { test, type TestContext } from 'node:test'
 import express from 'express'
 import { z } from 'zod'
-import {
-  fetchHandler,
-  nodeListener,
-} from '../../../../packages/holdfast/src/core/http/node/mount.ts'
-import { httpNetwork } from '../../../../packages/holdfast/src/calls/http/network.ts'
-import type { PublicOptions } from '../../../../packages/holdfast/src/services/context/service-context.ts'
-import { readConfig } from '../../../../packages/holdfast/src/services/config/config.ts'
-import { runSystem } from '../../../../packages/holdfast/src/services/host/run-system.ts'
-import { command, contract, query } from '../../../../packages/holdfast/src/calls/model/contract.ts'
-import { service } from '../../../../packages/holdfast/src/services/model/service.ts'
-import { system } from '../../../../packages/holdfast/src/services/model/system.ts'
-import type { WireHandler } from '../../../../packages/holdfast/src/core/base/world/network.ts'
+import { fetchHandler, nodeListener } from '../../../../src/core/http/node/mount.ts'
+import { httpNetwork } from '../../../../src/calls/http/network.ts'
+import type { PublicOptions } from '../../../../src/services/context/service-context.ts'
+import { readConfig } from '../../../../src/services/config/config.ts'
+import { runSystem } from '../../../../src/services/host/run-system.ts'
+import { command, contract, query } from '../../../../src/calls/model/contract.ts'
+import { service } from '../../../../src/services/model/service.ts'
+import { system } from '../../../../src/services/model/system.ts'
+import type { WireHandler } from '../../../../src/core/base/world/network.ts'
 import { pglite } from '../../../support/databases.ts'
 import {
   manualDatabase,
@@ -28,7 +25,7 @@ import {
   type TestRequest,
 } from '../../../support/manual-services.ts'
 import { ManualWorld } from '../../../support/manual-world.ts'
-import { assembleHost } from '../../../../packages/holdfast/src/serve/assemble-host.ts'
+import { assembleHost } from '../../../../src/serve/assemble-host.ts'
 
 const vouchers = contract('vouchers', {
   issue: command({

@@ -11,8 +11,8 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import type { LogRecord } from '../../../../holdfast/src/core/telemetry/log.ts'
-import { toEventRecord } from '../../../../holdfast/src/core/telemetry/event-log.ts'
+import type { LogRecord } from '../../../../../src/core/telemetry/log.ts'
+import { toEventRecord } from '../../../../../src/core/telemetry/event-log.ts'
 import { openLogFiles } from './log-files.ts'
 
 test('writes each event immediately, even if its error is not JSON; log-failure-stops-nothing: an unwritable log does not throw', () => {

@@ -16,7 +16,7 @@ test('nothing is recorded outside development and tests', () => {
 })
 
 test('the runtime only calls the hooks, so nothing in production can set one', () => {
-  const otherUses = globSync('packages/holdfast/src/**/*.ts').flatMap((file) => {
+  const otherUses = globSync('src/**/*.ts').flatMap((file) => {
     const code = readFileSync(file, 'utf8').replaceAll(/^(import|export) \{[^}]*\} from/gm, '')
     return code.match(/\bdevHooks\b(?!\.\w+\?\.\().*/g) ?? []
   })

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { TelemetryEvent } from '../../../../holdfast/src/core/telemetry/events.ts'
+import type { TelemetryEvent } from '../../../../../src/core/telemetry/events.ts'
 import { buildSystem } from '../../../../../test/support/map-systems.ts'
 import { watchUndeclaredEdges } from './undeclared-edges.ts'
 

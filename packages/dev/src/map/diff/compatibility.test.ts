@@ -10,14 +10,14 @@ import {
   contract,
   type Operations,
   query,
-} from '../../../../holdfast/src/calls/model/contract.ts'
-import { event } from '../../../../holdfast/src/core/model/event.ts'
-import { compensation } from '../../../../holdfast/src/calls/model/compensation.ts'
-import { edge } from '../../../../holdfast/src/calls/model/edge.ts'
-import { service } from '../../../../holdfast/src/services/model/service.ts'
-import { sql } from '../../../../holdfast/src/core/model/executor.ts'
-import { system, type System } from '../../../../holdfast/src/services/model/system.ts'
-import { subscribe } from '../../../../holdfast/src/core/model/subscription.ts'
+} from '../../../../../src/calls/model/contract.ts'
+import { event } from '../../../../../src/core/model/event.ts'
+import { compensation } from '../../../../../src/calls/model/compensation.ts'
+import { edge } from '../../../../../src/calls/model/edge.ts'
+import { service } from '../../../../../src/services/model/service.ts'
+import { sql } from '../../../../../src/core/model/executor.ts'
+import { system, type System } from '../../../../../src/services/model/system.ts'
+import { subscribe } from '../../../../../src/core/model/subscription.ts'
 import { findBreakingChanges } from './compatibility.ts'
 import type { JsonObject } from '../json-schema.ts'
 import { findSchemaMismatches } from './schema-compatibility.ts'

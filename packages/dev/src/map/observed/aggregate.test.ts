@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import * as fc from 'fast-check'
-import type { TelemetryEvent } from '../../../../holdfast/src/core/telemetry/events.ts'
+import type { TelemetryEvent } from '../../../../../src/core/telemetry/events.ts'
 import { chain, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { Histogram } from './histogram.ts'
 import { type AnyTelemetryEvent } from './aggregate.ts'

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../../../holdfast/src/core/base/errors/error.ts'
+import { isHoldfastError } from '../../../../../src/core/base/errors/error.ts'
 import { readOtlp } from './otlp.ts'
 import { type TraceMap, buildTraceMap } from './traces.ts'
 

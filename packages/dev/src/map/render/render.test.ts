@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../../../../holdfast/src/core/base/errors/error.ts'
+import { isHoldfastError } from '../../../../../src/core/base/errors/error.ts'
 import { chain, type Plan, buildSystem } from '../../../../../test/support/map-systems.ts'
 import { renderMermaid } from './mermaid.ts'
 import { type AnyTelemetryEvent } from '../observed/aggregate.ts'

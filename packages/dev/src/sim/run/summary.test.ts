@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { system } from '../../../../holdfast/src/services/model/system.ts'
+import { system } from '../../../../../src/services/model/system.ts'
 import type { SeedResult } from './results.ts'
 import { mergeSummaries, summarize } from './summary.ts'
 

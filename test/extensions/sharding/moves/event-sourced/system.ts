@@ -2,22 +2,18 @@
  * The wallets as event-sourced streams, with an inline and an asynchronous projection.
  */
 import { z } from 'zod'
-import {
-  command,
-  contract,
-  query,
-} from '../../../../../packages/holdfast/src/calls/model/contract.ts'
-import { event } from '../../../../../packages/holdfast/src/core/model/event.ts'
+import { command, contract, query } from '../../../../../src/calls/model/contract.ts'
+import { event } from '../../../../../src/core/model/event.ts'
 import {
   projection,
   type Projection,
-} from '../../../../../packages/holdfast/src/extensions/event-sourcing/declarations/projection.ts'
-import { service } from '../../../../../packages/holdfast/src/services/model/service.ts'
-import { sharded } from '../../../../../packages/holdfast/src/extensions/sharding/declarations/sharding.ts'
-import { sql, type SqlExecutor } from '../../../../../packages/holdfast/src/core/model/executor.ts'
-import { stream } from '../../../../../packages/holdfast/src/extensions/event-sourcing/declarations/stream.ts'
-import { subscribe } from '../../../../../packages/holdfast/src/core/model/subscription.ts'
-import { system, type System } from '../../../../../packages/holdfast/src/services/model/system.ts'
+} from '../../../../../src/extensions/event-sourcing/declarations/projection.ts'
+import { service } from '../../../../../src/services/model/service.ts'
+import { sharded } from '../../../../../src/extensions/sharding/declarations/sharding.ts'
+import { sql, type SqlExecutor } from '../../../../../src/core/model/executor.ts'
+import { stream } from '../../../../../src/extensions/event-sourcing/declarations/stream.ts'
+import { subscribe } from '../../../../../src/core/model/subscription.ts'
+import { system, type System } from '../../../../../src/services/model/system.ts'
 import { BUCKETS, type WalletSystem } from '../system.ts'
 
 const Owner = z.object({ owner: z.string() })

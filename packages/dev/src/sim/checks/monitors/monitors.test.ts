@@ -4,17 +4,17 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { command, contract, query } from '../../../../../holdfast/src/calls/model/contract.ts'
-import { compensation } from '../../../../../holdfast/src/calls/model/compensation.ts'
-import { edge } from '../../../../../holdfast/src/calls/model/edge.ts'
-import { service } from '../../../../../holdfast/src/services/model/service.ts'
-import { sql } from '../../../../../holdfast/src/core/model/executor.ts'
-import { system } from '../../../../../holdfast/src/services/model/system.ts'
-import type { TelemetryEvent } from '../../../../../holdfast/src/core/telemetry/events.ts'
+import { command, contract, query } from '../../../../../../src/calls/model/contract.ts'
+import { compensation } from '../../../../../../src/calls/model/compensation.ts'
+import { edge } from '../../../../../../src/calls/model/edge.ts'
+import { service } from '../../../../../../src/services/model/service.ts'
+import { sql } from '../../../../../../src/core/model/executor.ts'
+import { system } from '../../../../../../src/services/model/system.ts'
+import type { TelemetryEvent } from '../../../../../../src/core/telemetry/events.ts'
 import type {
   OutgoingRequest,
   WireResponse,
-} from '../../../../../holdfast/src/core/base/world/network.ts'
+} from '../../../../../../src/core/base/world/network.ts'
 import { z } from 'zod'
 import { Incarnation, Process } from '../../kernel/process.ts'
 import { Scheduler } from '../../kernel/scheduler.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory } from '../../../pglite/index.ts'
-import { system } from '../../../../../holdfast/src/services/model/system.ts'
+import { system } from '../../../../../../src/services/model/system.ts'
 import type { SimulateOptionsWithEngine } from '../../run/options.ts'
 import { simulateEach } from '../../run/simulate.ts'
 import type { ShrinkResult } from './shrink-result.ts'

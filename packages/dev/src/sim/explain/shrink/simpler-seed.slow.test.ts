@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openPgliteMemory } from '../../../pglite/index.ts'
-import { system } from '../../../../../holdfast/src/services/model/system.ts'
+import { system } from '../../../../../../src/services/model/system.ts'
 import type { SimulateOptionsWithEngine } from '../../run/options.ts'
 import type { Violation } from '../../checks/violation.ts'
 import { shrinkSimplest, selectSimplestViolation } from './simpler-seed.ts'

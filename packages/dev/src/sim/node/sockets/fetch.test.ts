@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { classifyHttpError } from '../../../../../holdfast/src/calls/client/classify-http-error.ts'
+import { classifyHttpError } from '../../../../../../src/calls/client/classify-http-error.ts'
 import { smallWorld } from '../../../../../../test/support/small-world.ts'
 import type { ProcessMain } from '../../kernel/process.ts'
 
