@@ -111,7 +111,8 @@ export type {
   SpanLink,
   SpanListener,
 } from './core/telemetry/span.ts'
-export type { Emitted, OnceResult } from './core/transaction/external-transaction.ts'
+export type { OnceResult } from './core/transaction/external-transaction.ts'
+export type { Emitted } from './core/transaction/outbox/own-outbox.ts'
 export {
   type ServerSentEventsOptions,
   toServerSentEvents,

@@ -178,7 +178,7 @@ export {
 } from './core/db/quorum-sql.ts'
 export type { Connection, ConnectionPool } from './core/db/connection.ts'
 export { currentTransaction } from './core/db/transaction-context.ts'
-export type { FeatureTables } from './core/db/migrations/framework-migrations.ts'
+export type { FeatureTables } from './core/db/migrations/migration.ts'
 export {
   INBOX_TABLE,
   LOCKING_FUNCTIONS,

@@ -14,6 +14,7 @@ import { request } from './request.ts'
 import { openTelemetry } from './telemetry.ts'
 import { OperatorOverrides } from '../../src/core/runtime/active-overrides.ts'
 import { createServiceServer, withWork } from '../../test/support/service-server.ts'
+import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
 
 const toEcho = edge(echo, {
   only: 'all',
@@ -44,6 +45,7 @@ export async function startObservedServer(collector: string): Promise<number> {
       database: noopDatabase,
       operatorOverrides: new OperatorOverrides(),
       resolve: () => '',
+      outbox: HANDLER_OUTBOX,
       wake: () => {},
     }),
   )

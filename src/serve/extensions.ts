@@ -19,7 +19,7 @@ import { kafkaExtension, type KafkaResults } from '../extensions/kafka/extension
 import { shardingExtension } from '../extensions/sharding/extension.ts'
 import { selectTables, type TableSet } from '../core/runtime/table-set.ts'
 import { listWorkTables, WORK_TABLES } from '../core/workflows/table-set.ts'
-import type { FeatureTables } from '../core/db/migrations/framework-migrations.ts'
+import type { FeatureTables } from '../core/db/migrations/migration.ts'
 import type { OperationGroup } from '../core/operate/registry.ts'
 import { WORK_OPERATIONS, type WorkResults } from '../core/worker/operations.ts'
 import type { StreamResults } from '../extensions/event-sourcing/streams/admin-operations.ts'

@@ -24,6 +24,7 @@ import { httpPush } from '../../src/services/host/http-push.ts'
 import type { ServiceContext } from '../../src/services/context/service-context.ts'
 import { connectPostgres, ensureDatabase } from '../../src/core/db/postgres/pool.ts'
 import { createServiceRelay, createServiceServer, withWork } from '../support/service-server.ts'
+import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
 
 /** The payload of every event. */
 export interface Payload {
@@ -163,6 +164,7 @@ function createContext(
     database,
     resolve: (target) => `http://${target}`,
     onTelemetry,
+    outbox: HANDLER_OUTBOX,
     wake: () => {},
   })
 }

@@ -27,8 +27,9 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/nod
 import { createEmitter } from '../../src/core/transaction/outbox/emit-buffer.ts'
 import { executeCommand } from '../../src/core/transaction/idempotent-transaction.ts'
 import type { ServiceContext } from '../../src/services/context/service-context.ts'
-import { outboxOf, type OwnOutbox } from '../../src/core/transaction/external-transaction.ts'
+import { outboxOf, type OwnOutbox } from '../../src/core/transaction/outbox/own-outbox.ts'
 import { workOf } from '../../src/services/context/service-work.ts'
+import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
 
 /** A world whose clock moves only when the test advances it. */
 export interface ManualWorld extends World {
@@ -247,6 +248,7 @@ export function createTestContext(
     database,
     resolve: (target) => `http://${target}`,
     onTelemetry: (telemetryEvent) => telemetry.push(telemetryEvent),
+    outbox: HANDLER_OUTBOX,
     wake: () => {},
     telemetry,
   }

@@ -16,6 +16,7 @@ import type { IncomingRequest } from '../../src/core/base/world/network.ts'
 import { pglite } from './databases.ts'
 import type { ManualWorld } from './manual-world.ts'
 import { createServiceServer, withWork } from './service-server.ts'
+import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
 
 /** The database declaration for these services. Its migrations are never read. */
 export const noDatabase: DatabaseDeclaration<SqlExecutor> = sql({
@@ -62,6 +63,7 @@ export async function startServices(
         access: 'audit',
         resolve: (target) => `http://${target}:1`,
         onTelemetry: (event) => telemetry.push(event),
+        outbox: HANDLER_OUTBOX,
         wake: () => {},
       }),
     )

@@ -15,6 +15,7 @@ import type { World } from '../../src/core/base/world/world.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
 import { createServiceServer, withWork } from './service-server.ts'
+import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
 
 /** The parts of a request that a test chooses. The rest are those of a well-behaved caller. */
 export interface RequestOptions {
@@ -64,6 +65,7 @@ export function createTestServer(
     database,
     resolve: (target) => `http://${target}:1`,
     onTelemetry: (event) => event.type !== 'access.denied' && telemetry.push(event),
+    outbox: HANDLER_OUTBOX,
     wake: () => {},
   })
   const { handle, ...server } = createServiceServer(serviceContext)

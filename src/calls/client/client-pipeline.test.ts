@@ -25,6 +25,7 @@ import {
   neverRespond,
 } from '../../../test/support/scripted-server.ts'
 import { workOf } from '../../services/context/service-work.ts'
+import { HANDLER_OUTBOX } from '../../core/transaction/outbox/handler-outbox.ts'
 
 const authorized = json(200, { authId: 'a1' })
 
@@ -383,6 +384,7 @@ function createServiceContext(
     database: undefined as never,
     resolve: () => ORIGIN,
     onTelemetry: () => {},
+    outbox: HANDLER_OUTBOX,
     wake: () => {},
   }
 }

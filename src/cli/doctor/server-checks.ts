@@ -2,7 +2,7 @@
  * The checks of `holdfast doctor` that each read one property of a PostgreSQL database.
  */
 import type { Database } from '../../core/db/database.ts'
-import type { FeatureTables } from '../../core/db/migrations/framework-migrations.ts'
+import type { FeatureTables } from '../../core/db/migrations/migration.ts'
 import { findUnusableTables, inspectPrivileges } from '../../core/db/migrations/privileges.ts'
 import { restoreStatus } from '../../core/db/restore.ts'
 import { RELEASE_OR_DISCARD } from '../../core/db/tables/copies.ts'

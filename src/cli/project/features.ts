@@ -1,7 +1,7 @@
 /**
  * Says which of Holdfast's tables a service needs, as its host would decide.
  */
-import type { FeatureTables } from '../../core/db/migrations/framework-migrations.ts'
+import type { FeatureTables } from '../../core/db/migrations/migration.ts'
 import type { Config } from '../../services/config/config.ts'
 import type { Service } from '../../services/model/service.ts'
 import { tablesFor } from '../../serve/extensions.ts'

@@ -16,20 +16,13 @@ import type { Executor } from '../db/connection.ts'
 import { Producer } from '../db/producer.ts'
 import { toExecutor } from '../db/sql-clients/executor.ts'
 import type { StoredValues } from '../runtime/background/stored-values.ts'
-import {
-  cancelKey,
-  type Emitted,
-  type OnceResult,
-  outboxOf,
-  type OwnOutbox,
-  runOnce,
-} from '../transaction/external-transaction.ts'
+import { cancelKey, type OnceResult, runOnce } from '../transaction/external-transaction.ts'
+import { type Emitted, outboxOf, type OwnOutbox } from '../transaction/outbox/own-outbox.ts'
 import { ApplicationOutbox, captureEvent } from '../transaction/outbox/application-outbox.ts'
 import { OUTBOX_CHANNEL } from '../transaction/outbox/next-due.ts'
 import { createJobWriter, type WithJob } from '../jobs/client.ts'
-import { TransactionNeededError } from '../jobs/enqueue.ts'
+import { JOBS_CHANNEL, TransactionNeededError } from '../jobs/enqueue.ts'
 import { jobValues } from '../jobs/values.ts'
-import { JOBS_CHANNEL } from '../jobs/engine.ts'
 import { createWorkflowWriter, type WithWorkflow } from '../workflows/verbs.ts'
 import { workflowValues } from '../workflows/values.ts'
 import type { AnyPrincipal } from '../model/principal.ts'

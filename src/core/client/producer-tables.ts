@@ -16,7 +16,8 @@
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { nodeClock, nodeTimers } from '../base/world/node.ts'
-import { compareFramework, type FeatureTables } from '../db/migrations/framework-migrations.ts'
+import { compareFramework } from '../db/migrations/framework-migrations.ts'
+import type { FeatureTables } from '../db/migrations/migration.ts'
 import type { Database } from '../db/database.ts'
 import type { Executor } from '../db/connection.ts'
 import {

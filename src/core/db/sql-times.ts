@@ -12,3 +12,11 @@ export const inMs = (parameter: string): string =>
 
 /** Converts milliseconds since the Unix epoch to a timestamp, in SQL. */
 export const atMs = (ms: string): string => `to_timestamp(${ms}::float8 / 1000)`
+
+/** Converts a time to the text of its microseconds since the Unix epoch. */
+export const microsSql = (time: string): string =>
+  `(extract(epoch from ${time}) * 1000000)::bigint::text`
+
+/** The inverse of `microsSql`. */
+export const timeSql = (micros: string): string =>
+  `to_timestamp(0) + ${micros}::bigint * interval '1 microsecond'`

@@ -15,13 +15,8 @@ import type { JobParent } from './enqueue.ts'
 import { REVISION_SQL } from './revisions.ts'
 import { type FoundRisk, JOB_RISKS_SQL } from './risks.ts'
 import { findPage, type Found, type PageRequest } from './search.ts'
-import {
-  type Bind,
-  ENDED_AT_SQL,
-  INPUT_PREVIEW_SQL,
-  type Selection,
-  STARTED_AT_SQL,
-} from './selection.ts'
+import { type Bind, INPUT_PREVIEW_SQL, type Selection } from './selection.ts'
+import { ENDED_AT_SQL, STARTED_AT_SQL } from './columns.ts'
 import { JOB_STATUS_SQL } from './snapshots.ts'
 import { operatorStore } from './store.ts'
 import { HAS_UNKNOWN_OUTCOME_SQL } from './unknown-outcome.ts'

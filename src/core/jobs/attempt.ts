@@ -70,7 +70,7 @@ import { commitFenced, toWriteError, TRANSACTION_MS } from './fenced-commit.ts'
 import { fence, type FencedChange, type JobLease, toCompletion } from './lease.ts'
 import { withShortLockWaits } from './lock-waits.ts'
 import type { MissedSlots } from './missed-slots.ts'
-import type { StatisticsRecorder } from './overview/recorder.ts'
+import type { AttemptStatistics } from './statistics.ts'
 import { decodeValue, encodeProgress, encodeValue, fillInput, jobValues } from './values.ts'
 import { dropProposalSql, type Proposal } from './proposals.ts'
 import { correctRetention } from './retention.ts'
@@ -133,7 +133,7 @@ export interface AttemptOptions {
   readonly claimed: ClaimedJob
   /** A monotonic time before the claim. */
   readonly claimedMs: number
-  readonly statistics: StatisticsRecorder | undefined
+  readonly statistics: AttemptStatistics | undefined
 }
 
 type Work<T> = (context: never) => T | PromiseLike<T>

@@ -36,7 +36,6 @@ import {
 import { CAN_DISMISS_SQL, IS_DISMISSED_SQL } from './failures.ts'
 import { HAS_MISSED_SLOTS_SQL } from './missed-slots.ts'
 import { HAS_PROPOSAL_SQL, type Proposal, proposeSql } from './proposals.ts'
-import { RETRIED_CONTEXT_SQL } from './revisions.ts'
 import {
   describeRisks,
   findUnnamed,
@@ -45,21 +44,15 @@ import {
   JOB_RISKS_SQL,
 } from './risks.ts'
 import { findAll } from './search.ts'
-import {
-  type Bind,
-  buildStatement,
-  listSql,
-  matchesSql,
-  type Selection,
-  STARTED_AT_SQL,
-} from './selection.ts'
-import { IS_ERASED_SQL } from './snapshots.ts'
+import { type Bind, buildStatement, listSql, matchesSql, type Selection } from './selection.ts'
+import { IS_ERASED_SQL, RETRIED_CONTEXT_SQL } from './columns.ts'
 import { ChangeTally, type Store, type StoreTransaction } from './store.ts'
 import { IS_SUPERSEDED_SQL } from './superseded.ts'
 import { RELEASE_KEY_SQL, UNIQUE_KEY_SQL } from './unique-keys.ts'
 import {
   AWAITS_REPETITION_SQL,
   HAS_UNKNOWN_OUTCOME_SQL,
+  mayTakeEffectSql,
   PARK_UNWANTED_SQL,
   restartRetentionSql,
   SETTLE_SQL,
@@ -186,14 +179,6 @@ function retryRefusalSql(bind: Bind, selection: Selection, { allow }: ChangeOpti
 
 /** Notes that a job is no longer wanted, without ending it. `repaired-children.ts` of workflows reads `wakes`. */
 const NOTE_CANCELLATION_SQL = `cancel_reason = 'Canceled', wakes = wakes + 1`
-
-/**
- * Returns the condition for a job whose only attempt may have taken effect or may still do so. Only an operator cancels
- * it, because the application or its run would refund it then. `isSingle` is the SQL for `maxAttempts: 1`.
- */
-export const mayTakeEffectSql = (isSingle: string): string => `(${IS_OUTCOME_UNKNOWN_SQL}
-  or ${HAS_PROPOSAL_SQL}
-  or ${isSingle} and status in ('ready', 'running') and ${STARTED_AT_SQL} is not null and final_error is null)`
 
 /** True for a canceled job whose function has not stopped. */
 const IS_CANCELED_IN_VAIN = `(is_canceled and ${IS_STILL_RUNNING_SQL})`

@@ -1,30 +1,19 @@
 /**
- * Gives handlers access to jobs, and wakes the workers after their commits.
+ * Opens jobs in the transactions of a worker, and wakes the workers after their commits.
  */
 import type { Executor } from '../db/connection.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
 import type { Transaction } from '../db/database.ts'
-import { whenVisible } from '../db/distribution.ts'
 import type { StoredValues } from '../runtime/background/stored-values.ts'
-import { lazyObject } from '../runtime/lazy.ts'
-import { type HandlerHooks, placementOf, type Runtime } from '../runtime/runtime.ts'
+import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { canStart } from '../runtime/work.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { JobReference } from '../model/jobs/job-client.ts'
-import {
-  captureContext,
-  currentActor,
-  currentContext,
-  currentPrincipal,
-} from '../telemetry/context.ts'
-import { createJobReader, createJobWait, createJobWriter, type WithJob } from './client.ts'
-import type { JobAccess } from './enqueue.ts'
-import type { CallerStore, StoreTransaction, WithStore } from './store.ts'
+import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
+import { type JobAccess, JOBS_CHANNEL } from './enqueue.ts'
+import type { CallerStore, StoreTransaction } from './store.ts'
 import { jobValues } from './values.ts'
 import { quoteOwner } from '../model/worker-name.ts'
-
-/** The channel on which workers learn of new jobs. */
-export const JOBS_CHANNEL = 'hf.jobs'
 
 /** Wakes the workers of all processes for each of the names in `$1`. */
 const NOTIFY = `select pg_notify('${JOBS_CHANNEL}', name)::text from unnest($1::text[]) as name`
@@ -54,40 +43,6 @@ export class JobEngine {
   /** Makes the jobs that this process enqueues or cancels reach its own worker at once. */
   wakeOnChanges(worker: LocalWorker): void {
     this.#worker = worker
-  }
-
-  /** Adds `jobs` to handlers. Its functions act for the current operation, wherever they are called. */
-  readonly hooks: HandlerHooks = {
-    openWriteScope: (context, { tx, bind, track }) => {
-      const jobs = lazyObject(() => {
-        const withJob: WithJob = async (job, work) => work(this.open(context, tx, job))
-        const withStore: WithStore = async (given, work) => {
-          for (const job of given) findJob(context, job)
-          return work(this.openStore(context, tx))
-        }
-        const visible: WithStore = bind((given, work) =>
-          track(whenVisible(context.database, withStore(given, work))),
-        )
-        return createJobWriter(
-          bind((job, work) => track(withJob(job, work))),
-          bind((given, work) => track(withStore(given, work))),
-          visible,
-        )
-      })
-      return { members: { jobs } }
-    },
-    openReadScope: (context, tx, onIndirectRead) => ({
-      jobs: createJobReader(
-        captureContext()(toRead(context, frameworkExecutor(tx), onIndirectRead)),
-      ),
-    }),
-    openPrepareScope: (context, { abort, bind, onIndirectRead }) => ({
-      jobs: lazyObject(() => {
-        const withStore = bind(toRead(context, context.database, onIndirectRead))
-        const wait = createJobWait(withStore, () => ({ world: context.world, abort }))
-        return { ...createJobReader(withStore), wait: bind(wait) }
-      }),
-    }),
   }
 
   /** Opens the table for the current principal in a transaction of `context`. */
@@ -144,14 +99,6 @@ export class JobEngine {
   }
 }
 
-function toRead(context: Runtime, executor: Executor, onIndirectRead?: () => void): WithStore {
-  return async (jobs, work) => {
-    for (const job of jobs) findJob(context, job)
-    const store = openReadStore(context, executor, jobValues)
-    return whenVisible(context.database, work(store)).finally(onIndirectRead)
-  }
-}
-
 /** Returns a store that reads only the work of the current principal's tenant. */
 export function openReadStore(
   context: Runtime,
@@ -168,7 +115,8 @@ export function openReadStore(
   }
 }
 
-function findJob({ work }: Runtime, reference: JobReference): Job {
+/** Returns the job that a reference names. @throws HF_JOB_INVALID if the worker may not start it. */
+export function findJob({ work }: Runtime, reference: JobReference): Job {
   // Only `job` creates references.
   const job = reference as Job
   if (canStart(work, job)) return job

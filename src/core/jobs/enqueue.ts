@@ -323,3 +323,6 @@ function explainMissingFunction(cause: unknown): never {
     cause,
   })
 }
+
+/** The channel on which workers learn of new jobs. */
+export const JOBS_CHANNEL = 'hf.jobs'

@@ -15,7 +15,7 @@
  * worker of version 0.4 would delete them all.
  */
 import { AWAITS_DECISION_SQL, IS_DISMISSED_SQL, POSTPONEMENT_MS } from './failures.ts'
-import { ENDED_AT_SQL } from './selection.ts'
+import { ENDED_AT_SQL } from './columns.ts'
 import { SUPERSEDED_MARK_SQL } from './superseded.ts'
 
 const DECLARED_RETENTION_MS = `coalesce((context->>'retentionMs')::float8, retention_ms)`

@@ -22,7 +22,7 @@ import type {
 } from '../model/jobs/work-filter.ts'
 import { unstorable } from '../model/serialization/encoder.ts'
 import { writeStoredJson } from '../model/serialization/stored-json.ts'
-import { confiningUser } from './own-work.ts'
+import { confiningUser } from './actor.ts'
 import { checkRisks } from './risks.ts'
 import type { Selection, WorkKind } from './selection.ts'
 import type { CallerStore } from './store.ts'

@@ -11,7 +11,7 @@
  */
 import { INPUT_VERSION_SQL } from '../db/tables/copies.ts'
 import { setStatusSql } from '../queue/transitions.ts'
-import { RETRIED_CONTEXT_SQL } from './revisions.ts'
+import { RETRIED_CONTEXT_SQL } from './columns.ts'
 
 /** What an operator has said about a job. */
 export interface Proposal {

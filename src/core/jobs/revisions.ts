@@ -13,22 +13,9 @@
 import { usageError } from '../base/errors/error.ts'
 import type { Database } from '../db/database.ts'
 import { IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
-import { type Bind, ENDED_AT_SQL } from './selection.ts'
-
-/** Converts a time to the text of its microseconds since the Unix epoch. */
-export const microsSql = (time: string): string =>
-  `(extract(epoch from ${time}) * 1000000)::bigint::text`
-
-/** The inverse of `microsSql`. */
-export const timeSql = (micros: string): string =>
-  `to_timestamp(0) + ${micros}::bigint * interval '1 microsecond'`
-
-/**
- * The `context` of a row that is being retried or repaired (repairs-change-the-revision). Its next failure is a new
- * one.
- */
-export const RETRIED_CONTEXT_SQL: string = `(context - 'isHandled'
-  || jsonb_build_object('retriedAt', ${microsSql('clock_timestamp()')}))`
+import type { Bind } from './selection.ts'
+import { ENDED_AT_SQL } from './columns.ts'
+import { microsSql, timeSql } from '../db/sql-times.ts'
 
 const RETRIED_AT_SQL = timeSql(`(context->>'retriedAt')`)
 

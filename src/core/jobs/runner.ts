@@ -1,5 +1,5 @@
 /**
- * What a worker does for its jobs: it declares them when it starts, runs them, and measures their queues.
+ * What a worker does for its jobs: it declares them when it starts, and runs them.
  */
 import type { Runtime } from '../runtime/runtime.ts'
 import { findTarget } from './slot-target.ts'
@@ -14,8 +14,6 @@ import { type BackgroundWorker, combineWorkers } from '../runtime/background/bac
 import { StatisticsRecorder } from './overview/recorder.ts'
 import { JobScheduler } from './scheduler.ts'
 import { createHeartbeat } from './live-workers.ts'
-import { measureQueues, type QueueCounts } from '../queue/measure.ts'
-import { type FailureCounts, measureFailures } from './overview/measure-failures.ts'
 
 /** Records the declared jobs, after the migrations. */
 export async function declareJobs({ work, database }: Runtime): Promise<void> {
@@ -46,17 +44,4 @@ export function createJobRunner(
   const scheduler = new JobScheduler(runtime, engine, jobs)
   const loops = combineWorkers([worker, scheduler, createHeartbeat(runtime, jobs)])
   return { jobs, worker, scheduler, statistics, loop: statistics?.around(loops) ?? loops }
-}
-
-/** The state of the jobs or runs with one name. */
-export type JobCounts = QueueCounts & FailureCounts & { readonly job: string }
-
-/** Counts the jobs of each declared or stored name. @throws HF_DB_* after at most `timeoutMs`. */
-export async function measureJobs(
-  { work, database }: Runtime,
-  timeoutMs: number,
-): Promise<readonly JobCounts[]> {
-  const queues = await measureQueues(database, 'job', work.jobs, timeoutMs)
-  const failuresOf = await measureFailures(database, timeoutMs)
-  return queues.map(({ name, ...rest }) => Object.assign({ job: name }, rest, failuresOf(name)))
 }

@@ -23,9 +23,14 @@ import { rejectIfHiding } from '../model/serialization/serialize.ts'
 import type { Principal } from '../model/principal.ts'
 import { assertNotErased } from '../db/erasure-fence.ts'
 import { currentOrigins } from '../runtime/origins.ts'
-import { forTenant, storedPrincipalOf } from './actor.ts'
+import {
+  forTenant,
+  inheritedTenantError,
+  missingTenantError,
+  omitsTenant,
+  storedPrincipalOf,
+} from './actor.ts'
 import type { JobAccess } from './enqueue.ts'
-import { inheritedTenantError, missingTenantError, omitsTenant } from './missing-tenant.ts'
 import { REPLACED_TIMING_SQL } from './replaced-timing.ts'
 import { jobValues } from './values.ts'
 

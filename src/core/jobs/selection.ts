@@ -6,6 +6,7 @@
 import { atMs } from '../db/sql-times.ts'
 import type { Statement } from '../db/connection.ts'
 import { hasHashSql } from './unique-keys.ts'
+import { ENDED_AT_SQL, STARTED_AT_SQL, STARTER_SQL } from './columns.ts'
 
 /** Adds a parameter to the statement that is being built, and returns the SQL for its text. */
 export type Bind = (value: string | number) => string
@@ -89,18 +90,6 @@ export interface Selection {
   /** The result of `breakerThresholds`. */
   readonly thresholds?: string | undefined
 }
-
-/** The ID of the user who has started the row `job`, or null. */
-export const STARTER_SQL = `(job.context->'principal'->>'id')`
-
-/** When a row has finished, or null. */
-export const ENDED_AT_SQL = `(expires_at - retention_ms * interval '1 millisecond')`
-
-/**
- * When the latest attempt has started, or null. A job that is only sealed has not started (joins-cannot-starve-a-job in
- * `enqueue.ts`).
- */
-export const STARTED_AT_SQL = '(case when started_at >= enqueued_at then started_at end)'
 
 /** Returns the values of the column `status` that the selected rows can have. */
 export function storedStatusesOf({ kind, statuses }: Selection): readonly string[] {

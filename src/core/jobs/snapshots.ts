@@ -10,13 +10,8 @@ import { readStoredJson } from '../model/serialization/stored-json.ts'
 import { toSchemaInput } from '../model/serialization/validate.ts'
 import { IS_EXPIRED_SQL, IS_RETRYING_SQL } from './failures.ts'
 import { passReceiptsOn, RECEIPTS_SQL } from './receipts.ts'
-import {
-  ENDED_AT_SQL,
-  STARTED_AT_SQL,
-  STORED_JOB_STATUSES,
-  STORED_STATUSES,
-  type WorkKind,
-} from './selection.ts'
+import { STORED_JOB_STATUSES, STORED_STATUSES, type WorkKind } from './selection.ts'
+import { ENDED_AT_SQL, IS_ERASED_SQL, STARTED_AT_SQL } from './columns.ts'
 import { HAS_UNKNOWN_OUTCOME_SQL } from './unknown-outcome.ts'
 import { decodeValue, jobValues } from './values.ts'
 
@@ -49,9 +44,6 @@ export const JOBS: WorkKind = {
     `job.name = ${target}.name and job.tenant = ${target}.tenant and job.id = any(${ids}::uuid[])`,
   isIdPerTenant: true,
 }
-
-/** True for a row whose payloads were erased. */
-export const IS_ERASED_SQL = `(context->'isErased' is not null)`
 
 /** The columns of a `SnapshotRow`. Its `fields` change only if the snapshot does. */
 export const SNAPSHOT_COLUMNS: string = `

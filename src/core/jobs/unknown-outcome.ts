@@ -15,6 +15,7 @@ import { IS_OUTCOME_UNKNOWN_SQL } from '../queue/transitions.ts'
 import { CONCLUSIVE_CODES, KEY_RETENTION_MS, KEY_RETENTION_RATIO } from '../queue/unanswered.ts'
 import { HAS_PROPOSAL_SQL } from './proposals.ts'
 import { RELEASE_KEY_SQL } from './unique-keys.ts'
+import { STARTED_AT_SQL } from './columns.ts'
 
 /** The SQL for `unansweredSinceOf`, but no earlier than the last new checkpoint. */
 export const UNANSWERED_SINCE_SQL: string = `(case when attempt_history is not null and run_id is null then (
@@ -87,3 +88,11 @@ export function describeLateRetries({
     "then, so such work is parked instead. If a later repetition is safe, say so, as in `keyRetention: '7d'`"
   )
 }
+
+/**
+ * Returns the condition for a job whose only attempt may have taken effect or may still do so. Only an operator cancels
+ * it, because the application or its run would refund it then. `isSingle` is the SQL for `maxAttempts: 1`.
+ */
+export const mayTakeEffectSql = (isSingle: string): string => `(${IS_OUTCOME_UNKNOWN_SQL}
+  or ${HAS_PROPOSAL_SQL}
+  or ${isSingle} and status in ('ready', 'running') and ${STARTED_AT_SQL} is not null and final_error is null)`

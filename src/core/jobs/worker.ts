@@ -20,10 +20,11 @@ import { implementSchedule } from './declared-schedules.ts'
 import { KEEP_SQL } from './expiry.ts'
 import { IS_NEEDED_SQL } from './failures.ts'
 import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
-import type { StatisticsRecorder } from './overview/recorder.ts'
+import type { AttemptStatistics } from './statistics.ts'
 import { toQueue } from './queue-definition.ts'
 import { markSupersededSql } from './superseded.ts'
-import { JOBS_CHANNEL, type JobEngine } from './engine.ts'
+import type { JobEngine } from './engine.ts'
+import { JOBS_CHANNEL } from './enqueue.ts'
 import { describeLateRetries, UNANSWERED_SINCE_SQL } from './unknown-outcome.ts'
 import { createLogger } from '../telemetry/logger.ts'
 
@@ -77,7 +78,7 @@ export function createJobWorker(
   calls: Calls,
   engine: JobEngine,
   declared: readonly Job[],
-  statistics: StatisticsRecorder | undefined,
+  statistics: AttemptStatistics | undefined,
   createRunAttempt: CreateRunAttempt,
 ): QueueWorker<ClaimedJob> {
   const jobs = new Map(declared.map((job) => [job.name, implementSchedule(job)]))

@@ -4,7 +4,7 @@
  */
 import type { PoolUsage } from '../db/connection.ts'
 import type { OperatorOverride } from '../runtime/active-overrides.ts'
-import type { JobCounts } from '../jobs/runner.ts'
+import type { JobCounts } from './measure-jobs.ts'
 
 /** The state of one running worker. */
 export interface WorkerSnapshot {

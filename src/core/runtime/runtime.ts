@@ -14,6 +14,7 @@ import type { Work } from './work.ts'
 import type { ClientSource } from '../model/own-client.ts'
 import { OperatorOverrides } from './active-overrides.ts'
 import type { Hooks } from './handler-hooks.ts'
+import type { OutboxOf } from './outbox.ts'
 import type { PlacementOf } from './placement.ts'
 
 /** What a worker gets from the process that it runs in. */
@@ -53,6 +54,7 @@ export interface Runtime extends Platform {
   readonly operatorOverrides?: OperatorOverrides
   /** What the engines and the extensions add to handlers. @defaultValue none */
   readonly hooks?: readonly HandlerHooks[]
+  readonly outbox: OutboxOf<Runtime>
   /**
    * Notifies this process's relay that the outbox has new rows, optionally on specific edges. The
    * call is cheap. A lost notification delays delivery by at most one poll interval.

@@ -1,9 +1,8 @@
 /**
  * Describes the tables of an engine or an extension. A database gets them only once a worker needs them.
  */
-import type { Migration } from '../db/migrations/migration.ts'
+import type { FeatureTables, Migration } from '../db/migrations/migration.ts'
 import type { DueWork, Heartbeat } from './background/stored-work.ts'
-import type { FeatureTables } from '../db/migrations/framework-migrations.ts'
 
 /** The tables of jobs, of workflows or of one extension. */
 export interface TableSet {

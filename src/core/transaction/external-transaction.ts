@@ -1,34 +1,21 @@
 /**
- * Outbox and inbox operations for caller-managed transactions, used by code that does not run in a
- * Holdfast host.
- *
- * Both only need to run statements in the transaction that makes the business change. The caller
- * begins and commits that transaction.
+ * Idempotency keys in a transaction that the caller begins and commits, for code that does not run in a Holdfast host.
  *
  * Invariants:
- *   events-commit-with-the-caller: An event's outbox rows exist if and only if the caller's transaction commits.
  *   work-applies-once-per-key: At the READ COMMITTED isolation level, work takes effect once per idempotency key while
  *     the key is retained. A later run returns the result of the first.
  *   caller-controls-the-transaction: This module never begins, commits or rolls back a transaction.
- *   backlog-limits-cover-external-transactions: Backlog limits apply as they do to a handler's events (`backlog.ts`).
- *     The backlog is measured in the caller's transaction about once per second. An emitted event counts until the next
- *     measurement, even if the caller does not commit.
  *   canceled-key-never-runs: If a key is canceled before its work runs, the work never runs. Canceling a key does not
  *     affect completed work.
  *   tenants-have-their-own-keys: Each tenant has its own keys, and so has the code without a tenant. Version 0.2 did
  *     not record for whom it stored a key, so such a key counts for everyone until it expires.
  *   first-tenant-gets-plain-row: The first tenant to use a key stores it in a row whose ID depends only on the key.
  *     Each further tenant gets a row of its own, after that first transaction has ended.
- *
- * Emit events last, because the lock on an event's ordering key is held until the commit.
  */
 import { CURRENT_BUCKET, UNASSIGNED_BUCKET } from '../db/tables/buckets.ts'
 import { inFrameworkSchema } from '../db/schema-lookup.ts'
-import { Producer } from '../db/producer.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { describeIssues } from '../model/schema.ts'
-import type { EmitOptions, EventOptions } from '../model/handler.ts'
-import { producerOf } from '../model/event-edge.ts'
 import type { SqlExecutor } from '../model/executor.ts'
 import { unchecked } from '../model/unchecked.ts'
 import { type CommandResponse, toStoredResponse } from './idempotent-transaction.ts'
@@ -36,64 +23,7 @@ import { assertNotErased } from '../db/erasure-fence.ts'
 import { withLabels } from './erased-responses.ts'
 import { type Claim, claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
 import { inProgressError } from './key-wait.ts'
-import type { LogSink } from '../telemetry/logger.ts'
-import type { Tracer } from '../telemetry/tracer.ts'
-import type { World } from '../base/world/world.ts'
 import { capture } from '../model/serialization/serialize.ts'
-import { BacklogGauge } from './outbox/backlog.ts'
-import { createEmitter } from './outbox/emit-buffer.ts'
-import { OUTBOX_CHANNEL } from './outbox/next-due.ts'
-import { writeEvents } from './outbox/writer.ts'
-import type { Work } from '../runtime/work.ts'
-
-/** Describes the result of emitting an event. */
-export interface Emitted {
-  /**
-   * The edges on which the event was dropped because the backlog is full and the contract sets
-   * `overflow: 'drop'`.
-   */
-  readonly dropped: readonly string[]
-}
-
-/** Emits one of a service's own events in the caller's transaction. */
-export type OwnOutbox = (
-  executor: SqlExecutor,
-  event: string,
-  payload: unknown,
-  options?: EventOptions,
-) => Promise<Emitted>
-
-/**
- * Creates the outbox for the own events of `work`. Its relay must use the same database, and picks up new events within
- * a second. Create one outbox per database, because the outbox caches the size of the backlog.
- */
-export function outboxOf(
-  work: Work,
-  source: {
-    readonly world: Pick<World, 'clock' | 'random'>
-    readonly tracer?: Tracer
-    readonly logs?: LogSink
-  },
-): OwnOutbox {
-  // A placeholder for the caller's database. The backlog gauge uses only its identity.
-  const database = {}
-  // Holdfast cannot know whether the caller commits, so it reports no telemetry.
-  const context = { ...source, work, database, onTelemetry: () => {}, wake: () => {} }
-  const edges = work.eventEdges.filter((edge) => producerOf(edge) === work.name)
-  const gauge = new BacklogGauge({ database, clock: source.world.clock }, edges, work.events)
-  return async (tx, event, payload, options) => {
-    const executor = new Producer(tx, { service: work.name }, OUTBOX_CHANNEL)
-    const emitted = createEmitter(work.events, work.assertMayEmit)
-    // The emitter checks the options.
-    emitted.emit[event]?.(payload, options as EmitOptions | undefined)
-    const pendingEvents = await emitted.collect()
-    work.receipts?.reportUnawaitable(context, pendingEvents, 'Your own transaction')
-    await gauge.measureInTransaction(executor)
-    const flushed = await writeEvents(context, executor, pendingEvents)
-    flushed.afterCommit()
-    return { dropped: flushed.dropped }
-  }
-}
 
 /** Describes the result of `runOnce`. */
 export interface OnceResult<T> {

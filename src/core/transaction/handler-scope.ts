@@ -1,30 +1,21 @@
 /**
  * Builds the part of a handler's context that every read-write transaction has.
  */
-import { assert } from '../base/errors/assert.ts'
 import { openExecutor } from './application-executor.ts'
-import { type BindToContext, captureContext, currentPrincipal } from '../telemetry/context.ts'
+import { captureContext, currentPrincipal } from '../telemetry/context.ts'
 import { createLogger } from '../telemetry/logger.ts'
-import { lazyFunction, lazyObject } from '../runtime/lazy.ts'
+import { lazyObject } from '../runtime/lazy.ts'
+import type { HandlerEmit } from '../runtime/outbox.ts'
 import type { PendingEvent } from '../runtime/pending-event.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { useOf } from '../runtime/use.ts'
 import type { WriteScope, WriteScopePart } from '../runtime/handler-hooks.ts'
-import { frameworkExecutor } from '../db/framework-schema.ts'
 import type { Transaction } from '../db/database.ts'
-import type { EmitOptions, EventOptions } from '../model/handler.ts'
-import type { Event, NamedOperation } from '../model/event.ts'
 import type { Logger } from '../model/logger.ts'
 import type { Principal } from '../model/principal.ts'
 import type { Use } from '../model/dependency.ts'
 import { PendingOperations } from './pending-operations.ts'
 import { createSavepointListener, followSavepoints } from './savepoints.ts'
-import { ApplicationOutbox, type CapturedEvent, captureEvent } from './outbox/application-outbox.ts'
-import { EventList } from './outbox/event-list.ts'
-import { createEmitter, type Emitter } from './outbox/emit-buffer.ts'
-import { assertNoSurplus } from '../model/surplus-arguments.ts'
-
-type EmitAny = (event: NamedOperation<Event>, payload: unknown, options?: EventOptions) => void
 
 /** The state of one handler invocation in one transaction. */
 export interface HandlerScope {
@@ -34,7 +25,7 @@ export interface HandlerScope {
    */
   readonly context: {
     readonly tx: unknown
-    readonly emit: Emitter['emit'] & EmitAny
+    readonly emit: HandlerEmit
     readonly principal: Principal | undefined
     readonly use: Use
     readonly log: Logger
@@ -53,11 +44,12 @@ export interface HandlerScope {
 export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScope {
   const { work, hooks = [] } = runtime
   const pending = new PendingOperations()
-  const emitter = createEmitter(work.events, work.assertMayEmit)
+  const bind = captureContext()
+  const emitted = runtime.outbox.openScope(runtime, tx, bind)
   const scope: WriteScope = {
     tx,
-    bind: captureContext(),
-    addEvents: (events) => emitter.addAll(events),
+    bind,
+    addEvents: (events) => emitted.addAll(events),
     track: (operation) => pending.track(operation),
   }
   const parts: WriteScopePart[] = []
@@ -67,30 +59,17 @@ export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScop
     (inner, part) => part.wrapExecutor?.(inner) ?? inner,
     openExecutor(runtime, tx, principal, 'read-write'),
   )
-  // The events of other contracts, until the scope is closed.
-  let shared: EventList<CapturedEvent> | undefined = new EventList()
-  const emitAny: EmitAny = (...args) => {
-    assertNoSurplus('emit', args.length, 3)
-    const [event, payload, options] = args
-    assert(shared !== undefined, 'an event must be emitted before its handler returns')
-    const own = event?.contract === work.name ? emitter.emit[event.name] : undefined
-    // The emitter checks the options.
-    if (own !== undefined) return own(payload, options as EmitOptions | undefined)
-    const captured = captureEvent(event, payload, options)
-    work.assertMayEmit?.(event)
-    shared.addAll([captured])
-  }
   const mark = (): (() => void) => {
-    const marks = [shared, emitter, ...parts].map((each) => each?.mark?.())
+    const marks = [emitted, ...parts].map((each) => each.mark?.())
     return () => marks.forEach((restore) => restore?.())
   }
   tx.client?.onStatement(createSavepointListener(mark))
   const context = {
     tx: tx.client?.tx ?? work.db.wrapExecutor(followSavepoints(executor, mark)),
-    emit: lazyFunction(() => bindEmit(scope.bind, emitter.emit, emitAny)),
+    emit: emitted.emit,
     principal,
     use: useOf(runtime),
-    log: lazyObject(() => scope.bind(createLogger)(runtime)),
+    log: lazyObject(() => bind(createLogger)(runtime)),
   }
   for (const { members } of parts) Object.assign(context, members)
   return {
@@ -99,42 +78,7 @@ export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScop
       if (!pending.isEmpty) await pending.settle()
       if (tx.client !== undefined) await tx.client.afterCallback()
       for (const part of parts) if (part.close !== undefined) await part.close(options)
-      const captured = options.isDiscarded ? [] : (shared?.events ?? [])
-      shared = undefined
-      if (captured.length > 0)
-        for (const write of await applicationOutboxOf(runtime).write(
-          frameworkExecutor(tx),
-          captured,
-        ))
-          tx.afterCommit(() => write.afterCommit())
-      return emitter.collect()
+      return emitted.close(options)
     },
   }
-}
-
-function bindEmit(
-  bind: BindToContext,
-  emit: Emitter['emit'],
-  emitAny: EmitAny,
-): Emitter['emit'] & EmitAny {
-  const result = bind(emitAny)
-  // An assignment would fail for an event called `name` or `length`.
-  for (const [name, emitEvent] of Object.entries(emit))
-    Object.defineProperty(result, name, {
-      enumerable: true,
-      configurable: true,
-      value: bind(emitEvent),
-    })
-  // The loop has added a member for each event.
-  return result as Emitter['emit'] & EmitAny
-}
-
-/** By database, because each job can have a context of its own. */
-const applicationOutboxes = new WeakMap<object, ApplicationOutbox>()
-
-function applicationOutboxOf(runtime: Runtime): ApplicationOutbox {
-  return applicationOutboxes.getOrInsertComputed(
-    runtime.database,
-    () => new ApplicationOutbox(runtime),
-  )
 }

@@ -45,7 +45,6 @@ import { whenVisible } from '../db/distribution.ts'
 import { ERASED_RESPONSE, withTenantLabel } from './erased-responses.ts'
 import { isSameInput } from './fingerprint.ts'
 import { inProgressError, type KeyWait, lockTimeoutFor, whenKeyIsFree } from './key-wait.ts'
-import { prepareOutboxWrite } from './outbox/writer.ts'
 import { transact } from './own-client.ts'
 import type { PendingEvent } from '../runtime/pending-event.ts'
 import type { Runtime } from '../runtime/runtime.ts'
@@ -167,9 +166,7 @@ function completeCommand(
   tx: Transaction,
   { status, body = '', events, isRefused }: HandlerResult,
 ): CommandResponse {
-  const flushed = isRefused ? undefined : prepareOutboxWrite(runtime, events)
-  if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)
-  tx.afterCommit(() => flushed?.afterCommit())
+  if (!isRefused) runtime.outbox.writeWithCommit(runtime, tx, events)
   return { status, body, isReplayed: false }
 }
 
@@ -207,9 +204,7 @@ export async function executeEventHandler(
       tx.beforeCommit(lockClaims(scope, ids))
       return claimed
     }
-    const prepared = prepareOutboxWrite(runtime, await handler(tx, claimed))
-    if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
-    tx.afterCommit(() => prepared.afterCommit())
+    runtime.outbox.writeWithCommit(runtime, tx, await handler(tx, claimed))
     return claimed
   }
   const deadline = Deadline.in(runtime.world.clock, timeoutMs)
@@ -248,9 +243,7 @@ export function executeTransaction<T>(
       const { events = emitted, receipts = [] } =
         runtime.work.receipts?.issue(runtime.world, emitted) ?? {}
       if (receipts.length > 0 && storeReceipts) tx.beforeCommit(storeReceipts(receipts))
-      const prepared = prepareOutboxWrite(runtime, events)
-      if (prepared.statement !== undefined) tx.beforeCommit(prepared.statement)
-      tx.afterCommit(() => prepared.afterCommit())
+      runtime.outbox.writeWithCommit(runtime, tx, events)
       return value
     },
   )

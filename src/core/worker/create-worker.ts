@@ -10,7 +10,7 @@
  */
 import { placementOf, type Platform, type Runtime } from '../runtime/runtime.ts'
 import type { ConnectionPool, PoolUsage } from '../db/connection.ts'
-import type { Migration } from '../db/migrations/migration.ts'
+import type { FeatureTables, Migration } from '../db/migrations/migration.ts'
 import { OverrideWatcher, WatchedOverrides } from '../operate/overrides/watcher.ts'
 import { type Calls, NO_CALLS } from '../runtime/calls.ts'
 import type { Transport } from '../events/transport/broker.ts'
@@ -19,6 +19,9 @@ import type { AttachedExtension, Extension } from './extension.ts'
 import { Consumer } from '../events/consumer/consumer.ts'
 import { JobEngine } from '../jobs/engine.ts'
 import { WorkflowEngine } from '../workflows/engine.ts'
+import { createJobHooks } from '../client/job-hooks.ts'
+import { createWorkflowHooks } from '../client/workflow-hooks.ts'
+import { HANDLER_OUTBOX } from '../transaction/outbox/handler-outbox.ts'
 import { Inspector } from '../metrics/inspector.ts'
 import { RestoreCheck } from './restore-check.ts'
 import { createRelay, type Relay } from '../events/relay/relay.ts'
@@ -34,10 +37,11 @@ import {
 import { claimSchema } from '../db/schema-owner.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { markIfTruncated, REINITIALIZED_MESSAGE } from '../db/emptied-schema.ts'
-import { type FeatureTables, listInstalledFeatures } from '../db/migrations/framework-migrations.ts'
+import { listInstalledFeatures } from '../db/migrations/framework-migrations.ts'
 import { verifyNoCancelableEvents } from '../transaction/outbox/cancelable-check.ts'
 import { JOB_TABLES } from '../jobs/table-set.ts'
-import { createJobRunner, declareJobs, measureJobs } from '../jobs/runner.ts'
+import { createJobRunner, declareJobs } from '../jobs/runner.ts'
+import { measureJobs } from '../metrics/measure-jobs.ts'
 import { expireAllLeases } from '../db/leases/lease.ts'
 import { verifyClients } from '../transaction/own-client.ts'
 import { listWorkTables, WORK_TABLES, WORKFLOW_TABLES } from '../workflows/table-set.ts'
@@ -58,7 +62,7 @@ import type { BackgroundWorker } from '../runtime/background/background-worker.t
 /** What `createWorker` needs. Any further members of `R`, such as those of a service, are copied into the runtime. */
 export type WorkerPlatform<R extends Runtime = Runtime> = Omit<
   R,
-  'work' | 'sqlClient' | 'operatorOverrides' | 'hooks' | 'wake'
+  'work' | 'sqlClient' | 'operatorOverrides' | 'hooks' | 'outbox' | 'wake'
 > &
   Platform & {
     /** The pool behind `database`, whose usage is reported. */
@@ -126,6 +130,7 @@ export class Worker<R extends Runtime = Runtime> {
       ...platform,
       work,
       hooks,
+      outbox: HANDLER_OUTBOX,
       operatorOverrides: overrides,
       onTelemetry: guardListener(this.#inspector.tap(platform.onTelemetry), work.name),
       wake: (edges) => this.#relay.wake(edges),
@@ -143,7 +148,7 @@ export class Worker<R extends Runtime = Runtime> {
       extension,
       attached: extension.attach(runtime),
     }))
-    hooks.push(this.#jobs.hooks, this.#workflows.hooks)
+    hooks.push(createJobHooks(this.#jobs), createWorkflowHooks(this.#workflows))
     for (const { attached } of this.#extensions) if (attached.hooks) hooks.push(attached.hooks)
     this.consumer = new Consumer(runtime, this.#calls)
     this.#transport = platform.createTransport?.(runtime) ?? localTransport(runtime, this.consumer)

@@ -34,30 +34,31 @@ import type { Selection } from '../jobs/selection.ts'
 import type { StatusCounts } from '../jobs/status-counts.ts'
 import type { WaitReason } from '../jobs/wait-reasons.ts'
 import {
-  abandonRun,
-  type AbandonedRun,
-  cancelSelectedRun,
-  dismissRun,
   listRuns,
-  type OperatorCancelResult,
-  retryRun,
   RUN_FILTERS,
-  type RunName,
-  type RunTarget,
   showRun,
   SUMMARY,
   type WorkflowDetails,
   type WorkflowSummary,
 } from './admin.ts'
+import {
+  type AbandonedRun,
+  abandonRun,
+  cancelSelectedRun,
+  dismissRun,
+  type OperatorCancelResult,
+} from './end-run.ts'
+import { retryRun } from './retry-run.ts'
+import type { RunTarget } from './change-run.ts'
+import type { RunName } from './run-refusals.ts'
 import { retryGroup } from './group-retry.ts'
 import { assertResultFits } from './operator-results.ts'
 import { describeLeftOver } from './pending-events.ts'
-import { checkRuns, type ReleaseCheck } from './releases.ts'
+import { checkRuns, type ReleaseCheck, withCurrentName } from './releases.ts'
 import type { RepairReport } from './repair-report.ts'
 import { type Assumption, listRepeatable } from './repair-request.ts'
 import { RUNS, RUNS_FOR_OPERATORS } from './snapshots.ts'
 import type { Task } from './states.ts'
-import { withCurrentName } from './stored-names.ts'
 import { explainSteps } from './timeline.ts'
 import { decodeResult, encodeResult } from './values.ts'
 

@@ -4,7 +4,8 @@
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { FROM_OPERATOR } from './received-values.ts'
 import { type Assumption, RepairRefused, type RepairRequest } from './repair-request.ts'
-import { follows, hasPivot, isTimerEntry } from './repair-tree.ts'
+import { hasPivot, isTimerEntry } from './repair-tree.ts'
+import { follows } from './step-order.ts'
 import { type Entry, hasEnded, taskOf } from './states.ts'
 import { asSettled } from './unknown-outcomes.ts'
 

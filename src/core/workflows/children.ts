@@ -26,11 +26,11 @@ import { addReceipts, RECEIPTS_MAX } from '../jobs/receipts.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
 import { enqueueJobs, type JobAccess, type JobParent, toRow as toJobRow } from '../jobs/enqueue.ts'
-import { mayTakeEffectSql } from '../jobs/changes.ts'
-import { ENDED_AT_SQL } from '../jobs/selection.ts'
+import { ENDED_AT_SQL } from '../jobs/columns.ts'
 import {
   AWAITS_REPETITION_SQL,
   HAS_UNKNOWN_OUTCOME_SQL,
+  mayTakeEffectSql,
   PARK_UNWANTED_SQL,
 } from '../jobs/unknown-outcome.ts'
 import { atMs } from '../db/sql-times.ts'

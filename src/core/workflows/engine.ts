@@ -1,5 +1,5 @@
 /**
- * Gives the handlers of a running service access to its workflows, and connects them to the workers.
+ * Opens workflows in the transactions of a worker, and connects them to the runs in progress.
  */
 import { GroupCommit } from '../queue/group-commit.ts'
 import type { Wakeup } from '../base/async/wakeup.ts'
@@ -7,33 +7,20 @@ import { assert } from '../base/errors/assert.ts'
 import type { Executor } from '../db/connection.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
 import type { Transaction } from '../db/database.ts'
-import { whenVisible } from '../db/distribution.ts'
 import type { DeliveredEvent } from '../runtime/handler-hooks.ts'
-import { lazyObject } from '../runtime/lazy.ts'
-import { type HandlerHooks, placementOf, type Runtime } from '../runtime/runtime.ts'
+import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { canStart } from '../runtime/work.ts'
 import { eventSourcesOf, type Workflow } from '../model/workflows/workflow.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { Rows } from '../model/executor.ts'
 import type { WorkflowReference } from '../model/workflows/workflow-client.ts'
-import {
-  captureContext,
-  currentActor,
-  currentContext,
-  currentPrincipal,
-} from '../telemetry/context.ts'
-import { type JobEngine, openReadStore } from '../jobs/engine.ts'
-import type { WithStore } from '../jobs/store.ts'
-import { isForRunOfTenant, type RunAccess, storeEvent } from './client.ts'
+import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
+import type { JobEngine } from '../jobs/engine.ts'
+import { isForRunOfTenant, storeEvent } from './send-event.ts'
+import type { RunAccess } from './run-access.ts'
 import { JournalCache } from './journal-cache.ts'
 import { SAVE_GROUP } from './store.ts'
 import { workflowValues } from './values.ts'
-import {
-  createWorkflowReader,
-  createWorkflowWait,
-  createWorkflowWriter,
-  type WithWorkflow,
-} from './verbs.ts'
 import { admitRelease } from './releases.ts'
 import { quoteOwner } from '../model/worker-name.ts'
 
@@ -70,49 +57,6 @@ export class WorkflowEngine {
     for (const each of this.#context.hooks ?? []) each.onRunOutput?.(id)
   }
 
-  /** Adds `workflows` to handlers. Its functions act for the current operation, wherever they are called. */
-  readonly hooks: HandlerHooks = {
-    openWriteScope: (context, { tx, bind, track }) => {
-      const workflows = lazyObject(() => {
-        const withWorkflow: WithWorkflow = async (workflow, work) =>
-          work(this.open(context, tx, workflow))
-        const withStore: WithStore = async (jobs, work) => {
-          assertDeclared(context, jobs)
-          return work(this.jobs.openStore(context, tx, workflowValues))
-        }
-        const visible: WithStore = bind((jobs, work) =>
-          track(whenVisible(context.database, withStore(jobs, work))),
-        )
-        return createWorkflowWriter(
-          bind((workflow, work) => track(withWorkflow(workflow, work))),
-          bind((jobs, work) => track(withStore(jobs, work))),
-          visible,
-        )
-      })
-      return { members: { workflows } }
-    },
-    openReadScope: (context, tx, onIndirectRead) => ({
-      workflows: createWorkflowReader(
-        captureContext()(toRead(context, frameworkExecutor(tx), onIndirectRead)),
-      ),
-    }),
-    openPrepareScope: (context, { abort, bind, onIndirectRead }) => ({
-      workflows: lazyObject(() => {
-        const withStore = bind(toRead(context, context.database, onIndirectRead))
-        const wait = createWorkflowWait(withStore, () => ({
-          world: context.world,
-          abort,
-          watch: ([, , id], wakeup) => this.#watch(id, wakeup),
-        }))
-        return { ...createWorkflowReader(withStore), wait: bind(wait) }
-      }),
-    }),
-    afterEvents: async (context, tx, events) => {
-      for (const each of events)
-        if (each.subscription.isAwaitedByWorkflow === true) await this.#deliver(context, tx, each)
-    },
-  }
-
   /** Opens a workflow for the current principal in a transaction of `context`. @throws HF_WORKFLOW_INVALID */
   open(context: Runtime, tx: Transaction, reference: WorkflowReference): RunAccess {
     const access = openWorkflow(context, frameworkExecutor(tx), reference)
@@ -143,7 +87,7 @@ export class WorkflowEngine {
   }
 
   /** Stores an event for the runs that it names. A tenant from the payload counts only if the principal has none. */
-  async #deliver(context: Runtime, tx: Transaction, delivered: DeliveredEvent): Promise<void> {
+  async deliver(context: Runtime, tx: Transaction, delivered: DeliveredEvent): Promise<void> {
     const {
       subscription,
       envelope,
@@ -177,7 +121,8 @@ export class WorkflowEngine {
       }
   }
 
-  #watch(id: string, wakeup: Wakeup): () => void {
+  /** Signals `wakeup` when this process ends the run. Returns a function that stops watching. */
+  watch(id: string, wakeup: Wakeup): () => void {
     const waits = this.#waits.get(id) ?? new Set()
     this.#waits.set(id, waits.add(wakeup))
     return () => {
@@ -187,18 +132,11 @@ export class WorkflowEngine {
   }
 }
 
-function toRead(context: Runtime, executor: Executor, onIndirectRead?: () => void): WithStore {
-  return async (jobs, work) => {
-    assertDeclared(context, jobs)
-    const store = openReadStore(context, executor, workflowValues)
-    return whenVisible(context.database, work(store)).finally(onIndirectRead)
-  }
-}
-
 const UNLISTED_FIX =
   'Add the workflow to `workflows`. Check that the first argument is the result of `workflow`.'
 
-function assertDeclared({ work }: Runtime, jobs: readonly Job[]): void {
+/** @throws HF_WORKFLOW_INVALID if the worker may not start one of these workflows. */
+export function assertDeclared({ work }: Runtime, jobs: readonly Job[]): void {
   const other = jobs.find((job) => !canStart(work, job))
   if (other === undefined) return
   throw invalidValue(

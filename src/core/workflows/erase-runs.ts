@@ -17,7 +17,8 @@ import type { RowKey } from '../jobs/waits.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import type { ChangeReport } from '../model/jobs/work-filter.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
-import { eraseEarlyEvents, eraseRun, explainRefusal } from './admin.ts'
+import { eraseEarlyEvents, eraseRun } from './end-run.ts'
+import { explainRefusal } from './run-refusals.ts'
 import { workflowNameOf } from './snapshots.ts'
 
 interface Found extends MarkedRow {

@@ -3,7 +3,8 @@
  * they have no payloads.
  */
 import { type Effect, EFFECT_WORDS } from '../jobs/effects.ts'
-import type { OperatorCancelResult, WorkflowDetails } from './admin.ts'
+import type { WorkflowDetails } from './admin.ts'
+import type { OperatorCancelResult } from './end-run.ts'
 import { AWAITS_PARENT, timelineOf } from './timeline.ts'
 
 const NAMES_MAX = 10

@@ -5,7 +5,7 @@
 import { usageError } from '../base/errors/error.ts'
 import type { Database } from '../db/database.ts'
 import type { Work } from '../runtime/work.ts'
-import type { RunName } from './admin.ts'
+import type { RunName } from './run-refusals.ts'
 import { receive } from './received-values.ts'
 import { replayStoredRun } from './releases.ts'
 import type { Assumption } from './repair-request.ts'

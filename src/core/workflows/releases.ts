@@ -34,7 +34,6 @@ import { Replay, type ReplaySource } from './replay.ts'
 import { isNewCode, recordStart, type RunVersion, SAVED_BY_SQL } from './starts.ts'
 import { selectArchive } from './store.ts'
 import { toJournal } from './stored-journal.ts'
-import { withCurrentName } from './stored-names.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 import { quoteStoredId } from '../runtime/tenant-id.ts'
 
@@ -432,4 +431,15 @@ export async function admitRelease(context: Runtime): Promise<string | undefined
     onTelemetry({ type: 'workflow', ...run, change: 'parked', detail, mayBeDeploying: true })
   }
   return startId
+}
+
+/** Replaces the stored name of a run's workflow with the name by which the service knows it. */
+export function withCurrentName<Run extends { readonly name: string }>(
+  { workflows }: Work,
+  run: Run,
+): Run {
+  return {
+    ...run,
+    name: workflows.find(({ storedName }) => storedName === run.name)?.name ?? run.name,
+  }
 }

@@ -17,11 +17,9 @@ import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { JOB_RISKS_SQL } from '../jobs/risks.ts'
 import type { JobParent } from '../jobs/enqueue.ts'
-import { RESTORE_RETENTION_SQL } from '../jobs/expiry.ts'
-import { RETRIED_CONTEXT_SQL, REVISION_SQL } from '../jobs/revisions.ts'
-import { WITHOUT_HOLD_SQL } from './child-holds-sql.ts'
+import { REVISION_SQL } from '../jobs/revisions.ts'
+import { RETRIED_CONTEXT_SQL } from '../jobs/columns.ts'
 import { PHASE_SQL } from './status.ts'
-import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { RepairRefused } from './repair-request.ts'
 import type { EndedJob, RunTree } from './repair-tree.ts'
 import { hasRunEnded, type RunRepair } from './repair.ts'
@@ -29,6 +27,7 @@ import { selectArchive } from './store.ts'
 import { toJournal, writeCheckpoint } from './stored-journal.ts'
 import { IS_IN_LEVEL_SQL, type Query } from './tree.ts'
 import { quoteStoredId, toIdArguments } from '../runtime/tenant-id.ts'
+import { revive } from './revival.ts'
 
 /** The end of the refusal for a run that a worker holds. It is usually over within a moment. */
 export const IN_FLIGHT = 'has an attempt in flight'
@@ -126,33 +125,6 @@ const STORE_REPAIRS = `
     'repair', jsonb_build_object('checkpoint', given.checkpoint, 'wakes', job.wakes)),
     ${restartRetentionSql(true)}
   from json_to_recordset($1::text::json) as given(key json, checkpoint text)
-  where (name, tenant, id) = (given.key->>0, given.key->>1, (given.key->>2)::uuid)`
-
-/** Puts ended runs and jobs back on the queue. $1 is a JSON array of `Revival`, with each journal as `checkpoint`. */
-const REVIVE = `
-  with given as (
-    -- The rows to change.
-    select *
-    from json_to_recordset($1::text::json) as given(key json, checkpoint text, input text, version int)
-  ),
-  removed as (
-    -- A checkpoint can replace an archived entry, but it cannot remove one.
-    delete from hf.workflow_step
-    where run = any(array(select (key->>2)::uuid from given))
-      and name = '${ON_COMPENSATED}'
-  )
-  update hf.job as job
-  set (status, wake_at, expires_at, is_canceled, cancel_reason) = ('ready', clock_timestamp(), null, false, null),
-    (result, error, error_code, final_error) = (null, null, null, null),
-    (failures, crashes, retried_ms, retrying_since, queued_at) = (0, 0, 0, null, null),
-    priority = coalesce((context ->> 'priority')::int, 0),
-    context = ${RETRIED_CONTEXT_SQL} - 'repair',
-    parent = ${WITHOUT_HOLD_SQL},
-    ${RESTORE_RETENTION_SQL},
-    checkpoint = coalesce(given.checkpoint::json, job.checkpoint),
-    input = case when given.version is null then job.input else given.input::json end,
-    version = coalesce(given.version, job.version)
-  from given
   where (name, tenant, id) = (given.key->>0, given.key->>1, (given.key->>2)::uuid)`
 
 /** Makes an unfinished run due now, with the checkpoint $4. It may no longer need the quota that it waits for. */
@@ -288,20 +260,4 @@ export async function saveRepairs(
     await query(STORE_REPAIRS, [JSON.stringify(rows.slice(start, start + PAGE_ROWS))])
   if (hasRunEnded(run)) await revive(query, [{ key: run.key, journal, nowMs }])
   else await query(CONTINUE, [...run.key, writeCheckpoint(journal)])
-}
-
-/** An ended run with its repaired journal, or an ended job. With `version`, its input is replaced. */
-export interface Revival extends Pick<StoredRow, 'key' | 'nowMs'> {
-  readonly journal: Journal | undefined
-  readonly input?: string | undefined
-  readonly version?: number
-}
-
-/** Puts ended runs and jobs back on the queue. The `deadline` of each run starts again. */
-export async function revive(query: Query, revivals: readonly Revival[]): Promise<void> {
-  const rows = revivals.map(({ key, journal, nowMs, input, version }) => {
-    journal?.setHeader({ startedAtMs: Math.floor(nowMs) })
-    return { key, input, version, checkpoint: journal && writeCheckpoint(journal) }
-  })
-  await query(REVIVE, [JSON.stringify(rows)])
 }

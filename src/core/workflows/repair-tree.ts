@@ -7,7 +7,8 @@
 import type { RunPhase } from './status.ts'
 import type { FoundRisk } from '../jobs/risks.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
-import { type Entry, hasEnded, mayHaveEffect } from './states.ts'
+import { type Entry, mayHaveEffect } from './states.ts'
+import { follows, overlaps } from './step-order.ts'
 
 /** One run. `id` includes the tenant, and `key` is the primary key of its row. */
 export interface RunTree {
@@ -78,33 +79,7 @@ export function isDeclined({ failure }: Journal, { step, isPivot }: Entry): bool
   return isPivot === true && step.effect === 'possible' && failure !== undefined
 }
 
-/** True if two steps were in progress at the same time. */
-export function overlaps(one: Entry, other: Entry): boolean {
-  return one.startedAtMs < endOf(other) && other.startedAtMs < endOf(one)
-}
-
-/** True if the function may have asked for `later` because of the outcome of `earlier`. */
-export function follows(later: Entry, earlier: Entry): boolean {
-  if (later.name === earlier.name) return false
-  // `Journal.rewind` has withdrawn the order of these steps, so only their times can be compared.
-  const isRewound =
-    earlier.delivery.state === 'detached' ||
-    (earlier.delivery.state === 'pending' && later.delivery.state === 'detached')
-  if (isRewound) return later.startedAtMs >= endOf(earlier)
-  return orderOf(later) > orderOf(earlier) && !overlaps(later, earlier)
-}
-
 /** True if the function may have used the effect of `other` in place of a step that has failed. */
 export function mayReplace(other: Entry, failed: Entry): boolean {
   return follows(other, failed) || (other.step.state === 'succeeded' && overlaps(other, failed))
-}
-
-/** Returns the order in which the function has received an outcome, or `Infinity` if it has not. */
-export function orderOf({ delivery }: Entry): number {
-  return delivery.state === 'delivered' ? delivery.order : Infinity
-}
-
-/** A failure counts even if it was withdrawn, because the function may have acted on it. */
-function endOf({ step }: Entry): number {
-  return hasEnded(step) ? step.endedAtMs : (step.setback?.failedAtMs ?? Infinity)
 }

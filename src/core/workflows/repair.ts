@@ -36,16 +36,14 @@ import { type Assumption, RepairRefused, type RepairRequest } from './repair-req
 import {
   type EndedJob,
   findStanding,
-  follows,
   hasPivot,
   isDeclined,
   isTimerEntry,
   mayReplace,
-  orderOf,
-  overlaps,
   type RunTree,
   type StepChildren,
 } from './repair-tree.ts'
+import { follows, orderOf, overlaps } from './step-order.ts'
 import {
   type Children,
   type Entry,

@@ -7,7 +7,7 @@
  */
 import { epochMs } from '../db/sql-times.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
-import { type Revival, revive, type StoredRow } from './repair-store.ts'
+import { type Revival, revive } from './revival.ts'
 import { toJournal } from './stored-journal.ts'
 import { CANCELED_BY_PARENT, type Query } from './tree.ts'
 
@@ -17,7 +17,10 @@ const PAGE_CHILDREN = 500
 export const PAGE_BYTES = 4_194_304
 
 /** A child whose repair is due. */
-export interface RepairedChild extends Pick<StoredRow, 'key' | 'id' | 'checkpoint' | 'nowMs'> {
+export interface RepairedChild extends Pick<Revival, 'key' | 'nowMs'> {
+  readonly id: string
+  /** Null for a job. */
+  readonly checkpoint: string | null
   readonly idempotencyKey: string
 }
 

@@ -7,14 +7,14 @@ import { epochMs } from '../db/sql-times.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 import { type Job, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import type { WorkflowSnapshot, WorkflowStatus } from '../model/workflows/workflow-client.ts'
-import { addParsed, IS_ERASED_SQL, readInput, toOptionalDate } from '../jobs/snapshots.ts'
+import { addParsed, readInput, toOptionalDate } from '../jobs/snapshots.ts'
 import {
-  ENDED_AT_SQL,
   qualifiedIdSql,
   STORED_JOB_STATUSES,
   STORED_STATUSES,
   type WorkKind,
 } from '../jobs/selection.ts'
+import { ENDED_AT_SQL, IS_ERASED_SQL } from '../jobs/columns.ts'
 import { passReceiptsOn, RECEIPTS_SQL } from '../jobs/receipts.ts'
 import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { RUN_STATUS_SQL } from './status.ts'

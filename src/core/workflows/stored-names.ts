@@ -3,18 +3,6 @@
  */
 import type { AdminOperations, OperationCall } from '../operate/operation.ts'
 import { Parameters } from '../operate/parameters.ts'
-import type { Work } from '../runtime/work.ts'
-
-/** Replaces the stored name of a run's workflow with the name by which the service knows it. */
-export function withCurrentName<Run extends { readonly name: string }>(
-  { workflows }: Work,
-  run: Run,
-): Run {
-  return {
-    ...run,
-    name: workflows.find(({ storedName }) => storedName === run.name)?.name ?? run.name,
-  }
-}
 
 /** Returns operations that accept both names of a workflow, and run the given ones with its stored name. */
 export function withStoredNames<Results>(

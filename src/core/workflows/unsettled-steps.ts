@@ -12,7 +12,7 @@
 import { toStoredText } from '../runtime/background/stored-values.ts'
 import type { Journal } from './journal.ts'
 import type { Next } from './plan.ts'
-import { follows } from './repair-tree.ts'
+import { follows } from './step-order.ts'
 import type { Request } from './requests.ts'
 import { type Entry, hasEnded } from './states.ts'
 import { isOutcomeUnknown } from './unknown-outcomes.ts'

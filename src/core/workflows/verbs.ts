@@ -41,7 +41,10 @@ import { listSchedules } from '../jobs/schedule-list.ts'
 import { type RowKey, type WaitContext, waitFor } from '../jobs/waits.ts'
 import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
 import type { RunChange } from './change-runs.ts'
-import { cancelRun, type RunAccess, send, startRun } from './client.ts'
+import { send } from './send-event.ts'
+import { cancelRun } from './cancel-run.ts'
+import { startRun } from '../client/start-run.ts'
+import type { RunAccess } from './run-access.ts'
 import {
   hasReachedSql,
   RUN_COLUMNS,

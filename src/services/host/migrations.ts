@@ -10,8 +10,11 @@ import type { Service } from '../model/service.ts'
 import type { System } from '../model/system.ts'
 import type { Database } from '../../core/db/database.ts'
 import { distributionOf } from '../context/distribution.ts'
-import type { FeatureTables } from '../../core/db/migrations/framework-migrations.ts'
-import { type Migration, parseMigrations } from '../../core/db/migrations/migration.ts'
+import {
+  type FeatureTables,
+  type Migration,
+  parseMigrations,
+} from '../../core/db/migrations/migration.ts'
 import { migrationStatus, type MigrationStatus } from '../../core/db/migrations/migrate.ts'
 import { isDrizzleFolder, orderGeneratedMigrations } from './generated-migrations.ts'
 import { readSchema, rejectRollbackScripts } from './read-schema.ts'

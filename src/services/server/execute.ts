@@ -12,7 +12,7 @@
 import { assert } from '../../core/base/errors/assert.ts'
 import { catalog } from '../../core/base/errors/catalog.ts'
 import { HoldfastError, InvalidTokenError, isHoldfastError } from '../../core/base/errors/error.ts'
-import { OtherUserError } from '../../core/jobs/own-work.ts'
+import { OtherUserError } from '../../core/jobs/actor.ts'
 import type { Handler } from '../../core/model/handler.ts'
 import type { Streaming } from '../../calls/model/streamed-output.ts'
 import { holdsSecret } from '../../core/model/serialization/secrets.ts'

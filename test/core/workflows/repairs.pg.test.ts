@@ -5,12 +5,9 @@ import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { job, type Risk, type Workflow, workflow, type WorkflowSteps } from 'holdfast'
 import { z } from 'zod'
-import {
-  abandonRun,
-  cancelSelectedRun,
-  retryRun,
-  showRun,
-} from '../../../src/core/workflows/admin.ts'
+import { showRun } from '../../../src/core/workflows/admin.ts'
+import { abandonRun, cancelSelectedRun } from '../../../src/core/workflows/end-run.ts'
+import { retryRun } from '../../../src/core/workflows/retry-run.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, Gate, JobRig, media } from '../jobs/rig.ts'
 import { operatorStore } from '../../../src/core/jobs/store.ts'

@@ -23,6 +23,7 @@ import { bearer, startHarness } from './harness.ts'
 import { holdfast } from '../../support/holdfast.ts'
 import { WorkflowEngine } from '../../../src/core/workflows/engine.ts'
 import { JobEngine } from '../../../src/core/jobs/engine.ts'
+import { createWorkflowHooks } from '../../../src/core/client/workflow-hooks.ts'
 
 const principal = z.object({ id: z.string(), tenant: z.string().optional() })
 const shape = { input: z.object({}), output: z.unknown() }
@@ -107,7 +108,7 @@ test('every function of a command and of a query acts for its own user', async (
   })
   // The hooks need nothing else from the context of a host.
   const runtime = { database, world } as Partial<ServiceContext> as ServiceContext
-  const { hooks } = new WorkflowEngine(runtime, new JobEngine(runtime))
+  const hooks = createWorkflowHooks(new WorkflowEngine(runtime, new JobEngine(runtime)))
   const { send } = await startHarness(world, [frontService, backService], {
     hooks: [hooks],
     database,

@@ -11,6 +11,7 @@ import type { WireHandler } from '../../../src/core/base/world/network.ts'
 import type { ManualWorld } from '../../support/manual-world.ts'
 import { createServiceServer, withWork } from '../../support/service-server.ts'
 import { hooksOf } from '../../../src/services/host/service-checks.ts'
+import { HANDLER_OUTBOX } from '../../../src/core/transaction/outbox/handler-outbox.ts'
 
 /** A request, such as `send('POST /orders', headers, body)`. */
 export type Send = (
@@ -68,6 +69,7 @@ export async function startHarness(
         ],
         resolve: (target) => `http://${target}:1`,
         onTelemetry: (event) => telemetry.push(event),
+        outbox: HANDLER_OUTBOX,
         wake: () => {},
       }),
     )

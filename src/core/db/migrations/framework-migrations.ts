@@ -27,14 +27,7 @@ import { incompleteRestoreError } from '../restore.ts'
 import { CORE_MIGRATIONS, CORE_MIGRATIONS_MIN } from '../schema.ts'
 import { compareHistory, fileNameOfRecord, type MigrationRecord } from './migration-history.ts'
 import { type AppliedMigrations, readApplied, readAppliedIfAny } from './migration-table.ts'
-import { fileNameOf, type Migration } from './migration.ts'
-
-/** The migrations of one feature, and whether the service needs its tables. */
-export interface FeatureTables {
-  readonly name: string
-  readonly migrations: readonly Migration[]
-  readonly isUsed: boolean
-}
+import { type FeatureTables, fileNameOf, type Migration } from './migration.ts'
 
 /** One of Holdfast's migrations that a database lacks. */
 export interface PendingMigration {

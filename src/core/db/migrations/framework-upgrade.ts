@@ -17,13 +17,13 @@
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { Database, Transaction } from '../database.ts'
 import { qualify } from '../framework-schema.ts'
-import { type FeatureTables, type PendingMigration, readStatus } from './framework-migrations.ts'
+import { type PendingMigration, readStatus } from './framework-migrations.ts'
 import { sqlStateOf } from './migration-errors.ts'
 import { atomicScriptOf } from './migration-plan.ts'
 import { limitLockWait, runScript } from './migration-script.ts'
 import { type FollowUp, StepRunner, type WithLock } from './migration-steps.ts'
 import { recordApplied } from './migration-table.ts'
-import { fileNameOf } from './migration.ts'
+import { type FeatureTables, fileNameOf } from './migration.ts'
 import { SCHEMA_OID_SQL } from './schema-manifest.ts'
 
 const LOCK_WAIT_MS = 250

@@ -104,3 +104,10 @@ export function checksumOf({
 export function invalidMigrationsError(detail: string): HoldfastError {
   return new HoldfastError('HF_MIGRATION_INVALID', { detail })
 }
+
+/** The migrations of one feature, and whether the service needs its tables. */
+export interface FeatureTables {
+  readonly name: string
+  readonly migrations: readonly Migration[]
+  readonly isUsed: boolean
+}

@@ -9,7 +9,7 @@ import { isHeldSql } from '../../db/bucket-fence.ts'
 import type { Executor } from '../../db/connection.ts'
 import { ERASE_SQL } from '../changes.ts'
 import { eraseKeysSql } from '../erase-keys.ts'
-import { IS_ERASED_SQL } from '../snapshots.ts'
+import { IS_ERASED_SQL } from '../columns.ts'
 import type { CallerStore } from '../store.ts'
 import {
   deleteWaiting,

@@ -6,7 +6,7 @@
  */
 import { epochMs } from '../../db/sql-times.ts'
 import { HAS_FAILED_SQL } from '../failures.ts'
-import { ENDED_AT_SQL } from '../selection.ts'
+import { ENDED_AT_SQL } from '../columns.ts'
 import { IN_CREATED_INDEX } from '../tables.ts'
 import type { Counter, Counts, Ending } from './intervals.ts'
 

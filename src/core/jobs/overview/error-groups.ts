@@ -14,7 +14,8 @@ import {
   IS_UNRESOLVED_SQL,
   selectErrors,
 } from '../failures.ts'
-import { type Bind, ENDED_AT_SQL } from '../selection.ts'
+import type { Bind } from '../selection.ts'
+import { ENDED_AT_SQL } from '../columns.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from './bounded-reads.ts'
 import { groupIdSql } from './group-id.ts'
 

@@ -25,7 +25,8 @@ import {
   IS_UNRESOLVED_SQL,
   scanErrors,
 } from '../failures.ts'
-import { microsSql, readSetRevision, timeSql, unchangedSince } from '../revisions.ts'
+import { readSetRevision, unchangedSince } from '../revisions.ts'
+import { microsSql, timeSql } from '../../db/sql-times.ts'
 import { describeRisks, findUnnamed, readAllowed } from '../risks.ts'
 import type { Bind, Selection } from '../selection.ts'
 import { JOBS } from '../snapshots.ts'

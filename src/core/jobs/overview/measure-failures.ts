@@ -4,7 +4,7 @@
 import type { Database } from '../../db/database.ts'
 import { isOwnedSql } from '../../db/bucket-fence.ts'
 import { IS_UNRESOLVED_SQL, selectErrors } from '../failures.ts'
-import { ENDED_AT_SQL } from '../selection.ts'
+import { ENDED_AT_SQL } from '../columns.ts'
 import { selectNames, selectRows } from './bounded-reads.ts'
 import { countFailingSchedules } from './failing-schedules.ts'
 

@@ -23,6 +23,7 @@ import type { Job } from '../../model/jobs/job.ts'
 import type { Rows } from '../../model/executor.ts'
 import { binOf, type Counter, increment, IntervalSet, PERIODS } from './intervals.ts'
 import { RECORD_DEPLOY, RECORD_PROCESS } from './processes.ts'
+import type { AttemptStatistics } from '../statistics.ts'
 import { takeSample, toObservations } from './sample.ts'
 
 const SAMPLE = { intervalMs: 25_000, budget: 100_000 }
@@ -96,7 +97,7 @@ const DELETE_EXPIRED = `
       ) as expired))`
 
 /** The statistics of one worker on one database. */
-export class StatisticsRecorder {
+export class StatisticsRecorder implements AttemptStatistics {
   readonly #context: Runtime
   readonly #loop: BackgroundLoop
   readonly #pending = new IntervalSet(PERIODS.hour.widthMs)
@@ -147,7 +148,6 @@ export class StatisticsRecorder {
     return this.#inTurn(() => this.#write([]))
   }
 
-  /** Notes that a job or a run has got a slot. */
   countStart(
     { name, waitedMs, enqueuedAtMs }: { name: string; waitedMs: number; enqueuedAtMs: number },
     isFirst: boolean,

@@ -19,11 +19,9 @@ import {
   serializeWork,
 } from '../../model/serialization/serialize.ts'
 import type { BufferedEvent, DeliveryTime, PendingEvent } from '../../runtime/pending-event.ts'
+import type { EmitFunction } from '../../runtime/outbox.ts'
 import type { Work } from '../../runtime/work.ts'
 import { EventList } from './event-list.ts'
-
-/** The run-time form of one member of `Emit`. */
-type EmitFunction = (payload: unknown, options?: EmitOptions) => void
 
 /** The `emit` object of one handler invocation, together with its buffer. */
 export interface Emitter {
