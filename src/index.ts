@@ -112,7 +112,7 @@ export type {
   SpanListener,
 } from './core/telemetry/span.ts'
 export type { OnceResult } from './core/transaction/external-transaction.ts'
-export type { Emitted } from './core/transaction/outbox/own-outbox.ts'
+export type { Emitted } from './core/events/outbox/own-outbox.ts'
 export {
   type ServerSentEventsOptions,
   toServerSentEvents,

@@ -188,7 +188,7 @@ export {
 } from './core/db/statement-tags.ts'
 export { copyParams } from './core/db/deferred-statement.ts'
 export { convertTemporal } from './core/db/temporal-parameters.ts'
-export { migrate } from './core/db/migrations/migrate.ts'
+export { migrate } from './core/schema/migrate.ts'
 export type { Migration } from './core/db/migrations/migration.ts'
 export { openDatabase } from './core/db/create-database.ts'
 export { type ScriptStatement, splitScript, tokensOf } from './core/db/migrations/sql-script.ts'
@@ -203,10 +203,10 @@ export {
   declaredRoutes,
   type Route as EventRoute,
   subtractRoutes,
-} from './core/transaction/outbox/subscriptions.ts'
-export { eventWork, selectUndelivered } from './core/transaction/outbox/simulator-sql.ts'
-export type { Partition } from './core/transaction/outbox/partition.ts'
-export { prepareEvent } from './core/transaction/outbox/emit-buffer.ts'
+} from './core/events/outbox/subscriptions.ts'
+export { eventWork, selectUndelivered } from './core/events/outbox/simulator-sql.ts'
+export type { Partition } from './core/events/outbox/partition.ts'
+export { prepareEvent } from './core/events/outbox/emit-buffer.ts'
 export { createClient } from './calls/client/client.ts'
 export {
   createReply,
@@ -272,7 +272,7 @@ export {
   tablesFor,
   type OperationResults,
 } from './serve/extensions.ts'
-export { RUN_FILTERS } from './core/workflows/admin.ts'
+export { RUN_FILTERS } from './core/operate/workflows/show-runs.ts'
 export { serviceContextOf } from './services/host/host.ts'
 export { interceptConnect } from './core/client/connect.ts'
 export { DatabaseCalls } from './core/client/database-calls.ts'
@@ -286,8 +286,8 @@ export {
   type SettleResult,
 } from './core/jobs/settle.ts'
 export { slotsOfStored } from './core/jobs/replaced-timing.ts'
-export { describeRepair } from './core/workflows/repair-report.ts'
-export { timelineOf, type TimelineStep } from './core/workflows/timeline.ts'
+export { describeRepair } from './core/operate/repairs/repair-report.ts'
+export { timelineOf, type TimelineStep } from './core/operate/workflows/timeline.ts'
 export { ON_COMPENSATED } from './core/workflows/journal.ts'
 export { reportUnreplayable } from './core/workflows/replay.ts'
 export { SIMULATED_CANCEL_SQL } from './core/workflows/simulator-sql.ts'

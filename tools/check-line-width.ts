@@ -6,13 +6,7 @@
 import { globSync, readFileSync } from 'node:fs'
 
 const COLUMNS_MAX = 120
-const FOLDERS = [
-  'core/db/queue',
-  'core/queue',
-  'core/transaction/outbox',
-  'core/jobs',
-  'core/workflows',
-]
+const FOLDERS = ['core/queue', 'core/events/outbox', 'core/jobs', 'core/workflows', 'core/operate']
 
 for (const folder of FOLDERS) {
   const paths = globSync(`src/${folder}/**/*.{ts,sql}`)

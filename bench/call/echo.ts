@@ -19,7 +19,7 @@ import { noMigrations, noopDatabase } from '../method/services.ts'
 import { request } from './request.ts'
 import { OperatorOverrides } from '../../src/core/runtime/active-overrides.ts'
 import { createServiceServer, withWork } from '../../test/support/service-server.ts'
-import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../src/core/events/outbox/handler-outbox.ts'
 
 /** The contract of the echo service. */
 export const echo = contract('echo', {

@@ -14,7 +14,7 @@ import { request } from './request.ts'
 import { openTelemetry } from './telemetry.ts'
 import { OperatorOverrides } from '../../src/core/runtime/active-overrides.ts'
 import { createServiceServer, withWork } from '../../test/support/service-server.ts'
-import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../src/core/events/outbox/handler-outbox.ts'
 
 const toEcho = edge(echo, {
   only: 'all',

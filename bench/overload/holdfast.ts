@@ -20,7 +20,7 @@ import type { Timers, World } from '../../src/core/base/world/world.ts'
 import type { WireHandler } from '../../src/core/base/world/network.ts'
 import { concurrencyFor, compute, isCpuBound, WORK_MS } from './load.ts'
 import { createServiceServer, withWork } from '../../test/support/service-server.ts'
-import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../src/core/events/outbox/handler-outbox.ts'
 
 /** Accepts any value, because the peers do not validate either. */
 const anything: Schema<{ ok: boolean }> = {

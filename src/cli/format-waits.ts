@@ -3,7 +3,7 @@
  */
 import { escapeText } from '../core/base/errors/escape.ts'
 import { formatTimestamp } from '../core/base/world/timestamp.ts'
-import type { WaitReason } from '../core/jobs/wait-reasons.ts'
+import type { WaitReason } from '../core/operate/search/wait-reasons.ts'
 import { paint } from './output.ts'
 
 /** Returns the lines of a section, or none if there is no reason. */

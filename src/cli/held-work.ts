@@ -12,7 +12,7 @@ import {
   isHeldVersionSql,
 } from '../core/db/tables/copies.ts'
 import { setStatusSql } from '../core/queue/transitions.ts'
-import { lockEdgesSql, readyFirstEvents } from '../core/transaction/outbox/waiting.ts'
+import { lockEdgesSql, readyFirstEvents } from '../core/events/outbox/waiting.ts'
 
 /** The held items of one database. */
 export type HeldWork = Readonly<Record<'jobs' | 'runs' | 'schedules' | 'events', number>>

@@ -4,8 +4,8 @@
  */
 import { auditStatement } from '../core/db/audit.ts'
 import type { Database, Transaction } from '../core/db/database.ts'
-import { listInstalledFeatures } from '../core/db/migrations/framework-migrations.ts'
-import { migrate } from '../core/db/migrations/migrate.ts'
+import { listInstalledFeatures } from '../core/schema/framework-migrations.ts'
+import { migrate } from '../core/schema/migrate.ts'
 import { repairRestore, restoreStatus, type RestoreStatus } from '../core/db/restore.ts'
 import { holdWork } from '../core/db/hold-work.ts'
 import { RELEASE_OR_DISCARD } from '../core/db/tables/copies.ts'

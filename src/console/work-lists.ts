@@ -1,7 +1,11 @@
 /**
  * Reads one list from several services. Its cursor holds a position for each of them.
  */
-import { addStatusCounts, type SearchResult, TIME_RANGE } from '../core/jobs/search-operations.ts'
+import {
+  addStatusCounts,
+  type SearchResult,
+  TIME_RANGE,
+} from '../core/operate/search/operations.ts'
 import type { Parameters } from '../core/operate/parameters.ts'
 import type { Gathered, InService, Page } from './api/conventions.ts'
 import type { JobRoutes } from './api/jobs.ts'

@@ -37,27 +37,27 @@ const FIELD = `|| '{"build":"next"}'`
 injectBug({
   patches: [
     patch(
-      'core/db/migrations/framework-migrations.ts',
+      'core/schema/framework-migrations.ts',
       "const CORE_SCOPE = 'hf'",
       `$&; CORE_MIGRATIONS.push({ number: CORE_MIGRATIONS.length + 1, name: 'build', sql: ${JSON.stringify(MIGRATION)} })`,
     ),
     patch(
-      'core/transaction/outbox/writer.ts',
+      'core/events/outbox/writer.ts',
       'payload, headers, due_at)`',
       'payload, headers, due_at, build)`',
     ),
-    patch('core/transaction/outbox/writer.ts', '${COLUMNS} from', "${COLUMNS}, 'next' from"),
-    patch('core/transaction/outbox/writer.ts', '${COLUMNS}\n', "${COLUMNS}, 'next'\n"),
-    patch('core/transaction/outbox/waiting.ts', 'insert into hf.waiting_event (', '$&build, '),
-    patch('core/transaction/outbox/waiting.ts', "$1, '', row_id, id, key", "'next', $&"),
+    patch('core/events/outbox/writer.ts', '${COLUMNS} from', "${COLUMNS}, 'next' from"),
+    patch('core/events/outbox/writer.ts', '${COLUMNS}\n', "${COLUMNS}, 'next'\n"),
+    patch('core/events/outbox/waiting.ts', 'insert into hf.waiting_event (', '$&build, '),
+    patch('core/events/outbox/waiting.ts', "$1, '', row_id, id, key", "'next', $&"),
     patch(
       'core/jobs/enqueue.ts',
       '$1::text, $2::text, $3::int, $4::text::jsonb',
       `$& || jsonb_build_object('build', set_config('test.build', 'next', true))`,
     ),
-    patch('core/workflows/client.ts', 'run_id, ${STARTED_COLUMNS})', 'build, $&'),
+    patch('core/workflows/insert-runs.ts', 'run_id, ${STARTED_COLUMNS})', 'build, $&'),
     patch(
-      'core/workflows/client.ts',
+      'core/workflows/insert-runs.ts',
       'select $1::text, $2::text, id, run_id, $3::int, context::jsonb, $4::text::jsonb',
       `select $1::text, $2::text, id, 'next', run_id, $3::int, context::jsonb, $4::text::jsonb ${FIELD}`,
     ),

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { redrive } from '../../src/core/events/dead-letters/dead-letters.ts'
+import { redrive } from '../../src/core/events/dead-letters.ts'
 import { isHoldfastError } from '../../src/core/base/errors/error.ts'
 import type { SubscriptionOptions } from '../../src/core/model/subscription.ts'
 import {

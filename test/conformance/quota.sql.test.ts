@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { purgeQuotas, takeQuota } from '../../src/core/db/rate-limit-store.ts'
-import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../src/core/db/create-database.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import { engines, postgres } from '../support/databases.ts'

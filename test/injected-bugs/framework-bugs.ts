@@ -48,7 +48,7 @@ export const frameworkBugs: readonly Bug[] = [
     'failed-key-not-blocked',
     'M6: a failed message does not block later messages with the same ordering key.',
     {
-      file: 'src/core/transaction/outbox/waiting.ts',
+      file: 'src/core/events/outbox/waiting.ts',
       original: `then 'blocked'`,
       replacement: `then 'ready'`,
     },

@@ -34,19 +34,19 @@ export const mutants: readonly Mutant[] = [
     description: 'the outbox is read with a cursor over `seq`',
     patches: [
       {
-        file: 'src/core/transaction/outbox/reader.ts',
+        file: 'src/core/events/outbox/reader.ts',
         original: '  const held = heldParams(',
         replacement: `  watermarkOf = (queue) => ({ ...noWatermark(queue), ready: String((cursors.get(edge + queue.partition) ?? 0n) + 1n) })
   const held = heldParams(`,
       },
       {
-        file: 'src/core/transaction/outbox/reader.ts',
+        file: 'src/core/events/outbox/reader.ts',
         original: '  const isComplete = fetched',
         replacement: `for (const { partition, seq } of fetched) cursors.set(edge + partition, BigInt(seq))
   const isComplete = fetched`,
       },
       {
-        file: 'src/core/transaction/outbox/reader.ts',
+        file: 'src/core/events/outbox/reader.ts',
         original: 'function totalBytes(',
         replacement: `const cursors = new Map()
 
@@ -63,12 +63,12 @@ function totalBytes(`,
     description: 'messages are ordered by transaction ID, then by `seq`',
     patches: [
       {
-        file: 'src/core/transaction/outbox/reader.ts',
+        file: 'src/core/events/outbox/reader.ts',
         original: 'select seq, id,',
         replacement: 'select xmin::text::bigint as xid, seq, id,',
       },
       {
-        file: 'src/core/transaction/outbox/reader.ts',
+        file: 'src/core/events/outbox/reader.ts',
         original: 'order by fetched.seq`',
         replacement: 'order by fetched.xid, fetched.seq`',
       },
@@ -107,7 +107,7 @@ function totalBytes(`,
     description: 'the key is not locked for a single event with one subscriber',
     patches: [
       {
-        file: 'src/core/transaction/outbox/writer.ts',
+        file: 'src/core/events/outbox/writer.ts',
         original: '  return slot === undefined\n',
         replacement: '  return slot !== null\n',
       },
@@ -122,7 +122,7 @@ function totalBytes(`,
     description: 'the sequence caches 50 values per connection',
     patches: [
       {
-        file: 'src/core/db/tables/outbox.ts',
+        file: 'src/core/events/outbox/tables.ts',
         original: 'create sequence hf.seq cache 1;',
         replacement: 'create sequence hf.seq cache 50;',
       },
@@ -169,7 +169,7 @@ function totalBytes(`,
     description: 'a message that is waiting for a retry does not block its key',
     patches: [
       {
-        file: 'src/core/transaction/outbox/waiting.ts',
+        file: 'src/core/events/outbox/waiting.ts',
         original: `then 'blocked'`,
         replacement: `then 'ready'`,
       },
@@ -184,7 +184,7 @@ function totalBytes(`,
     description: 'the fetch does not check whether a key has waiting events',
     patches: [
       {
-        file: 'src/core/transaction/outbox/reader.ts',
+        file: 'src/core/events/outbox/reader.ts',
         original: ' as "isBlocked"',
         replacement: ' and false as "isBlocked"',
       },
@@ -199,7 +199,7 @@ function totalBytes(`,
     description: 'events enter and leave the queue without locking their edge',
     patches: [
       {
-        file: 'src/core/transaction/outbox/waiting.ts',
+        file: 'src/core/events/outbox/waiting.ts',
         original: 'count(pg_advisory_xact_lock${mode}(',
         replacement: 'count(greatest(',
       },
@@ -407,7 +407,7 @@ function totalBytes(`,
 
 function removeKeyLock(): Patch {
   return {
-    file: 'src/core/transaction/outbox/writer.ts',
+    file: 'src/core/events/outbox/writer.ts',
     original: `pendingEvent.key !== ''`,
     replacement: 'false',
   }

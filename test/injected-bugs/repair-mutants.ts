@@ -42,7 +42,7 @@ export const repairMutants: readonly Mutant[] = [
   {
     number: 'M109',
     description: 'a kept step may have used a result that a repair replaces',
-    patches: [patch('workflows/repair.ts', 'if (user !== undefined &&', 'if (false &&')],
+    patches: [patch('operate/repairs/repair.ts', 'if (user !== undefined &&', 'if (false &&')],
     killedBy: {
       file: 'test/core/workflows/cases/bulk-restart-keeps-id-of-released-hold.pg.test.ts',
       test: 'a run that has used the result of an undone step needs that step to be repeated',

@@ -9,11 +9,11 @@ function patch(file: string, original: string, replacement: string): Patch {
 }
 
 function patchClaim(original: string, replacement: string): Patch {
-  return { file: 'src/core/db/queue/claim.sql', original, replacement }
+  return { file: 'src/core/queue/claim.sql', original, replacement }
 }
 
 function patchLane(original: string, replacement: string): Patch {
-  return { file: 'src/core/db/queue/lane.sql', original, replacement }
+  return { file: 'src/core/queue/lane.sql', original, replacement }
 }
 
 const claimTest = (test: string): Mutant['killedBy'] => ({

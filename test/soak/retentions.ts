@@ -22,7 +22,7 @@ export const SHORT_RETENTIONS: readonly Patch[] = [
     'widthMs: 900_000, length: 96': 'widthMs: 5_000, length: 11',
     'widthMs: 7_200_000, length: 84': 'widthMs: 10_000, length: 5',
   }).map(([original, replacement]) => ({
-    file: 'src/core/jobs/overview/intervals.ts',
+    file: 'src/core/operate/overview/intervals.ts',
     original,
     replacement,
   })),

@@ -14,7 +14,7 @@ import { system, type System } from '../../src/services/model/system.ts'
 import { subscribe } from '../../src/core/model/subscription.ts'
 import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
 import type { Database } from '../../src/core/db/database.ts'
-import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../src/core/db/create-database.ts'
 import type { Network, World } from '../../src/core/base/world/world.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
@@ -24,7 +24,7 @@ import { httpPush } from '../../src/services/host/http-push.ts'
 import type { ServiceContext } from '../../src/services/context/service-context.ts'
 import { connectPostgres, ensureDatabase } from '../../src/core/db/postgres/pool.ts'
 import { createServiceRelay, createServiceServer, withWork } from '../support/service-server.ts'
-import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../src/core/events/outbox/handler-outbox.ts'
 
 /** The payload of every event. */
 export interface Payload {

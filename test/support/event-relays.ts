@@ -15,9 +15,9 @@ import {
   type ClaimedEvent,
   moveToQueue,
   WAITING_TABLE,
-} from '../../src/core/transaction/outbox/waiting.ts'
-import { deleteAndFetch } from '../../src/core/transaction/outbox/reader.ts'
-import type { StoredEvent } from '../../src/core/transaction/outbox/stored-event.ts'
+} from '../../src/core/events/outbox/waiting.ts'
+import { deleteAndFetch } from '../../src/core/events/outbox/reader.ts'
+import type { StoredEvent } from '../../src/core/events/outbox/stored-event.ts'
 import type { Release } from '../../src/core/queue/transitions.ts'
 import { type Relay } from '../../src/core/events/relay/relay.ts'
 import type { ServiceContext } from '../../src/services/context/service-context.ts'

@@ -19,17 +19,17 @@ import { subscribe, type SubscriptionOptions } from '../../src/core/model/subscr
 import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
 import type { ConnectionPool } from '../../src/core/db/connection.ts'
 import type { Database } from '../../src/core/db/database.ts'
-import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../src/core/db/create-database.ts'
 import type { IncomingRequest } from '../../src/core/base/world/network.ts'
 import type { Network, World } from '../../src/core/base/world/world.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
-import { createEmitter } from '../../src/core/transaction/outbox/emit-buffer.ts'
+import { createEmitter } from '../../src/core/events/outbox/emit-buffer.ts'
 import { executeCommand } from '../../src/core/transaction/idempotent-transaction.ts'
 import type { ServiceContext } from '../../src/services/context/service-context.ts'
-import { outboxOf, type OwnOutbox } from '../../src/core/transaction/outbox/own-outbox.ts'
+import { outboxOf, type OwnOutbox } from '../../src/core/events/outbox/own-outbox.ts'
 import { workOf } from '../../src/services/context/service-work.ts'
-import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../src/core/events/outbox/handler-outbox.ts'
 
 /** A world whose clock moves only when the test advances it. */
 export interface ManualWorld extends World {

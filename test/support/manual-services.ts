@@ -10,13 +10,13 @@ import { type ExternalService, system } from '../../src/services/model/system.ts
 import type { Service } from '../../src/services/model/service.ts'
 import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
 import type { Database, Transaction } from '../../src/core/db/database.ts'
-import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../src/core/db/create-database.ts'
 import type { IncomingRequest } from '../../src/core/base/world/network.ts'
 import { pglite } from './databases.ts'
 import type { ManualWorld } from './manual-world.ts'
 import { createServiceServer, withWork } from './service-server.ts'
-import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../src/core/events/outbox/handler-outbox.ts'
 
 /** The database declaration for these services. Its migrations are never read. */
 export const noDatabase: DatabaseDeclaration<SqlExecutor> = sql({

@@ -7,7 +7,7 @@ import type {
   PulledQueues,
   ReceivedMessage,
 } from '../../src/extensions/brokers/queues.ts'
-import type { Partition } from '../../src/core/transaction/outbox/partition.ts'
+import type { Partition } from '../../src/core/events/outbox/partition.ts'
 import type { BrokerGuarantees } from '../../src/core/model/broker-guarantees.ts'
 import type { World } from '../../src/core/base/world/world.ts'
 

@@ -27,7 +27,7 @@ export const RENEW_IDENTITY_SQL = `
 export async function fillTemplate(pool: ConnectionPool, template: Template): Promise<void> {
   // Every test process imports this module, and many never need the features.
   const { openDatabase } = await import('../../src/core/db/create-database.ts')
-  const { migrate } = await import('../../src/core/db/migrations/migrate.ts')
+  const { migrate } = await import('../../src/core/schema/migrate.ts')
   const { ALL_TABLES } = await import('../../src/serve/extensions.ts')
   const { VirtualTime } = await import('../conformance/work-queue/virtual-time.ts')
 

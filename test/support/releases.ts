@@ -21,7 +21,7 @@ import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { eventually } from './eventually.ts'
 import { freshPostgresUrl } from './databases.ts'
 import { incomingRequest, outboxIn } from './event-world.ts'
-import type { OwnOutbox } from '../../src/core/transaction/outbox/own-outbox.ts'
+import type { OwnOutbox } from '../../src/core/events/outbox/own-outbox.ts'
 
 const Step = z.object({ key: z.string(), n: z.int() })
 

@@ -10,7 +10,7 @@ import { CamelCasePlugin, Kysely, ParseJSONResultsPlugin, PostgresDialect } from
 import { Client, Pool } from 'pg'
 import postgres from 'postgres'
 import type { SqlExecutor } from '../../src/core/model/executor.ts'
-import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../src/core/db/schema.ts'
+import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../src/core/schema/core-migrations.ts'
 import { JOB_MIGRATIONS } from '../../src/core/jobs/tables.ts'
 import { WORKFLOW_MIGRATIONS } from '../../src/core/workflows/tables.ts'
 import { openTemplate } from './pglite-template.ts'

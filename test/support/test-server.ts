@@ -7,7 +7,7 @@ import type { Service } from '../../src/services/model/service.ts'
 import type { System } from '../../src/services/model/system.ts'
 import type { TelemetryEvent } from '../../src/core/telemetry/events.ts'
 import type { Database } from '../../src/core/db/database.ts'
-import { migrate } from '../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../src/core/db/create-database.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../src/core/base/world/node.ts'
 import type { WireHandler, WireResponse } from '../../src/core/base/world/network.ts'
@@ -15,7 +15,7 @@ import type { World } from '../../src/core/base/world/world.ts'
 import type { DatabaseEngine } from './databases.ts'
 import { ManualNetwork } from './manual-world.ts'
 import { createServiceServer, withWork } from './service-server.ts'
-import { HANDLER_OUTBOX } from '../../src/core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../src/core/events/outbox/handler-outbox.ts'
 
 /** The parts of a request that a test chooses. The rest are those of a well-behaved caller. */
 export interface RequestOptions {

@@ -25,7 +25,7 @@ import {
   neverRespond,
 } from '../../../test/support/scripted-server.ts'
 import { workOf } from '../../services/context/service-work.ts'
-import { HANDLER_OUTBOX } from '../../core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../core/events/outbox/handler-outbox.ts'
 
 const authorized = json(200, { authId: 'a1' })
 

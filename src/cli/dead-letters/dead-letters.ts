@@ -7,12 +7,9 @@
  *     shows it.
  */
 import { formatHistory } from '../format-history.ts'
-import {
-  type ActiveSubscription,
-  declaredRoutes,
-} from '../../core/transaction/outbox/subscriptions.ts'
-import type { DeadLetterFilter, FailureCause } from '../../core/events/dead-letters/dead-letters.ts'
-import type { OrphanedEvents } from '../../core/events/dead-letters/orphaned.ts'
+import { type ActiveSubscription, declaredRoutes } from '../../core/events/outbox/subscriptions.ts'
+import type { DeadLetterFilter, FailureCause } from '../../core/events/dead-letters.ts'
+import type { OrphanedEvents } from '../../core/operate/events/orphaned.ts'
 import { catalog } from '../../core/base/errors/catalog.ts'
 import { escapeText } from '../../core/base/errors/escape.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'

@@ -1,7 +1,7 @@
 /**
  * The `holdfast tenants` commands.
  */
-import { addErasures } from '../../core/jobs/erasure/tenant.ts'
+import { addErasures } from '../../core/operate/erasure/tenant.ts'
 import { authorOf, type AuthorOptions } from '../operations/author.ts'
 import { runOnEachService } from '../operations/connect.ts'
 import { print, printJson } from '../output.ts'

@@ -8,10 +8,13 @@ import { escapeText } from '../../core/base/errors/escape.ts'
 import { isHoldfastError } from '../../core/base/errors/error.ts'
 import { nodeTimers } from '../../core/base/world/node.ts'
 import { qualifyId } from '../../core/runtime/tenant-id.ts'
-import { CANCEL_MESSAGES, describeAbandonedSteps } from '../../core/workflows/explanations.ts'
-import { describeRepair } from '../../core/workflows/repair-report.ts'
-import { IN_FLIGHT } from '../../core/workflows/repair-store.ts'
-import { isRefusal } from '../../core/workflows/run-refusals.ts'
+import {
+  CANCEL_MESSAGES,
+  describeAbandonedSteps,
+} from '../../core/operate/workflows/explanations.ts'
+import { describeRepair } from '../../core/operate/repairs/repair-report.ts'
+import { IN_FLIGHT } from '../../core/operate/repairs/repair-store.ts'
+import { isRefusal } from '../../core/operate/workflows/run-refusals.ts'
 import { plural } from '../format.ts'
 import { authorOf } from '../operations/author.ts'
 import { assertLocal, withOperations } from '../operations/connect.ts'

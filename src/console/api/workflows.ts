@@ -2,7 +2,7 @@
  * The types of the console's routes for workflows.
  */
 import type { WorkResults as Results } from '../../core/worker/operations.ts'
-import type { TimelineStep } from '../../core/workflows/timeline.ts'
+import type { TimelineStep } from '../../core/operate/workflows/timeline.ts'
 import type { Change, ChangeResult, InService, Paging, Revised, Route } from './conventions.ts'
 import type { ListCounts, ListFilter, WorkList } from './jobs.ts'
 

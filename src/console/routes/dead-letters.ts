@@ -2,7 +2,7 @@
  * The console's routes for dead letters.
  */
 import { plural } from '../../core/base/errors/plural.ts'
-import { withoutLogHint } from '../../core/events/dead-letters/dead-letters.ts'
+import { withoutLogHint } from '../../core/events/dead-letters.ts'
 import type { WorkResults } from '../../core/worker/operations.ts'
 import type {
   DeadLetterRoutes,

@@ -2,8 +2,8 @@
  * The console's routes for jobs.
  */
 import { plural } from '../../core/base/errors/plural.ts'
-import { explainJob } from '../../core/jobs/explanations.ts'
-import { TIME_RANGE } from '../../core/jobs/search-operations.ts'
+import { explainJob } from '../../core/operate/jobs/explanations.ts'
+import { TIME_RANGE } from '../../core/operate/search/operations.ts'
 import type { FailedAttempt, JobRoutes, JobSummary, WaitReason } from '../api/jobs.ts'
 import { type FieldMasks, keepCode } from '../redaction.ts'
 import { assertRevision, change, GATHERED, type Handlers, PAGING } from '../route.ts'

@@ -2,7 +2,7 @@
  * The console's routes for its first page, its charts and its groups of errors.
  */
 import { WORKFLOW_JOB_PREFIX } from '../../core/model/jobs/job.ts'
-import { isSubscriptionName } from '../../core/jobs/overview/subscriptions.ts'
+import { isSubscriptionName } from '../../core/operate/overview/subscriptions.ts'
 import type { WorkResults } from '../../core/worker/operations.ts'
 import type { InService } from '../api/conventions.ts'
 import type { OverviewRoutes } from '../api/overview.ts'

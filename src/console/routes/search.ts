@@ -1,8 +1,8 @@
 /**
  * The console's search, which runs each method of `text-search.ts` on the jobs and the runs of each service.
  */
-import { createdAtMsOf } from '../../core/jobs/search.ts'
-import { SEARCH_METHODS } from '../../core/jobs/text-search.ts'
+import { createdAtMsOf } from '../../core/operate/search/search.ts'
+import { SEARCH_METHODS } from '../../core/operate/search/text-search.ts'
 import type { Parameters } from '../../core/operate/parameters.ts'
 import type { SearchPage, SearchRoutes } from '../api/search.ts'
 import { gather, type RouteContext } from '../context.ts'

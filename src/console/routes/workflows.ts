@@ -2,15 +2,15 @@
  * The console's routes for workflows.
  */
 import { parseExactJson } from '../../core/base/exact-json.ts'
-import { TIME_RANGE } from '../../core/jobs/search-operations.ts'
+import { TIME_RANGE } from '../../core/operate/search/operations.ts'
 import {
   CANCEL_MESSAGES,
   describeAbandonedSteps,
   describeCause,
   explainRun,
-} from '../../core/workflows/explanations.ts'
-import { describeRepair } from '../../core/workflows/repair-report.ts'
-import { timelineOf } from '../../core/workflows/timeline.ts'
+} from '../../core/operate/workflows/explanations.ts'
+import { describeRepair } from '../../core/operate/repairs/repair-report.ts'
+import { timelineOf } from '../../core/operate/workflows/timeline.ts'
 import type { Parameters } from '../../core/operate/parameters.ts'
 import type {
   WorkflowDetails,

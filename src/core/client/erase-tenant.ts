@@ -2,7 +2,7 @@
  * The client's `eraseTenant`. It is loaded on its first use.
  */
 import { HoldfastError } from '../base/errors/error.ts'
-import { addErasures, eraseTenant } from '../jobs/erasure/tenant.ts'
+import { addErasures, eraseTenant } from '../operate/erasure/tenant.ts'
 import { jobValues } from '../jobs/values.ts'
 import type { TenantErasure } from '../model/jobs/work-filter.ts'
 import { type Application, sharesTables } from '../runtime/work.ts'

@@ -4,7 +4,7 @@
 import type { Executor } from '../db/connection.ts'
 import { whenVisible } from '../db/distribution.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
-import { createJobReader, createJobWait, createJobWriter, type WithJob } from '../jobs/client.ts'
+import { createJobReader, createJobWait, createJobWriter, type WithJob } from './job-verbs.ts'
 import { findJob, type JobEngine, openReadStore } from '../jobs/engine.ts'
 import type { WithStore } from '../jobs/store.ts'
 import { jobValues } from '../jobs/values.ts'

@@ -16,7 +16,7 @@
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import { nodeClock, nodeTimers } from '../base/world/node.ts'
-import { compareFramework } from '../db/migrations/framework-migrations.ts'
+import { compareFramework } from '../schema/framework-migrations.ts'
 import type { FeatureTables } from '../db/migrations/migration.ts'
 import type { Database } from '../db/database.ts'
 import type { Executor } from '../db/connection.ts'
@@ -28,7 +28,7 @@ import {
 import { FIRST_SCHEMA_SQL, qualify } from '../db/framework-schema.ts'
 import { type Candidate, twoEnvironmentsError } from '../db/schema-choice.ts'
 import { findSchema, locateSchema } from '../db/schema-lookup.ts'
-import { migrate } from '../db/migrations/migrate.ts'
+import { migrate } from '../schema/migrate.ts'
 import { readApplied } from '../db/migrations/migration-table.ts'
 import { recoverFromRestore } from '../db/restore.ts'
 import { IS_COPY_SQL } from '../db/tables/copies.ts'

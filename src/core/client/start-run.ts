@@ -9,13 +9,13 @@ import { assertKnownOptions } from '../model/options.ts'
 import type { StartedWorkflow } from '../model/workflows/workflow-client.ts'
 import type { StartOptions } from '../model/jobs/job-client.ts'
 import { checkStart } from '../jobs/enqueue.ts'
-import { findPage } from '../jobs/search.ts'
+import { findPage } from '../operate/search/search.ts'
 import { IS_ERASED_SQL } from '../jobs/columns.ts'
 import { missingTenantError, omitsTenant } from '../jobs/actor.ts'
-import { RUNS } from '../workflows/snapshots.ts'
+import { RUNS } from '../operate/search/run-snapshots.ts'
 import { workflowValues } from '../workflows/values.ts'
 import { HAS_KEY, hasRunWithoutTenant, keyOf, type RunAccess } from '../workflows/run-access.ts'
-import { insertRuns, toRunRow } from '../workflows/client.ts'
+import { insertRuns, toRunRow } from '../workflows/insert-runs.ts'
 
 /** Refuses a start without a tenant if only a tenant has a run with its ID, because the work would be done twice. */
 async function assertNotOfTenant(access: RunAccess, id: string): Promise<void> {

@@ -16,7 +16,7 @@ import {
   createWorkflowWait,
   createWorkflowWriter,
   type WithWorkflow,
-} from '../workflows/verbs.ts'
+} from './workflow-verbs.ts'
 
 /** Adds `workflows` to handlers. Its functions act for the current operation, wherever they are called. */
 export function createWorkflowHooks(engine: WorkflowEngine): HandlerHooks {

@@ -46,7 +46,7 @@ const HOLD_DELAYED_EVENTS = `
   set due_at = due_at + ${HELD_DELAY_SQL}
   where not ${IS_HELD_DELAY_SQL}`
 
-/** Moves the other events to the queue, as `core/transaction/outbox/waiting.ts` does (held-events-keep-their-order). */
+/** Moves the other events to the queue, as `core/events/outbox/waiting.ts` does (held-events-keep-their-order). */
 const QUEUE_EVENTS = `
   with moved as (
     delete from hf.outbox

@@ -16,7 +16,7 @@ import { HoldfastError } from '../base/errors/error.ts'
 import { WORKER } from '../model/worker-name.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { Work } from '../runtime/work.ts'
-import { type Route, subtractRoutes } from '../transaction/outbox/subscriptions.ts'
+import { type Route, subtractRoutes } from './outbox/subscriptions.ts'
 
 /** A subscription of a worker. `handler` is a hash of its text. */
 interface HandledRoute extends Route {

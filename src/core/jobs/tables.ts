@@ -7,10 +7,10 @@ import {
   RANK_SQL,
   WORK_COLUMNS,
   workTablesSql,
-} from '../db/tables/work.ts'
+} from '../queue/tables.ts'
 import { BUCKET_COLUMN } from '../db/tables/buckets.ts'
 import type { Migration } from '../db/migrations/migration.ts'
-import { laneSql, queueSql } from '../db/queue/migrations.ts'
+import { laneSql, queueSql } from '../queue/migrations.ts'
 import { readSql } from '../db/read-sql.ts'
 import { isHeldVersionSql } from '../db/tables/copies.ts'
 import { CRASHES_PARKED } from '../queue/crashes.ts'

@@ -10,13 +10,13 @@
  */
 import type { Database } from '../db/database.ts'
 import { isOwnedSql } from '../db/bucket-fence.ts'
-import { RANK_SQL } from '../db/tables/work.ts'
+import { RANK_SQL } from '../queue/tables.ts'
 import { queryWithRelaySettings } from '../db/planner-settings.ts'
 import type { Rows } from '../model/executor.ts'
 import type { Work } from '../runtime/work.ts'
-import { heldParams, heldSql, IS_DELAYED, IS_RECENT } from '../transaction/outbox/scan-bounds.ts'
-import { partitionsOf } from '../transaction/outbox/partition.ts'
-import { watermarksOf } from '../transaction/outbox/low-watermark.ts'
+import { heldParams, heldSql, IS_DELAYED, IS_RECENT } from '../events/outbox/scan-bounds.ts'
+import { partitionsOf } from '../events/outbox/partition.ts'
+import { watermarksOf } from '../events/outbox/low-watermark.ts'
 import type { WorkSnapshot, LeaseSnapshot, OutboxSnapshot } from './snapshot.ts'
 
 /** The most rows that one index scan reads. */

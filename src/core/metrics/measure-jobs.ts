@@ -3,7 +3,7 @@
  */
 import type { Runtime } from '../runtime/runtime.ts'
 import { measureQueues, type QueueCounts } from '../queue/measure.ts'
-import { type FailureCounts, measureFailures } from '../jobs/overview/measure-failures.ts'
+import { type FailureCounts, measureFailures } from '../operate/overview/measure-failures.ts'
 
 /** The state of the jobs or runs with one name. */
 export type JobCounts = QueueCounts & FailureCounts & { readonly job: string }

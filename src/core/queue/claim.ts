@@ -1,5 +1,5 @@
 /**
- * Calls the function that completes and claims items. `core/db/queue/claim.sql` has the function and its invariants.
+ * Calls the function that completes and claims items. `core/queue/claim.sql` has the function and its invariants.
  */
 import { assert } from '../base/errors/assert.ts'
 import type { Database } from '../db/database.ts'

@@ -15,7 +15,7 @@
  *     all stop while `PARKED_PER_ACCOUNT_MAX` are parked. An account with a backlog of items that all kill their
  *     process therefore causes a bounded number of crashes.
  */
-import { CRASHES_SUSPECT, IS_LIKELY_CAUSE_SQL } from '../db/tables/work.ts'
+import { CRASHES_SUSPECT, IS_LIKELY_CAUSE_SQL } from './tables.ts'
 
 /** After this many crashes in a row, an item waits for an operator. */
 export const CRASHES_PARKED = 6

@@ -1,5 +1,5 @@
 /**
- * The pattern by which errors are grouped, which `db/queue/error-pattern.sql` defines (ADR 0139).
+ * The pattern by which errors are grouped, which `queue/error-pattern.sql` defines (ADR 0139).
  *
  * Invariant:
  *   errors-are-stored-with-their-pattern: A statement that stores an error also stores its pattern, because computing

@@ -141,7 +141,7 @@ export interface SlotHolder extends Keyed {
   readonly crashes: number
 }
 
-/** An item that this process has claimed. `core/db/tables/work.ts` describes the columns. */
+/** An item that this process has claimed. `core/queue/tables.ts` describes the columns. */
 export interface ClaimedItem extends SlotHolder {
   readonly id: string
   /** The ID of the claim. Only statements that name it can commit for the item. */

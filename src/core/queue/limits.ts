@@ -1,5 +1,5 @@
 /**
- * The limits of a queue, as they apply on one database. `core/db/queue/claim.sql` enforces those that instances share.
+ * The limits of a queue, as they apply on one database. `core/queue/claim.sql` enforces those that instances share.
  */
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'

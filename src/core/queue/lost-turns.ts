@@ -1,7 +1,7 @@
 /**
  * Gives turns to ready items that have none, and so would never start.
  *
- * The claim never loses a turn (ready-items-are-reachable in `core/db/queue/claim.sql`). But nothing else would notice
+ * The claim never loses a turn (ready-items-are-reachable in `core/queue/claim.sql`). But nothing else would notice
  * if one were lost anyway, for example because a script has disabled the triggers or the server's clock has stepped
  * back. So each worker reads all ready items from time to time.
  *
@@ -14,7 +14,7 @@ import { isHeldVersionSql } from '../db/tables/copies.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { inMs } from '../db/sql-times.ts'
-import { RANK_SQL } from '../db/tables/work.ts'
+import { RANK_SQL } from './tables.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { WorkTable } from './kind.ts'
 import { memoize } from './memoize.ts'

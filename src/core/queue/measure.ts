@@ -8,7 +8,7 @@
 import type { Database } from '../db/database.ts'
 import { inMs } from '../db/sql-times.ts'
 import { isOwnedSql } from '../db/bucket-fence.ts'
-import { MAY_BE_STUCK_SQL, RANK_SQL, STUCK_AFTER_SQL } from '../db/tables/work.ts'
+import { MAY_BE_STUCK_SQL, RANK_SQL, STUCK_AFTER_SQL } from './tables.ts'
 import { queryWithRelaySettings } from '../db/planner-settings.ts'
 import type { QueueDefinition } from './kind.ts'
 import { SCOPE_SQL } from './limits.ts'

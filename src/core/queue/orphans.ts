@@ -16,7 +16,7 @@ import type { Database } from '../db/database.ts'
 import { epochMs } from '../db/sql-times.ts'
 import { isOwnedSql } from '../db/bucket-fence.ts'
 import { queryWithRelaySettings } from '../db/planner-settings.ts'
-import { RANK_SQL } from '../db/tables/work.ts'
+import { RANK_SQL } from './tables.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 
 /** The interval at which an instance confirms the jobs and the subscriptions that it declares. */

@@ -77,7 +77,7 @@ export interface OperationContext {
   readonly lease?: LeaderLease
   /** The end user, as plain JSON. Outgoing calls and emitted events inherit it. */
   readonly principal?: Principal | undefined
-  /** True for a request that may reach only its own user's jobs and runs (`core/jobs/own-work.ts`). */
+  /** True for a request that may reach only its own user's jobs and runs (`core/operate/search/own-work.ts`). */
   readonly isConfinedToUser?: boolean
   /** The tenant of a job or a run that has no principal. The work that it starts inherits it. */
   readonly tenant?: string | undefined

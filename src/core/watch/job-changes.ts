@@ -3,7 +3,7 @@
  */
 
 import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
-import { SNAPSHOT_COLUMNS, type SnapshotRow } from '../jobs/snapshots.ts'
+import { SNAPSHOT_COLUMNS, type SnapshotRow } from '../operate/search/job-snapshots.ts'
 import type { Lookup, Watcher, WaitRequest } from './watcher.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 

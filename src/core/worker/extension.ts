@@ -5,7 +5,7 @@
 import type { Runtime } from '../runtime/runtime.ts'
 import type { TableSet } from '../runtime/table-set.ts'
 import type { Hooks } from '../runtime/handler-hooks.ts'
-import type { MigrateResult } from '../db/migrations/migrate.ts'
+import type { MigrateResult } from '../schema/migrate.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
 
 /** Something that is attached to a worker. */

@@ -15,7 +15,7 @@ import {
 } from './dependencies.ts'
 import type { WorkerSnapshot } from '../metrics/snapshot.ts'
 import type { Work } from '../runtime/work.ts'
-import type { MigrateResult } from '../db/migrations/migrate.ts'
+import type { MigrateResult } from '../schema/migrate.ts'
 import { borrowPool } from './borrowed-pool.ts'
 import { Deadline } from '../base/time/deadline.ts'
 import type { Extension } from './extension.ts'

@@ -1,27 +1,24 @@
 /**
  * Lists the operator actions that every worker has.
  */
-import {
-  DEAD_LETTER_OPERATIONS,
-  type DeadLetterResults,
-} from '../events/dead-letters/dead-letter-operations.ts'
+import { DEAD_LETTER_OPERATIONS, type DeadLetterResults } from '../operate/events/operations.ts'
 import { OVERRIDE_OPERATIONS, type OverrideResults } from '../operate/overrides/operations.ts'
-import { TENANT_OPERATIONS, type TenantResults } from '../jobs/erasure/tenant-operations.ts'
-import { JOB_OPERATIONS, type JobResults } from '../jobs/admin-operations.ts'
-import { OVERVIEW_OPERATIONS, type OverviewResults } from '../jobs/overview/operations.ts'
+import { TENANT_OPERATIONS, type TenantResults } from '../operate/erasure/tenant-operations.ts'
+import { JOB_OPERATIONS, type JobResults } from '../operate/jobs/operations.ts'
+import { OVERVIEW_OPERATIONS, type OverviewResults } from '../operate/overview/operations.ts'
 import {
   SUBSCRIPTION_OPERATIONS,
   type SubscriptionResults,
-} from '../jobs/overview/subscriptions.ts'
-import { SCHEDULE_OPERATIONS, type ScheduleResults } from '../jobs/schedule-operations.ts'
-import { WORKFLOW_OPERATIONS, type WorkflowResults } from '../workflows/admin-operations.ts'
+} from '../operate/overview/subscriptions.ts'
+import { SCHEDULE_OPERATIONS, type ScheduleResults } from '../operate/schedules/operations.ts'
+import { WORKFLOW_OPERATIONS, type WorkflowResults } from '../operate/workflows/operations.ts'
 import { AUDIT_ENTRIES_MAX, type AuditEntry, readAudit } from '../db/audit.ts'
 import { read } from '../operate/operation.ts'
 import type { TableSet } from '../runtime/table-set.ts'
 import type { OperationGroup } from '../operate/registry.ts'
 import { listWorkTables, WORKFLOW_TABLES } from '../workflows/table-set.ts'
 import { JOB_TABLES } from '../jobs/table-set.ts'
-import { withStoredNames } from '../workflows/stored-names.ts'
+import { withStoredNames } from '../operate/workflows/stored-names.ts'
 
 /** The result of each of these operations, by its name. */
 export type WorkResults = DeadLetterResults &

@@ -35,7 +35,7 @@ import {
 } from '../jobs/unknown-outcome.ts'
 import { atMs } from '../db/sql-times.ts'
 import { AWAITS_PARENT_SQL, IS_ON_HOLD_SQL, LIFT_HOLDS } from './child-holds-sql.ts'
-import { insertRuns, toRunRow } from './client.ts'
+import { insertRuns, toRunRow } from './insert-runs.ts'
 import { PHASE_SQL } from './status.ts'
 import type { Journal } from './journal.ts'
 import type { JournalSize } from './journal-size.ts'

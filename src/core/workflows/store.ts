@@ -30,7 +30,7 @@ import { listTakenTypes } from './repeated-waits.ts'
 import { toSavedBy } from './starts.ts'
 import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
 import { stepKeysOf } from './tree.ts'
-import { PRIORITY_MAX } from '../db/tables/work.ts'
+import { PRIORITY_MAX } from '../queue/tables.ts'
 import { quotaIdOf } from '../queue/quotas.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 

@@ -18,13 +18,9 @@ import { Deadline } from '../../core/base/time/deadline.ts'
 import { parseDateMs } from '../../core/base/world/timestamp.ts'
 import { decodePrincipal } from '../../core/runtime/principal.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
-import { buildSizeHeader } from '../../core/transaction/outbox/writer.ts'
-import {
-  countWaiting,
-  enqueueReceived,
-  findWaiting,
-} from '../../core/transaction/outbox/waiting.ts'
-import type { StoredEvent } from '../../core/transaction/outbox/stored-event.ts'
+import { buildSizeHeader } from '../../core/events/outbox/writer.ts'
+import { countWaiting, enqueueReceived, findWaiting } from '../../core/events/outbox/waiting.ts'
+import type { StoredEvent } from '../../core/events/outbox/stored-event.ts'
 import { DELIVERY_MS_MAX } from '../../core/model/limits.ts'
 import { accountNameOf } from '../../core/telemetry/context.ts'
 import { reportError } from '../../core/telemetry/report-error.ts'

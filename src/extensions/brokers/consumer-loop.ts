@@ -4,7 +4,7 @@
  */
 import { sleep } from '../../core/base/world/wait.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
-import type { Partition } from '../../core/transaction/outbox/partition.ts'
+import type { Partition } from '../../core/events/outbox/partition.ts'
 import { reportError } from '../../core/telemetry/report-error.ts'
 import { backoffMs, delayMs } from '../../core/events/delivery/failures.ts'
 import type { Deliver, PulledQueues, ReceivedMessage } from './queues.ts'

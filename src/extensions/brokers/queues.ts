@@ -14,7 +14,7 @@
 import type { Statement } from '../../core/db/connection.ts'
 import type { BrokerGuarantees } from '../../core/model/broker-guarantees.ts'
 import type { EventEdge } from '../../core/model/event-edge.ts'
-import type { Partition } from '../../core/transaction/outbox/partition.ts'
+import type { Partition } from '../../core/events/outbox/partition.ts'
 import type { RelayProblem } from '../../core/events/delivery/health.ts'
 import type { PrefixOwner } from './prefix-owner.ts'
 

@@ -13,7 +13,7 @@
 import { isUtf8 } from 'node:buffer'
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../../core/base/errors/error.ts'
-import { KEY_LENGTH_MAX } from '../../core/transaction/outbox/partition.ts'
+import { KEY_LENGTH_MAX } from '../../core/events/outbox/partition.ts'
 import { describeIssues } from '../../core/model/schema.ts'
 import type { Event, NamedOperation } from '../../core/model/event.ts'
 import type { TopicMessage } from '../../core/model/topic-message.ts'

@@ -3,7 +3,7 @@
  */
 import { describeEtcdProblem, type EtcdOptions } from './declarations/settings.ts'
 import type { ConnectionPool } from '../../core/db/connection.ts'
-import { migrate } from '../../core/db/migrations/migrate.ts'
+import { migrate } from '../../core/schema/migrate.ts'
 import { openDatabase } from '../../core/db/create-database.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { assertKnownOptions } from '../../core/model/options.ts'

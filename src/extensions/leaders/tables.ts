@@ -1,7 +1,7 @@
 /**
  * The tables of leader election (ADR 0040). Leases and their fence belong to the core.
  */
-import { IS_ADDED_LATER_SQL } from '../../core/db/migrations/framework-migrations.ts'
+import { IS_ADDED_LATER_SQL } from '../../core/schema/framework-migrations.ts'
 import type { Migration } from '../../core/db/migrations/migration.ts'
 
 const INITIAL = `

@@ -12,7 +12,7 @@
  */
 import { Deadline } from '../../core/base/time/deadline.ts'
 import type { BrokerMessage, PulledQueues, ReceivedMessage } from '../brokers/queues.ts'
-import { type Partition, PARTITIONS } from '../../core/transaction/outbox/partition.ts'
+import { type Partition, PARTITIONS } from '../../core/events/outbox/partition.ts'
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import type { BrokerGuarantees } from '../../core/model/broker-guarantees.ts'
 import type { EventEdge } from '../../core/model/event-edge.ts'

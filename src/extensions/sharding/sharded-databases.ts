@@ -11,7 +11,7 @@
  */
 import { assert } from '../../core/base/errors/assert.ts'
 import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
-import type { MigrateResult } from '../../core/db/migrations/migrate.ts'
+import type { MigrateResult } from '../../core/schema/migrate.ts'
 import { checkDatabase, type Health, type Phase, serveHealth } from '../../services/host/health.ts'
 import type {
   CreateServiceWorker,

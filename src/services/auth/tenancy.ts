@@ -19,7 +19,7 @@
  *     can still start.
  */
 import type { Database, Transaction } from '../../core/db/database.ts'
-import type { SchemaCheck } from '../../core/db/migrations/migrate.ts'
+import type { SchemaCheck } from '../../core/schema/migrate.ts'
 import { isRollbackToSavepoint } from '../../core/db/transaction.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import { entryPointOf } from '../model/tenancy.ts'

@@ -9,7 +9,7 @@ import { createLogger } from '../../core/telemetry/logger.ts'
 import type { PendingEvent } from '../../core/runtime/pending-event.ts'
 import type { ServiceContext } from './service-context.ts'
 import { inboxId } from '../../core/transaction/inbox-id.ts'
-import { createEventId } from '../../core/transaction/outbox/writer.ts'
+import { createEventId } from '../../core/events/outbox/writer.ts'
 import type { Receipts } from '../../core/runtime/work.ts'
 import type { World } from '../../core/base/world/world.ts'
 

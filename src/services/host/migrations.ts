@@ -1,5 +1,5 @@
 /**
- * Reads a service's migration files from disk. `core/db/migrations/migration.ts` parses them and `core/db/migrations/migrate.ts`
+ * Reads a service's migration files from disk. `core/db/migrations/migration.ts` parses them and `core/schema/migrate.ts`
  * applies them.
  */
 import { statSync } from 'node:fs'
@@ -15,7 +15,7 @@ import {
   type Migration,
   parseMigrations,
 } from '../../core/db/migrations/migration.ts'
-import { migrationStatus, type MigrationStatus } from '../../core/db/migrations/migrate.ts'
+import { migrationStatus, type MigrationStatus } from '../../core/schema/migrate.ts'
 import { isDrizzleFolder, orderGeneratedMigrations } from './generated-migrations.ts'
 import { readSchema, rejectRollbackScripts } from './read-schema.ts'
 import { listMigrationFiles, readMigrationFile, rejectUnsupportedFiles } from './sql-folder.ts'

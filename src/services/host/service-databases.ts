@@ -3,7 +3,7 @@
  */
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import type { ConnectionPool } from '../../core/db/connection.ts'
-import type { MigrateResult } from '../../core/db/migrations/migrate.ts'
+import type { MigrateResult } from '../../core/schema/migrate.ts'
 import type { ServiceContext } from '../context/service-context.ts'
 import { createHealth, type Health, type Phase } from './health.ts'
 import type { HostOptions } from './host-options.ts'

@@ -34,7 +34,7 @@ import { openHandlerScope } from '../../core/transaction/handler-scope.ts'
 import { currentShareClaim } from '../../core/db/connection-share.ts'
 import { findDatabaseError } from '../../core/db/sqlstate.ts'
 import type { Transaction } from '../../core/db/database.ts'
-import { UnstorableEventError } from '../../core/transaction/outbox/emit-buffer.ts'
+import { UnstorableEventError } from '../../core/events/outbox/emit-buffer.ts'
 import type { ServiceContext } from '../context/service-context.ts'
 import { useOf } from '../../core/runtime/use.ts'
 import {

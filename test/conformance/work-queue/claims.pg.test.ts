@@ -1,5 +1,5 @@
 /**
- * Tests the invariants of `core/db/queue/claim.sql`, with workers and by calling the function directly.
+ * Tests the invariants of `core/queue/claim.sql`, with workers and by calling the function directly.
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'

@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { HoldfastError } from '../../../src/core/base/errors/error.ts'
-import { redrive, skip } from '../../../src/core/events/dead-letters/dead-letters.ts'
+import { redrive, skip } from '../../../src/core/events/dead-letters.ts'
 import type { DatabaseEngine } from '../../support/databases.ts'
 import { EventRig, type Handling } from './event-rig.ts'
 import type { Transport } from './event-transports.ts'

@@ -1,6 +1,6 @@
 /**
  * A service has only the tables of the features that it uses, and can add or remove a feature during a
- * rolling deploy. Tests cite the invariants of `core/db/migrations/framework-migrations.ts`.
+ * rolling deploy. Tests cite the invariants of `core/schema/framework-migrations.ts`.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -12,7 +12,7 @@ import { assembleHost } from '../../../src/serve/assemble-host.ts'
 import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'
 import type { Database } from '../../../src/core/db/database.ts'
-import { migrate, migrationStatus } from '../../../src/core/db/migrations/migrate.ts'
+import { migrate, migrationStatus } from '../../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../../src/core/db/create-database.ts'
 import { serviceContextOf, type ServiceHost } from '../../../src/services/host/host.ts'
 import { ALL_FEATURES } from '../../support/all-features.ts'

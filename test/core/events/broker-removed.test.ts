@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { httpPush } from '../../../src/services/host/http-push.ts'
-import { enqueueReceived } from '../../../src/core/transaction/outbox/waiting.ts'
+import { enqueueReceived } from '../../../src/core/events/outbox/waiting.ts'
 import { createMessage } from '../../support/broker-rig.ts'
 import { pglite } from '../../support/databases.ts'
 import {

@@ -7,14 +7,14 @@ import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import {
   countEvents,
   groupEventErrors,
-} from '../../../src/core/jobs/overview/subscription-sample.ts'
+} from '../../../src/core/operate/overview/subscription-sample.ts'
 import { HoldfastError } from '../../../src/core/base/errors/error.ts'
 import {
   getDeadLetterDetails,
   listDeadLetters,
   redrive,
   skip,
-} from '../../../src/core/events/dead-letters/dead-letters.ts'
+} from '../../../src/core/events/dead-letters.ts'
 import { engines } from '../../support/databases.ts'
 import {
   DEAD,

@@ -14,10 +14,7 @@ import type { Network } from '../../../src/core/base/world/world.ts'
 import type { WireResponse } from '../../../src/core/base/world/network.ts'
 import { problemReply } from '../../../src/core/http/problem-details.ts'
 import { httpPush } from '../../../src/services/host/http-push.ts'
-import {
-  type DeadLetter,
-  listDeadLetters,
-} from '../../../src/core/events/dead-letters/dead-letters.ts'
+import { type DeadLetter, listDeadLetters } from '../../../src/core/events/dead-letters.ts'
 import { pglite } from '../../support/databases.ts'
 import { Relays } from '../../support/event-relays.ts'
 import {

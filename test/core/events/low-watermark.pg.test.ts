@@ -8,8 +8,8 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Database } from '../../../src/core/db/database.ts'
-import { LowWatermarks } from '../../../src/core/transaction/outbox/low-watermark.ts'
-import { deleteAndFetch } from '../../../src/core/transaction/outbox/reader.ts'
+import { LowWatermarks } from '../../../src/core/events/outbox/low-watermark.ts'
+import { deleteAndFetch } from '../../../src/core/events/outbox/reader.ts'
 import { pglite, postgres } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
 import {

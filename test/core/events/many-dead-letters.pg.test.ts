@@ -4,12 +4,8 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import type { Database } from '../../../src/core/db/database.ts'
-import {
-  listDecisions,
-  listDeadLetters,
-  redrive,
-} from '../../../src/core/events/dead-letters/dead-letters.ts'
-import { deleteAndFetch } from '../../../src/core/transaction/outbox/reader.ts'
+import { listDecisions, listDeadLetters, redrive } from '../../../src/core/events/dead-letters.ts'
+import { deleteAndFetch } from '../../../src/core/events/outbox/reader.ts'
 import { postgres } from '../../support/databases.ts'
 import { EDGE } from '../../support/event-relays.ts'
 import { eventDatabase, outboxSize } from '../../support/event-world.ts'

@@ -6,7 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
-import { writeEvents } from '../../../src/core/transaction/outbox/writer.ts'
+import { writeEvents } from '../../../src/core/events/outbox/writer.ts'
 import { contract } from '../../../src/calls/model/contract.ts'
 import { service as declareService } from '../../../src/services/model/service.ts'
 import { sql } from '../../../src/core/model/executor.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
-import { writeEvents } from '../../../src/core/transaction/outbox/writer.ts'
+import { writeEvents } from '../../../src/core/events/outbox/writer.ts'
 import { executeCommand } from '../../../src/core/transaction/idempotent-transaction.ts'
 import { engines } from '../../support/databases.ts'
 import {

@@ -9,20 +9,17 @@ import { event } from '../../../src/core/model/event.ts'
 import type { Database } from '../../../src/core/db/database.ts'
 import { nodeClock } from '../../../src/core/base/world/node.ts'
 import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
-import { BacklogGauge } from '../../../src/core/transaction/outbox/backlog.ts'
-import { LowWatermarks } from '../../../src/core/transaction/outbox/low-watermark.ts'
-import { deleteAndFetch, findDueEdges } from '../../../src/core/transaction/outbox/reader.ts'
+import { BacklogGauge } from '../../../src/core/events/outbox/backlog.ts'
+import { LowWatermarks } from '../../../src/core/events/outbox/low-watermark.ts'
+import { deleteAndFetch, findDueEdges } from '../../../src/core/events/outbox/reader.ts'
 import {
   enqueueReceived,
   findWaiting,
   moveToQueue,
   settle,
   takeAlong,
-} from '../../../src/core/transaction/outbox/waiting.ts'
-import {
-  NO_WATERMARK,
-  type WatermarkLookup,
-} from '../../../src/core/transaction/outbox/scan-bounds.ts'
+} from '../../../src/core/events/outbox/waiting.ts'
+import { NO_WATERMARK, type WatermarkLookup } from '../../../src/core/events/outbox/scan-bounds.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, storedEvent } from '../../support/event-relays.ts'
 import { eventDatabase, eventSystem, orders } from '../../support/event-world.ts'

@@ -8,7 +8,7 @@ import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import { HoldfastError } from '../../../src/core/base/errors/error.ts'
 import type { Database } from '../../../src/core/db/database.ts'
-import { writeEvents } from '../../../src/core/transaction/outbox/writer.ts'
+import { writeEvents } from '../../../src/core/events/outbox/writer.ts'
 import { BATCH_SIZE_MAX } from '../../../src/core/model/batch-subscription.ts'
 import { engines } from '../../support/databases.ts'
 import {

@@ -1,19 +1,19 @@
 /**
- * Tests the invariants of `core/transaction/outbox/waiting.ts` on PostgreSQL, including the races between its
+ * Tests the invariants of `core/events/outbox/waiting.ts` on PostgreSQL, including the races between its
  * writers. The first letter of an event's ID is its key.
  */
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, beforeEach, describe, test } from 'node:test'
 import type { Database } from '../../../src/core/db/database.ts'
-import { redrive, skip } from '../../../src/core/events/dead-letters/dead-letters.ts'
+import { redrive, skip } from '../../../src/core/events/dead-letters.ts'
 import {
   enqueueReceived,
   findWaiting,
   settle,
   takeAlong,
-} from '../../../src/core/transaction/outbox/waiting.ts'
-import type { StoredEvent } from '../../../src/core/transaction/outbox/stored-event.ts'
+} from '../../../src/core/events/outbox/waiting.ts'
+import type { StoredEvent } from '../../../src/core/events/outbox/stored-event.ts'
 import type { Release } from '../../../src/core/queue/transitions.ts'
 import { postgres } from '../../support/databases.ts'
 import { claimEvent, DEAD, EDGE, queueOutbox, storedEvent } from '../../support/event-relays.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Database } from '../../../src/core/db/database.ts'
-import { migrate } from '../../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../../src/core/db/create-database.ts'
 import { measureDatabase } from '../../../src/core/metrics/measure-database.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/node.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { effectsOf } from '../../../src/core/workflows/step-effects.ts'
+import { effectsOf } from '../../../src/core/operate/workflows/step-effects.ts'
 import { begin, declare, HOUR_MS, type Outcome, PlannedRun, type Run } from './planner-rig.ts'
 import { rooms, type Steps, undoable } from './rig.ts'
 

@@ -7,7 +7,7 @@ import { workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { formatDetails } from '../../../src/cli/workflows/format-workflow.ts'
-import { showRun } from '../../../src/core/workflows/admin.ts'
+import { showRun } from '../../../src/core/operate/workflows/show-runs.ts'
 import { openVirtualWorker, task } from './virtual-worker.ts'
 
 test('readers see the latest report of the function or a step, also after a replay', async () => {

@@ -10,8 +10,8 @@ import { assembleHost } from '../../../src/serve/assemble-host.ts'
 import type { Connection, ConnectionPool } from '../../../src/core/db/connection.ts'
 import type { Database } from '../../../src/core/db/database.ts'
 import { openDatabase } from '../../../src/core/db/create-database.ts'
-import { showRun, type WorkflowDetails } from '../../../src/core/workflows/admin.ts'
-import { retryRun } from '../../../src/core/workflows/retry-run.ts'
+import { showRun, type WorkflowDetails } from '../../../src/core/operate/workflows/show-runs.ts'
+import { retryRun } from '../../../src/core/operate/repairs/retry-run.ts'
 import type {
   WorkflowSnapshot,
   WorkflowWaiter,

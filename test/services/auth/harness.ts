@@ -11,7 +11,7 @@ import type { WireHandler } from '../../../src/core/base/world/network.ts'
 import type { ManualWorld } from '../../support/manual-world.ts'
 import { createServiceServer, withWork } from '../../support/service-server.ts'
 import { hooksOf } from '../../../src/services/host/service-checks.ts'
-import { HANDLER_OUTBOX } from '../../../src/core/transaction/outbox/handler-outbox.ts'
+import { HANDLER_OUTBOX } from '../../../src/core/events/outbox/handler-outbox.ts'
 
 /** A request, such as `send('POST /orders', headers, body)`. */
 export type Send = (

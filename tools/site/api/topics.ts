@@ -101,7 +101,7 @@ export const TOPICS: readonly Topic[] = [
     'brokers',
     'Brokers and the outbox',
     'services/events',
-    /^src\/(core\/(events|transaction\/outbox)|extensions\/(brokers|kafka|redis))\//,
+    /^src\/(core\/events|extensions\/(brokers|kafka|redis))\//,
   ),
   topic('console', 'The console', 'library/console', /^src\/console\//),
   topic('telemetry', 'Telemetry', 'library/observability', /^src\/.*(telemetry|metrics)/),

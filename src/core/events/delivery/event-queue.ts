@@ -19,8 +19,8 @@ import {
   settle,
   takeAlong,
   WAITING_TABLE,
-} from '../../transaction/outbox/waiting.ts'
-import type { StoredEvent } from '../../transaction/outbox/stored-event.ts'
+} from '../outbox/waiting.ts'
+import type { StoredEvent } from '../outbox/stored-event.ts'
 import { leaseMsOf } from '../../queue/lease-duration.ts'
 import type { Outcome, WorkAttempt } from '../../queue/kind.ts'
 import { PARKED_BY_CRASHES } from '../../queue/crashes.ts'

@@ -11,9 +11,9 @@
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import type { Clock } from '../../base/world/world.ts'
-import type { EventRelease } from '../../transaction/outbox/waiting.ts'
-import { hash, PARTITIONS } from '../../transaction/outbox/partition.ts'
-import type { StoredEvent } from '../../transaction/outbox/stored-event.ts'
+import type { EventRelease } from '../outbox/waiting.ts'
+import { hash, PARTITIONS } from '../outbox/partition.ts'
+import type { StoredEvent } from '../outbox/stored-event.ts'
 import { BATCH_SIZE_MAX } from '../../model/batch-subscription.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
 import { BATCH_BYTES_MAX, type EdgeSender } from './edge-sender.ts'

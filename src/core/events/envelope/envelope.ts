@@ -18,7 +18,7 @@ import { HoldfastError } from '../../base/errors/error.ts'
 import { parseJson } from '../../model/serialization/json.ts'
 import { toBinaryMode, type CloudEvent, fromBinaryMode } from './binary-mode.ts'
 import type { Message } from './message.ts'
-import { KEY_LENGTH_MAX } from '../../transaction/outbox/partition.ts'
+import { KEY_LENGTH_MAX } from '../outbox/partition.ts'
 
 /** The media type of one CloudEvent as JSON. */
 export const EVENT_MEDIA_TYPE = 'application/cloudevents+json'

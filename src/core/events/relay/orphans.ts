@@ -2,7 +2,7 @@
  * Finds the events that are due, but whose subscription no live instance declares (`core/queue/orphans.ts`).
  */
 import { isOwnedSql } from '../../db/bucket-fence.ts'
-import { declaredRoutes } from '../../transaction/outbox/subscriptions.ts'
+import { declaredRoutes } from '../outbox/subscriptions.ts'
 import {
   ORPHAN_CUTOFF_SQL,
   ORPHAN_SCAN_ROWS,

@@ -16,7 +16,7 @@ import { createLeaseStore } from '../../db/leases/lease.ts'
 import { HeldLeases } from '../../db/leases/held-leases.ts'
 import { uuid } from '../../base/world/random.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import type { Partition } from '../../transaction/outbox/partition.ts'
+import type { Partition } from '../outbox/partition.ts'
 
 /**
  * The lifetime of a lease without renewal, which is also the longest interruption after a relay

@@ -15,7 +15,7 @@
  *   one-relay-per-partition: One relay at a time sends a partition, and it checks its lease before each message. After
  *     a process pause two relays may send the same messages, but the inbox deduplicates them and order is preserved.
  *   delivery-is-ordered-per-key: Messages are delivered in order per key. `first-attempt.ts` ensures this within a
- *     fetch, and `core/transaction/outbox/waiting.ts` after it.
+ *     fetch, and `core/events/outbox/waiting.ts` after it.
  *   edges-never-block-each-other: One edge cannot block another. The holder of an edge's first partition also sends its
  *     waiting events, so the load on a consumer does not grow with the producer's instances.
  *   no-error-stops-the-relay: No error stops the relay. After database errors it backs off exponentially.
@@ -29,15 +29,15 @@ import { isHoldfastError } from '../../base/errors/error.ts'
 import { selectNextWork } from '../../queue/poll.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { Wakeup } from '../../base/async/wakeup.ts'
-import { BacklogGauge, backlogOf } from '../../transaction/outbox/backlog.ts'
-import { LowWatermarks } from '../../transaction/outbox/low-watermark.ts'
-import { noWatermark, type WatermarkLookup } from '../../transaction/outbox/scan-bounds.ts'
-import { type Partition, PARTITIONS, partitionsOf } from '../../transaction/outbox/partition.ts'
-import { findDueEdges } from '../../transaction/outbox/reader.ts'
-import { LongTransactionMonitor } from '../../transaction/outbox/long-transaction-monitor.ts'
-import { isProducer } from '../../transaction/outbox/subscriptions.ts'
-import { OUTBOX_CHANNEL, selectNextDue } from '../../transaction/outbox/next-due.ts'
-import { WAITING_TABLE } from '../../transaction/outbox/waiting.ts'
+import { BacklogGauge, backlogOf } from '../outbox/backlog.ts'
+import { LowWatermarks } from '../outbox/low-watermark.ts'
+import { noWatermark, type WatermarkLookup } from '../outbox/scan-bounds.ts'
+import { type Partition, PARTITIONS, partitionsOf } from '../outbox/partition.ts'
+import { findDueEdges } from '../outbox/reader.ts'
+import { LongTransactionMonitor } from '../outbox/long-transaction-monitor.ts'
+import { isProducer } from '../outbox/subscriptions.ts'
+import { OUTBOX_CHANNEL, selectNextDue } from '../outbox/next-due.ts'
+import { WAITING_TABLE } from '../outbox/waiting.ts'
 import type { Broker, Transport } from '../transport/broker.ts'
 import { reportError } from '../../telemetry/report-error.ts'
 import { Dispatcher } from './dispatcher.ts'

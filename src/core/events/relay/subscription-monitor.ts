@@ -9,7 +9,7 @@
  */
 import { Deadline } from '../../base/time/deadline.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { redrive } from '../dead-letters/dead-letters.ts'
+import { redrive } from '../dead-letters.ts'
 import {
   declaredRoutes,
   isProducer,
@@ -18,7 +18,7 @@ import {
   type Route,
   subtractRoutes,
   tryActivate,
-} from '../../transaction/outbox/subscriptions.ts'
+} from '../outbox/subscriptions.ts'
 import { ABANDONED_MS, HEARTBEAT_MS } from '../../queue/orphans.ts'
 
 const RESTORED_DECISION = { by: 'holdfast', reason: 'the subscription is declared again' }

@@ -10,7 +10,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { assert } from '../../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
-import { partitionOf } from '../../../core/transaction/outbox/partition.ts'
+import { partitionOf } from '../../../core/events/outbox/partition.ts'
 import { orderingKeyOf } from './position.ts'
 import { invalidUse } from './arguments.ts'
 import { checkEvent } from './new-event.ts'
@@ -18,7 +18,7 @@ import { HAS_KEY, keyParams, type PageRow, readPage, type StreamTransaction } fr
 import { decodeInput, type StreamKey } from './stored-event.ts'
 import { setErrorSql } from '../../../core/queue/error-pattern.ts'
 
-/** The limit of the outbox (`core/transaction/outbox/writer.ts`). */
+/** The limit of the outbox (`core/events/outbox/writer.ts`). */
 const PAYLOAD_BYTES_MAX = 1_000_000
 
 /**

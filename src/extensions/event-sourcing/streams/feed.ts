@@ -6,7 +6,7 @@
  * Invariants:
  *   pages-need-active-subscriptions: A page is served only if the caller's subscriptions were active before it was
  *     read. Every event that the page misses is therefore delivered (active-subscriptions-miss-no-event in
- *     `core/transaction/outbox/subscriptions.ts`).
+ *     `core/events/outbox/subscriptions.ts`).
  *   feed-serves-only-subscribed-payloads: A caller receives only payloads of the events that it subscribes to.
  *   feed-is-scoped-to-tenant: A request that has a tenant receives only that tenant's events.
  */

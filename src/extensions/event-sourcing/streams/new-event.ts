@@ -2,7 +2,7 @@
  * Validates an event that is about to be stored in a stream.
  */
 import { HoldfastError } from '../../../core/base/errors/error.ts'
-import { prepareEvent } from '../../../core/transaction/outbox/emit-buffer.ts'
+import { prepareEvent } from '../../../core/events/outbox/emit-buffer.ts'
 import type { PendingEvent } from '../../../core/runtime/pending-event.ts'
 import { invalidUse } from './arguments.ts'
 import type { StreamKey } from './stored-event.ts'

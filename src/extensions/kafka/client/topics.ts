@@ -1,7 +1,7 @@
 /**
  * Lists the topics that a service uses, and judges their settings. It does not need the Kafka client.
  */
-import { PARTITIONS } from '../../../core/transaction/outbox/partition.ts'
+import { PARTITIONS } from '../../../core/events/outbox/partition.ts'
 import { isForeign } from '../../../services/model/foreign-service.ts'
 import type { Service } from '../../../services/model/service.ts'
 import type { Subscription } from '../../../core/model/subscription.ts'

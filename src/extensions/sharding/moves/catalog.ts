@@ -1,7 +1,7 @@
 /**
  * Reads what a move needs to know about a shard's server, role and tables.
  */
-import { featureScope } from '../../../core/db/migrations/framework-migrations.ts'
+import { featureScope } from '../../../core/schema/framework-migrations.ts'
 import type { Transaction } from '../../../core/db/database.ts'
 import { type BucketTable, MOVED_TABLES } from '../routing/bucket-tables.ts'
 import { IS_SERVICE_RELATION_SQL } from '../routing/service-relations.ts'

@@ -5,7 +5,7 @@
  * transaction behind a fence. An UPDATE or a VACUUM FULL can move rows out of the ranges that are
  * still to be read, so the passes are repeated until one snapshot of all tables has no such row.
  */
-import { excludeMigrations } from '../../../core/db/migrations/migrate.ts'
+import { excludeMigrations } from '../../../core/schema/migrate.ts'
 import { JOIN_MOVE_LOCK } from '../../../core/db/tables/buckets.ts'
 import type { Transaction } from '../../../core/db/database.ts'
 import type { BucketTable } from '../routing/bucket-tables.ts'

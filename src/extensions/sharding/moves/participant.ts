@@ -16,7 +16,7 @@
  * The lock is advisory because a transaction that has locked a row cannot create a replication slot.
  */
 import type { Database, Transaction, TransactionOptions } from '../../../core/db/database.ts'
-import { excludeMigrations } from '../../../core/db/migrations/migrate.ts'
+import { excludeMigrations } from '../../../core/schema/migrate.ts'
 import { COLUMNS_HASH_SQL, SCHEMA_VERSION_SQL, SERVER_START_SQL } from './catalog.ts'
 import { MoveAborted, MoverStopped, onShard } from './errors.ts'
 import type { MoverShard } from './move.ts'

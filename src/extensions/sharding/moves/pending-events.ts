@@ -18,11 +18,7 @@
  */
 import type { Statement } from '../../../core/db/connection.ts'
 import type { Transaction } from '../../../core/db/database.ts'
-import {
-  hasKeySql,
-  lockEdgesSql,
-  readyFirstEvents,
-} from '../../../core/transaction/outbox/waiting.ts'
+import { hasKeySql, lockEdgesSql, readyFirstEvents } from '../../../core/events/outbox/waiting.ts'
 import type { Service } from '../../../services/model/service.ts'
 import type { Sharding } from '../declarations/sharding-options.ts'
 import { type BucketTable, bucketTablesOf, STREAM_BUCKET_TABLES } from '../routing/bucket-tables.ts'
@@ -36,7 +32,7 @@ const HOLDING_TABLES: Readonly<Record<string, string>> = {
 
 /**
  * An overdue event could be below a watermark (no-row-below-the-watermark in
- * `core/transaction/outbox/low-watermark.ts`).
+ * `core/events/outbox/low-watermark.ts`).
  */
 const DUE_AT = 'case when due_at is not null then greatest(due_at, clock_timestamp()) end'
 

@@ -1,7 +1,7 @@
 /** Transactions that brought the first token of a leader at the same moment could fail with a unique violation. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../../../src/core/schema/migrate.ts'
 import { postgres } from '../../../support/databases.ts'
 import { open, script } from '../../../support/migrating.ts'
 

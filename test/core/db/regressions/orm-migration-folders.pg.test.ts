@@ -11,7 +11,7 @@ import { migrate as migrateWithDrizzle } from 'drizzle-orm/pg-proxy/migrator'
 import { serve } from 'holdfast/services'
 import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import type { Database } from '../../../../src/core/db/database.ts'
-import { migrate, migrationStatus } from '../../../../src/core/db/migrations/migrate.ts'
+import { migrate, migrationStatus } from '../../../../src/core/schema/migrate.ts'
 import { engines, postgres } from '../../../support/databases.ts'
 import {
   column,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
-import { verifyFrameworkVersion } from '../../../../src/core/db/migrations/framework-migrations.ts'
+import { verifyFrameworkVersion } from '../../../../src/core/schema/framework-migrations.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { createRoles } from '../../../support/documented-roles.ts'

@@ -2,13 +2,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
-import {
-  featureScope,
-  neededNumberOf,
-} from '../../../../src/core/db/migrations/framework-migrations.ts'
+import { migrate } from '../../../../src/core/schema/migrate.ts'
+import { featureScope, neededNumberOf } from '../../../../src/core/schema/framework-migrations.ts'
 import { checksumOf, fileNameOf } from '../../../../src/core/db/migrations/migration.ts'
-import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../../../src/core/db/schema.ts'
+import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../../../src/core/schema/core-migrations.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { postgres } from '../../../support/databases.ts'
 import { open, script } from '../../../support/migrating.ts'

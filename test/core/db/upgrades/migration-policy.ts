@@ -5,7 +5,7 @@
  */
 import type { Database, Transaction } from '../../../../src/core/db/database.ts'
 import type { Migration } from '../../../../src/core/db/migrations/migration.ts'
-import { neededNumberOf } from '../../../../src/core/db/migrations/framework-migrations.ts'
+import { neededNumberOf } from '../../../../src/core/schema/framework-migrations.ts'
 import { atomicScriptOf, nextStep } from '../../../../src/core/db/migrations/migration-plan.ts'
 import { column } from '../../../support/migrating.ts'
 

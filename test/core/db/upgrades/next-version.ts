@@ -1,7 +1,7 @@
 /** Migrates a database as a later version of Holdfast would. */
 import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import { Client } from 'pg'
-import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../../../src/core/schema/migrate.ts'
 import { open } from '../../../support/migrating.ts'
 import { JOB_TABLES } from '../../../../src/core/jobs/table-set.ts'
 

@@ -7,7 +7,7 @@ import { EventRig } from '../../../conformance/work-queue/event-rig.ts'
 import { TRANSPORTS } from '../../../conformance/work-queue/event-transports.ts'
 import { range, SECOND, tenant } from '../../../conformance/work-queue/rig.ts'
 import { postgres } from '../../../support/databases.ts'
-import { enqueueReceived } from '../../../../src/core/transaction/outbox/waiting.ts'
+import { enqueueReceived } from '../../../../src/core/events/outbox/waiting.ts'
 import { byLevel } from '../../../support/level.ts'
 import { storedEvent } from '../../../support/event-relays.ts'
 

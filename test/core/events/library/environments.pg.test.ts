@@ -1,7 +1,7 @@
 /** The ordering keys of environments that share a database. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { lockSlotOf } from '../../../../src/core/transaction/outbox/partition.ts'
+import { lockSlotOf } from '../../../../src/core/events/outbox/partition.ts'
 import { openEnvironments } from '../../client/environments-rig.ts'
 import { orders, recording } from './orders.ts'
 

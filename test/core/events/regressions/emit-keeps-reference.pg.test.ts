@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { event, subscribe } from 'holdfast'
 import { command, connectSystem, contract, edge, service, system } from 'holdfast/services'
 import { z } from 'zod'
-import { createEmitter } from '../../../../src/core/transaction/outbox/emit-buffer.ts'
+import { createEmitter } from '../../../../src/core/events/outbox/emit-buffer.ts'
 import { upcastPayload } from '../../../../src/core/events/envelope/upcast.ts'
 import { database, received, startServices } from '../../../support/value-system.ts'
 

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { enqueueReceived, settle } from '../../../../src/core/transaction/outbox/waiting.ts'
+import { enqueueReceived, settle } from '../../../../src/core/events/outbox/waiting.ts'
 import { engines } from '../../../support/databases.ts'
 import { claimEvent, EDGE, storedEvent } from '../../../support/event-relays.ts'
 import { eventDatabase } from '../../../support/event-world.ts'

@@ -9,12 +9,12 @@ import {
   activateSubscriptions,
   declaredRoutes,
   retireSubscriptions,
-} from '../../../../src/core/transaction/outbox/subscriptions.ts'
-import { listDeadLetters } from '../../../../src/core/events/dead-letters/dead-letters.ts'
+} from '../../../../src/core/events/outbox/subscriptions.ts'
+import { listDeadLetters } from '../../../../src/core/events/dead-letters.ts'
 import { eventOrphans } from '../../../../src/core/events/relay/orphans.ts'
-import { purgeOrphanedEvents } from '../../../../src/core/events/dead-letters/orphaned.ts'
+import { purgeOrphanedEvents } from '../../../../src/core/operate/events/orphaned.ts'
 import { nodeClock, nodeTimers } from '../../../../src/core/base/world/node.ts'
-import { writeEvents } from '../../../../src/core/transaction/outbox/writer.ts'
+import { writeEvents } from '../../../../src/core/events/outbox/writer.ts'
 import { pglite } from '../../../support/databases.ts'
 import { eventDatabase, manualWorld, createTestContext } from '../../../support/event-world.ts'
 import { findOrphanedWork } from '../../../../src/core/queue/orphans.ts'

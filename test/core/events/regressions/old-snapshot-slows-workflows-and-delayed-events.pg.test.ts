@@ -5,19 +5,16 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'
 import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
-import { BacklogGauge } from '../../../../src/core/transaction/outbox/backlog.ts'
+import { BacklogGauge } from '../../../../src/core/events/outbox/backlog.ts'
 import {
   deleteAndFetch,
   deleteDelivered,
   findDueEdges,
-} from '../../../../src/core/transaction/outbox/reader.ts'
-import {
-  LowWatermarks,
-  watermarksOf,
-} from '../../../../src/core/transaction/outbox/low-watermark.ts'
-import { partitionsOf } from '../../../../src/core/transaction/outbox/partition.ts'
-import { moveToQueue } from '../../../../src/core/transaction/outbox/waiting.ts'
-import { selectNextDue } from '../../../../src/core/transaction/outbox/next-due.ts'
+} from '../../../../src/core/events/outbox/reader.ts'
+import { LowWatermarks, watermarksOf } from '../../../../src/core/events/outbox/low-watermark.ts'
+import { partitionsOf } from '../../../../src/core/events/outbox/partition.ts'
+import { moveToQueue } from '../../../../src/core/events/outbox/waiting.ts'
+import { selectNextDue } from '../../../../src/core/events/outbox/next-due.ts'
 import { measureDatabase } from '../../../../src/core/metrics/measure-database.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { DEAD, EDGE, queueOutbox, recordingBroker, Relays } from '../../../support/event-relays.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { nodeWorld } from '../../../../src/core/base/world/node.ts'
-import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../../../src/core/db/create-database.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { postgres } from '../../../support/databases.ts'

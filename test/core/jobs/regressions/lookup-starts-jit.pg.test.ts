@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { connect, job } from 'holdfast'
 import pg from 'pg'
 import type { Executor } from '../../../../src/core/db/connection.ts'
-import { countRows } from '../../../../src/core/jobs/search.ts'
-import { JOBS } from '../../../../src/core/jobs/snapshots.ts'
+import { countRows } from '../../../../src/core/operate/search/search.ts'
+import { JOBS } from '../../../../src/core/operate/search/job-snapshots.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 
 const JIT_ABOVE_COST_DEFAULT = 100_000

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto'
 import {
   SCHEDULE_OPERATIONS,
   type ScheduleResults,
-} from '../../../../src/core/jobs/schedule-operations.ts'
+} from '../../../../src/core/operate/schedules/operations.ts'
 import type { AdminOperations } from '../../../../src/core/operate/operation.ts'
 import { Parameters } from '../../../../src/core/operate/parameters.ts'
 import { serviceContextOf } from '../../../../src/services/host/host.ts'
@@ -14,11 +14,11 @@ import {
   OVERRIDE_OPERATIONS,
   type OverrideResults,
 } from '../../../../src/core/operate/overrides/operations.ts'
-import { JOB_OPERATIONS, type JobResults } from '../../../../src/core/jobs/admin-operations.ts'
+import { JOB_OPERATIONS, type JobResults } from '../../../../src/core/operate/jobs/operations.ts'
 import {
   WORKFLOW_OPERATIONS,
   type WorkflowResults,
-} from '../../../../src/core/workflows/admin-operations.ts'
+} from '../../../../src/core/operate/workflows/operations.ts'
 import type { JobRig } from '../rig.ts'
 
 type Results = ScheduleResults & OverrideResults & JobResults & WorkflowResults

@@ -2,13 +2,13 @@
  * Starts, informs, cancels and reads runs and jobs as an application does, and records the answers.
  */
 import assert from 'node:assert/strict'
-import { createWorkflowWriter } from '../../../../src/core/workflows/verbs.ts'
+import { createWorkflowWriter } from '../../../../src/core/client/workflow-verbs.ts'
 import type { Job } from '../../../../src/core/model/jobs/job.ts'
 import type { WorkflowWriter } from '../../../../src/core/model/workflows/workflow-client.ts'
 import type { declareRelease } from './application.ts'
 import type { Platform } from './faults.ts'
 import type { Ledger } from './ledger.ts'
-import { createJobWriter } from '../../../../src/core/jobs/client.ts'
+import { createJobWriter } from '../../../../src/core/client/job-verbs.ts'
 import { operatorStore } from '../../../../src/core/jobs/store.ts'
 import { type Action, isJobKind, runOf } from './program.ts'
 

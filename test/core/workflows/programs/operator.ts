@@ -3,8 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import type { Risk } from 'holdfast'
-import type { WorkflowDetails, WorkflowSummary } from '../../../../src/core/workflows/admin.ts'
-import { timelineOf } from '../../../../src/core/workflows/timeline.ts'
+import type {
+  WorkflowDetails,
+  WorkflowSummary,
+} from '../../../../src/core/operate/workflows/show-runs.ts'
+import { timelineOf } from '../../../../src/core/operate/workflows/timeline.ts'
 import { type Deployment, openJob, openRun } from './clients.ts'
 import type { Ledger, Line, RequestLine } from './ledger.ts'
 import { isWithin, parentOf, runOf } from './program.ts'

@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import { abandonRun } from '../../../../src/core/workflows/end-run.ts'
+import { abandonRun } from '../../../../src/core/operate/workflows/end-run.ts'
 import { workflow, type Workflow } from '../../../../src/core/model/workflows/workflow.ts'
 import { engines } from '../../../support/databases.ts'
 import { operatorStore } from '../../../../src/core/jobs/store.ts'

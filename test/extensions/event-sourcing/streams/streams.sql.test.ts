@@ -5,7 +5,7 @@ import { isHoldfastError } from 'holdfast'
 import type { StreamReader } from 'holdfast/event-sourcing'
 import { z } from 'zod'
 import { serviceContextOf } from '../../../../src/services/host/host.ts'
-import { buildAuditInsert } from '../../../../src/core/events/dead-letters/dead-letters.ts'
+import { buildAuditInsert } from '../../../../src/core/events/dead-letters.ts'
 import {
   listStreams,
   showEvents,

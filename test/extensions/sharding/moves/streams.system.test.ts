@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { buildAuditInsert } from '../../../../src/core/events/dead-letters/dead-letters.ts'
+import { buildAuditInsert } from '../../../../src/core/events/dead-letters.ts'
 import { serviceContextOf } from '../../../../src/services/host/host.ts'
 import {
   forgetProjection,

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
-import { redrive } from '../../../../src/core/events/dead-letters/dead-letters.ts'
+import { redrive } from '../../../../src/core/events/dead-letters.ts'
 import { postgres } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { startCluster } from '../../../support/postgres-cluster.ts'

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Database } from '../../../../src/core/db/database.ts'
-import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../../../src/core/schema/migrate.ts'
 import { openDatabase } from '../../../../src/core/db/create-database.ts'
 import { LoadMeter } from '../../../../src/extensions/sharding/load/load-meter.ts'
 import { readLoad } from '../../../../src/extensions/sharding/load/load-store.ts'

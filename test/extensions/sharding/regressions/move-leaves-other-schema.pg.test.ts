@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { globSync, readFileSync } from 'node:fs'
-import { CORE_MIGRATIONS } from '../../../../src/core/db/schema.ts'
+import { CORE_MIGRATIONS } from '../../../../src/core/schema/core-migrations.ts'
 import { createMover } from '../../../../src/extensions/sharding/moves/mover.ts'
 import { FRAMEWORK_TABLES } from '../../../../src/extensions/sharding/routing/bucket-tables.ts'
 import { engines } from '../../../support/databases.ts'

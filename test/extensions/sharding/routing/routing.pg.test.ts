@@ -6,7 +6,7 @@ import { describe, test } from 'node:test'
 import { serviceContextOf } from '../../../../src/services/host/host.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { runOnHost } from '../../../support/operations.ts'
-import { excludeMigrations } from '../../../../src/core/db/migrations/migrate.ts'
+import { excludeMigrations } from '../../../../src/core/schema/migrate.ts'
 import { cartsEdge as carts, cartsService } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
 

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { openDatabase } from '../../../../src/core/db/create-database.ts'
-import { migrate } from '../../../../src/core/db/migrations/migrate.ts'
+import { migrate } from '../../../../src/core/schema/migrate.ts'
 import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
 import { bucketOf } from '../../../../src/extensions/sharding/routing/bucket.ts'
 import { installRowFence } from '../../../../src/extensions/sharding/routing/row-fence.ts'

@@ -1,0 +1,198 @@
+/**
+ * Lists and shows the runs in one database. It reads only their journals, and needs no declared function.
+ */
+import { formatResult } from '../../workflows/values.ts'
+import type { Database } from '../../db/database.ts'
+import { epochMs } from '../../db/sql-times.ts'
+import type { AttemptRecord } from '../../queue/history.ts'
+import {
+  WORKFLOW_STATUSES,
+  type WorkflowFailure,
+  type WorkflowStatus,
+} from '../../model/workflows/workflow-client.ts'
+import type { JobProgress, WorkPage } from '../../model/jobs/work-filter.ts'
+import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { withoutMarks } from '../../model/serialization/stored-json.ts'
+import { INPUT_PREVIEW_SQL, type Selection } from '../search/selection.ts'
+import { ENDED_AT_SQL, IS_ERASED_SQL } from '../../jobs/columns.ts'
+import { CURSOR_SQL, findPage, type Found } from '../search/search.ts'
+import { EFFECT_WORDS } from '../jobs/effects.ts'
+import { operatorStore } from '../../jobs/store.ts'
+import { readChildEffects } from './child-effects.ts'
+import { AWAITS_PARENT_SQL } from '../../workflows/child-holds-sql.ts'
+import { readChildren, type StepChildren } from './child-summaries.ts'
+import type { PendingEvent } from '../../workflows/pending-events.ts'
+import type { Entry } from '../../workflows/states.ts'
+import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from '../../workflows/status.ts'
+import type { ChildEffects } from './step-effects.ts'
+import { selectArchive } from '../../workflows/store.ts'
+import { type Checkpoint, toJournal, toStoredPhase } from '../../workflows/stored-journal.ts'
+import { RUN_PROGRESS_SQL } from '../../workflows/fan-out-progress.ts'
+import { notFound, type RunName } from './run-refusals.ts'
+import { HAS_NAME } from './change-run.ts'
+
+/** One line of a list of runs. Times are milliseconds since the Unix epoch. */
+export interface WorkflowSummary extends RunName {
+  /** `unmatched` means that events have arrived for a run that has not started. */
+  readonly status: WorkflowStatus | 'unmatched'
+  readonly tenant: string
+  readonly key: string
+  /** Up to ten steps in progress. */
+  readonly steps: readonly string[]
+  readonly progress: JobProgress | null
+  /** The last error of a step in progress, or why the run is parked or was compensated. */
+  readonly error: string | null
+  /** Why it has stopped going forward, if it has. */
+  readonly failureReason: WorkflowFailure['reason'] | null
+  /** A few words about what the status does not show, such as an unknown outcome or a late cancellation. */
+  readonly remark: string | null
+  /** The first 200 characters of the input's JSON text. Null if the input is large. */
+  readonly inputPreview: string | null
+  /** The number of events that no wait has taken. */
+  readonly events: number
+  /** The trace that started the run, to which its steps belong. */
+  readonly traceId: string | null
+  readonly startedAtMs: number
+  readonly endedAtMs: number | null
+  /** Null unless the run waits for a time or a slot. */
+  readonly wakeAtMs: number | null
+}
+
+/** Everything that is stored about one run. Values are JSON text, and null if the token may not read them. */
+export interface WorkflowDetails
+  extends Found<WorkflowSummary>, Pick<Checkpoint, 'cycle' | 'pivot' | 'failure'> {
+  readonly phase: RunPhase | 'unmatched'
+  readonly input: string | null
+  readonly result: string | null
+  readonly cancelReason: string | null
+  readonly isErased: boolean
+  /** True if it is not due, because its steps wait for a time, an event or children. */
+  readonly isAsleep: boolean
+  /** True if it has stopped, and undoes nothing until its parent allows that. */
+  readonly awaitsParent: boolean
+  readonly parent: RunName | null
+  /** In the order in which the steps began. */
+  readonly entries: readonly Entry[]
+  readonly children: readonly StepChildren[]
+  readonly childEffects: readonly ChildEffects[]
+  /** The unsuccessful attempts of the run itself, such as crashes and errors outside any step. */
+  readonly history: readonly AttemptRecord[]
+  readonly pendingEvents: readonly PendingEvent[]
+  /** The latest 100 changes by operators, oldest first. */
+  readonly audit: readonly {
+    readonly atMs: number
+    readonly action: string
+    readonly actor: string
+    readonly reason: string
+  }[]
+}
+
+/** The values by which a list can be filtered. `unmatched` includes ended runs that hold events. */
+export const RUN_FILTERS: readonly (WorkflowStatus | 'unmatched' | 'unfinished')[] = [
+  ...WORKFLOW_STATUSES,
+  'unmatched',
+  'unfinished',
+]
+
+const NAME_SQL = `substr(name, ${WORKFLOW_JOB_PREFIX.length + 1})`
+
+const REMARK_SQL = `case
+  when error is not null and (error_code = 'HF_OUTCOME_UNKNOWN' or checkpoint->'failure'->>'isOutcomeUnknown' = 'true')
+    then '${EFFECT_WORDS.unknown}'
+  when ${AWAITS_PARENT_SQL} then 'waits for its parent'
+  when cancel_reason is null or is_canceled or checkpoint->'failure' is not null then null
+  when status = 'completed' or checkpoint->>'pivot' = 'passed' then '${EFFECT_WORDS.tooLate}'
+end`
+
+/** The columns of a `WorkflowSummary`. */
+export const SUMMARY: string = `${NAME_SQL} as name, run_id as id, ${RUN_STATUS_SQL} as status,
+  tenant, key, error,
+  ${RUN_PROGRESS_SQL} as progress,
+  case when error is not null then checkpoint->'failure'->>'reason' end as "failureReason",
+  ${REMARK_SQL} as remark,
+  ${INPUT_PREVIEW_SQL} as "inputPreview",
+  case when status <> 'unmatched' then ${epochMs(ENDED_AT_SQL)} end as "endedAtMs",
+  coalesce(case when expires_at is null then checkpoint->'steps' end, '[]') as steps,
+  (select count(*)::int from hf.workflow_event where run = job.id) as events,
+  split_part(coalesce(checkpoint->>'traceparent', context->>'traceparent'), '-', 2) as "traceId",
+  ${epochMs('enqueued_at')} as "startedAtMs",
+  case when status in ('scheduled', 'ready') then ${epochMs('wake_at')} end as "wakeAtMs"`
+
+/** Returns a page of runs, newest first. */
+export function listRuns(
+  database: Database,
+  selection: Selection,
+  page: { readonly limit: number; readonly after: string | undefined },
+): Promise<WorkPage<Found<WorkflowSummary>>> {
+  return findPage(operatorStore(database).executor, selection, { ...page, columns: () => SUMMARY })
+}
+
+interface StoredJournal {
+  readonly checkpoint: string | null
+  readonly archive: string | null
+}
+
+const JOURNAL = `checkpoint::text, ${selectArchive('job.id')} as archive`
+
+/** Selects everything that is stored about one run. $1 and $2 are those of `HAS_NAME`. */
+const SHOW = `
+  select ${SUMMARY}, ${JOURNAL}, input::text, result::text, cancel_reason as "cancelReason",
+    ${CURSOR_SQL} as cursor,
+    ${PHASE_SQL} as phase,
+    ${IS_ERASED_SQL} as "isErased",
+    status = 'scheduled' and (wake_at <= now()) is not true as "isAsleep",
+    ${AWAITS_PARENT_SQL} as "awaitsParent",
+    coalesce(attempt_history, '[]') as history,
+    case when parent is not null
+      then json_build_object('name', substr(parent->>'name', ${WORKFLOW_JOB_PREFIX.length + 1}), 'id', parent->>'runId')
+    end as parent,
+    (
+      select coalesce(json_agg(event order by number), '[]')
+      from (
+        select number, type, version, payload, ${epochMs('received_at')} as "receivedAtMs"
+        from hf.workflow_event
+        where run = job.id
+      ) as event
+    ) as "pendingEvents",
+    (
+      select coalesce(json_agg(entry order by "atMs"), '[]')
+      from (
+        -- Audit entries that are older than the run belong to an earlier run with the same ID.
+        select ${epochMs('at')} as "atMs", action, actor, reason
+        from hf.audit
+        where kind = 'workflow'
+          and name = $1
+          and item = $2
+          and at >= job.enqueued_at
+        order by at desc
+        limit 100
+      ) as entry
+    ) as audit
+  from hf.job
+  where ${HAS_NAME}`
+
+/** Returns one run. @throws HF_USAGE if it does not exist. */
+export async function showRun(database: Database, run: RunName): Promise<WorkflowDetails> {
+  const {
+    rows: [row],
+  } = await database.query<WorkflowDetails & StoredJournal>(SHOW, [run.name, run.id])
+  if (row === undefined) throw notFound(run)
+  const { checkpoint, archive, ...details } = row
+  const { header, phase, entries } = toJournal(checkpoint, archive)
+  const { pivot, failure } = toStoredPhase(phase)
+  const effects = await readChildEffects((text, params) => database.query(text, params), entries)
+  return {
+    ...details,
+    input: details.input && withoutMarks(details.input),
+    result: details.result && formatResult(details.result),
+    pendingEvents: details.pendingEvents.map((each) =>
+      Object.assign(each, { payload: withoutMarks(each.payload) }),
+    ),
+    children: await readChildren(database, entries, effects),
+    childEffects: effects.steps,
+    cycle: header.cycle,
+    pivot,
+    failure,
+    entries: entries.toSorted((one, other) => one.position - other.position),
+  }
+}
