@@ -6,10 +6,19 @@
 import { globSync, readFileSync } from 'node:fs'
 
 const COLUMNS_MAX = 120
-const FOLDERS = ['core/queue', 'core/events/outbox', 'core/jobs', 'core/workflows', 'core/operate']
+const FOLDERS = [
+  'core/queue',
+  'core/events/outbox',
+  'core/jobs',
+  'core/workflows',
+  'core/operate/{erasure,jobs,overview,repairs,schedules,search,workflows}',
+]
+
+/** Their long lines are in released migrations, which never change. */
+const RELEASED = ['src/core/queue/tables.ts', 'src/core/events/outbox/tables.ts']
 
 for (const folder of FOLDERS) {
-  const paths = globSync(`src/${folder}/**/*.{ts,sql}`)
+  const paths = globSync(`src/${folder}/**/*.{ts,sql}`, { exclude: RELEASED })
   if (paths.length === 0)
     throw new Error(`${folder} has no files. If it has moved, update FOLDERS.`)
   for (const path of paths.toSorted()) {

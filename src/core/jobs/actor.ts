@@ -6,7 +6,6 @@ import type { StoredValues } from '../runtime/background/stored-values.ts'
 import { type Actor, currentContext } from '../telemetry/context.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import type { TenantOption } from '../model/jobs/work-filter.ts'
-import type { JobAccess } from './enqueue.ts'
 
 interface Access {
   readonly principal: Actor | undefined
@@ -61,10 +60,7 @@ export function isInRequest(): boolean {
 }
 
 /** True if a call that starts or changes work names no tenant, and could have named another than its default. */
-export function omitsTenant(
-  { principal, place }: Pick<JobAccess, 'principal' | 'place'>,
-  { tenant }: TenantOption,
-): boolean {
+export function omitsTenant({ principal, place }: Access, { tenant }: TenantOption): boolean {
   return (
     tenant === undefined && principal?.id === undefined && place === undefined && !isInRequest()
   )

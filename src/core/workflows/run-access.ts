@@ -47,11 +47,13 @@ export function keyOf(
   return [name, principal?.tenant ?? '', deriveKey(name, qualifyId(principal?.tenant, id))]
 }
 
+/** True for a run that has started, is on this shard and is still retained. */
 export const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED_SQL}`
 
 /** Matches the run whose `RunKey` is in $1, $2 and $3. */
 export const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::text::uuid)'
 
+/** Returns true if a run with this ID exists without a tenant. */
 export async function hasRunWithoutTenant(
   { workflow, executor }: RunAccess,
   id: string,

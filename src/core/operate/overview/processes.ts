@@ -1,5 +1,5 @@
 /**
- * Records the live workers and their deploys. They are only shown: `../../jobs/live-workers.ts` decides what is orphaned.
+ * Records the live workers and their deploys. They are only shown: `jobs/live-workers.ts` decides what is orphaned.
  */
 import type { Database } from '../../db/database.ts'
 import { epochMs } from '../../db/sql-times.ts'

@@ -106,6 +106,7 @@ export async function changeRun<T>(
   })
 }
 
+/** Locks the unfinished descendants of a run. */
 export async function lockUnfinished(
   query: Query,
   { checkpoint, archive }: StoredRow,

@@ -19,10 +19,12 @@ export function explainRefusal(error: unknown): string {
   return `T${error.detail.slice(1)}. ${error.fix}`
 }
 
+/** Returns the refusal for a run that has ended. */
 export function alreadyEnded(run: RunName, status: WorkflowStatus): HoldfastError {
   return refuse(run, `has already ended as ${status}`, 'Nothing was changed.')
 }
 
+/** Returns the refusal for a run that does not exist. */
 export function notFound(run: RunName): HoldfastError {
   return refuse(
     run,
@@ -51,6 +53,7 @@ class RunRefused extends HoldfastError {
   }
 }
 
+/** Returns a refusal. `problem` continues a sentence whose subject is the run. */
 export function refuse(
   { name, id }: RunName,
   problem: string,
