@@ -11,11 +11,11 @@ import {
   lockCompensated,
 } from '../../src/services/server/compensation.ts'
 import {
-  type CommandResponse,
   executeCommand,
   executeTransaction,
   type HandlerResult,
 } from '../../src/core/transaction/idempotent-transaction.ts'
+import type { CommandResponse } from '../../src/core/transaction/stored-response.ts'
 import { whenKeyIsFree } from '../../src/core/transaction/key-wait.ts'
 import { insertRecordStatement } from '../../src/core/transaction/inbox.ts'
 import type { TransactionIsolation } from '../../src/core/model/executor.ts'

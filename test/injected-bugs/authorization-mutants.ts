@@ -95,7 +95,7 @@ export const authorizationMutants: readonly Mutant[] = [
     description: "starting another user's workflow counts as a retry",
     patches: [
       patch(
-        'core/workflows/insert-runs.ts',
+        'core/client/start-run.ts',
         "context->'principal'->>'id' is not distinct from $5",
         '($5::text is null or true)',
       ),

@@ -15,17 +15,18 @@ export const frameworkBugs: readonly Bug[] = [
     'dual-write',
     'Events are written in a second transaction, after the first has committed.',
     {
-      file: 'src/core/transaction/idempotent-transaction.ts',
-      original: 'if (flushed?.statement !== undefined) tx.beforeCommit(flushed.statement)',
+      file: 'src/core/events/outbox/handler-outbox.ts',
+      original: 'if (write.statement !== undefined) tx.beforeCommit(write.statement)',
       replacement: '',
     },
     {
-      file: 'src/core/transaction/idempotent-transaction.ts',
-      original: 'tx.afterCommit(() => flushed?.afterCommit())',
-      replacement: `tx.afterCommit(() => {
-        const { text, params } = flushed?.statement ?? {}
+      file: 'src/core/events/outbox/handler-outbox.ts',
+      original: '\n  tx.afterCommit(() => write.afterCommit())',
+      replacement: `
+      tx.afterCommit(() => {
+        const { text, params } = write.statement ?? {}
         if (text !== undefined)
-          runtime.database.query(text, params).then(() => flushed?.afterCommit(), () => {})
+          runtime.database.query(text, params).then(() => write.afterCommit(), () => {})
       })`,
     },
   ),
@@ -71,7 +72,7 @@ export const frameworkBugs: readonly Bug[] = [
     'fingerprint-not-checked',
     'M11: an idempotency key can be reused with a different input.',
     {
-      file: 'src/core/transaction/idempotent-transaction.ts',
+      file: 'src/core/transaction/stored-response.ts',
       original: '!isSameInput(',
       replacement: 'false && !isSameInput(',
     },

@@ -321,7 +321,7 @@ function totalBytes(`,
     description: 'the input fingerprint is not checked',
     patches: [
       {
-        file: 'src/core/transaction/idempotent-transaction.ts',
+        file: 'src/core/transaction/stored-response.ts',
         original: '!isSameInput(',
         replacement: 'false && !isSameInput(',
       },

@@ -27,7 +27,7 @@ export const scheduleMutants: readonly Mutant[] = [
     number: 'M61',
     description: 'a failing slot silences its schedule',
     patches: [
-      patch('schedule-store.ts', "status = 'scheduled' and job.error is not null", 'false'),
+      patch('stored-schedules.ts', "status = 'scheduled' and job.error is not null", 'false'),
     ],
     killedBy: {
       file: SIMULATION,

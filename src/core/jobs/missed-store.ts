@@ -20,7 +20,8 @@ import {
   RANGES_MAX,
   withoutFirst,
 } from './missed-slots.ts'
-import { enqueueSlots, MISSED_JOB, type SlotTarget } from './schedule-store.ts'
+import { enqueueSlots, type SlotTarget } from './schedule-store.ts'
+import { MISSED_JOB } from './stored-schedules.ts'
 import { identifySlot, toSlotContext } from './slot-target.ts'
 
 const CODE: Code = 'HF_SCHEDULE_MISSED'

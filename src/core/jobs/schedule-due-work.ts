@@ -5,7 +5,7 @@ import { isOwnedSql } from '../db/bucket-fence.ts'
 import { SERVICE_BUCKET } from '../db/tables/buckets.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { DueWork } from '../runtime/background/stored-work.ts'
-import { HOLDS_UP_SCHEDULE, LAST_JOB, PARKED_UNTIL } from './schedule-store.ts'
+import { HOLDS_UP_SCHEDULE, LAST_JOB, PARKED_UNTIL } from './stored-schedules.ts'
 
 /** The number of retries of a declared schedule's job for which the simulator stops when it skips idle time. */
 const SIMULATED_FAILURES_MAX = 8

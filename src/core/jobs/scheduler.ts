@@ -37,8 +37,8 @@ import {
   type ScheduleStep,
   selectNextSlot,
   type SlotTarget,
-  type StoredSchedule,
 } from './schedule-store.ts'
+import type { StoredSchedule } from './stored-schedules.ts'
 import { findTarget, toSlotJob, toSlotSource } from './slot-target.ts'
 import { decideSlot, type SlotDecision } from './slots.ts'
 import { jobValues } from './values.ts'

@@ -9,7 +9,8 @@ import type { Job } from '../model/jobs/job.ts'
 import type { Work } from '../runtime/work.ts'
 import { deriveKey } from './idempotency-key.ts'
 import type { SlotSource } from './missed-slots.ts'
-import type { SlotJob, SlotTarget, StoredSchedule } from './schedule-store.ts'
+import type { SlotJob, SlotTarget } from './schedule-store.ts'
+import type { StoredSchedule } from './stored-schedules.ts'
 import { toTemplate } from './schedules.ts'
 
 /**

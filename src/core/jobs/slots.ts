@@ -3,7 +3,7 @@
  */
 import type { Slots } from '../base/time/slots.ts'
 import type { Schedule } from '../model/schedules/schedule.ts'
-import type { StoredSchedule } from './schedule-store.ts'
+import type { StoredSchedule } from './stored-schedules.ts'
 
 type Policy = Pick<Schedule, 'missed' | 'maxCatchUp'>
 

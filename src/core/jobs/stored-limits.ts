@@ -3,8 +3,7 @@
  */
 import type { Database } from '../db/database.ts'
 import { placementOf, type Runtime } from '../runtime/runtime.ts'
-import { breakerThresholds } from '../queue/measure.ts'
-import { type Limits, limitsOf } from '../queue/limits.ts'
+import { breakerThresholds, type Limits, limitsOf } from '../queue/limits.ts'
 import type { Job } from '../model/jobs/job.ts'
 import { toQueue } from './queue-definition.ts'
 

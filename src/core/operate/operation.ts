@@ -8,7 +8,7 @@ import type { Operator } from '../db/audit.ts'
 import type { Work } from '../runtime/work.ts'
 import type { Parameters } from './parameters.ts'
 import type { Runtime } from '../runtime/runtime.ts'
-import { OverrideWatcher } from './overrides/watcher.ts'
+import type { OverrideWatcher } from './overrides/watcher.ts'
 
 /** The worker on whose tables an operation runs. */
 export interface OperationTarget {

@@ -15,7 +15,7 @@ import type { Database } from '../db/database.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { AbandonedFunction, ClaimedItem, WorkTable } from './kind.ts'
 import { leaseMsOf } from './lease-duration.ts'
-import { select } from './poll.ts'
+import { select } from './periodic-statements.ts'
 import { type Release, renewSql, setStatusSql } from './transitions.ts'
 
 /** The renewals within the length of a lease. Some of them can fail. */

@@ -20,6 +20,7 @@ import { createLogger } from '../telemetry/logger.ts'
 import { currentContext, type OperationContext, runInContext } from '../telemetry/context.ts'
 import { inRootContext } from '../runtime/attempt-scope.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { STILL_RUNNING } from './transitions.ts'
 
 /** The time that an attempt has to save its work once it is being handed over to another worker. */
 export const HANDOVER_MS = 2_000
@@ -58,9 +59,6 @@ const LATE_MS = 1_000
  * first write was slow or the timer is early by the database's clock.
  */
 const REPORT_MS = 600_000
-
-/** The part of an error that says that its function has not stopped. */
-export const STILL_RUNNING = 'its function has ignored `signal` and is still running'
 
 const RULES: Readonly<Record<Interruption, InterruptionRule>> = {
   timeout: {

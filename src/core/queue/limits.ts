@@ -4,7 +4,7 @@
 import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
 import type { QueueLimits, Rate } from '../model/work-queue.ts'
-import type { Keyed } from './kind.ts'
+import type { Keyed, QueueDefinition } from './kind.ts'
 
 const SLOTS_DEFAULT = { perName: 20, perWorker: 100 }
 
@@ -89,3 +89,19 @@ export const SCOPE_SQL = 'hf.scope_of(name, account, tenant, key)'
 export function hasAccountRoom(running: number, free: number): boolean {
   return free > 0 && (running === 0 || 3 * free - running >= 4)
 }
+
+/** Returns the parameter `thresholds`: the failures that open a circuit breaker, by name. */
+export const breakerThresholds = (queues: Queues): string =>
+  JSON.stringify(Object.fromEntries(queues.map(({ name, breaker }) => [name, breaker?.failures])))
+
+/** Returns the SQL for the end of the cooldown of an item's key. It is null unless the breaker is open. */
+export const cooldownEndSql = (table: string, thresholds: string): string =>
+  `(
+  select retry_at
+  from hf.${table}_breaker
+  where scope = ${SCOPE_SQL}
+    and failures >= (${thresholds}::text::jsonb ->> name)::int
+)`
+
+/** The declared queues, as far as their circuit breakers are concerned. */
+export type Queues = readonly Pick<QueueDefinition, 'name' | 'breaker'>[]

@@ -14,7 +14,7 @@ import { USE_TIMER_INDEX } from '../db/planner-hints.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { DeclaredQueue, WorkTable } from './kind.ts'
 import { leaseMsOf } from './lease-duration.ts'
-import { select } from './poll.ts'
+import { select } from './periodic-statements.ts'
 import { RELEASE_COLUMNS, RELEASE_SQL, toReleaseRow } from './transitions.ts'
 
 /** Bounds the remembered claims and unread items. The leases of any further ones expire. */

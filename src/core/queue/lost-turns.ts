@@ -18,7 +18,7 @@ import { RANK_SQL } from './tables.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { WorkTable } from './kind.ts'
 import { memoize } from './memoize.ts'
-import { BATCH_ROWS, selectOne } from './poll.ts'
+import { BATCH_ROWS, selectOne } from './periodic-statements.ts'
 
 /** The time from the start of one pass through the ready items until that of the next. */
 const PASS_MS = 30_000

@@ -10,9 +10,8 @@ import { inMs } from '../db/sql-times.ts'
 import { isOwnedSql } from '../db/bucket-fence.ts'
 import { MAY_BE_STUCK_SQL, RANK_SQL, STUCK_AFTER_SQL } from './tables.ts'
 import { queryWithRelaySettings } from '../db/planner-settings.ts'
-import type { QueueDefinition } from './kind.ts'
-import { SCOPE_SQL } from './limits.ts'
-import { selectOne } from './poll.ts'
+import { breakerThresholds, cooldownEndSql, type Queues } from './limits.ts'
+import { selectOne } from './periodic-statements.ts'
 
 /** The statuses in which items are counted. */
 export const WORK_STATES = ['scheduled', 'ready', 'running', 'blocked', 'parked', 'failed'] as const
@@ -26,21 +25,6 @@ export interface QueueCounts extends Readonly<Record<(typeof WORK_STATES)[number
   /** How long the oldest item that is due has waited for a worker, or 0 if there is none. */
   readonly ageMs: number
 }
-
-type Queues = readonly Pick<QueueDefinition, 'name' | 'breaker'>[]
-
-/** Returns the parameter `thresholds`: the failures that open a circuit breaker, by name. */
-export const breakerThresholds = (queues: Queues): string =>
-  JSON.stringify(Object.fromEntries(queues.map(({ name, breaker }) => [name, breaker?.failures])))
-
-/** Returns the SQL for the end of the cooldown of an item's key. It is null unless the breaker is open. */
-export const cooldownEndSql = (table: string, thresholds: string): string =>
-  `(
-  select retry_at
-  from hf.${table}_breaker
-  where scope = ${SCOPE_SQL}
-    and failures >= (${thresholds}::text::jsonb ->> name)::int
-)`
 
 /** True if an item's setbacks span `STUCK_AFTER_SQL`, or began that long ago and a breaker holds it back. */
 export const isStuckSql = (table: string, thresholds: string): string => `(

@@ -1,5 +1,5 @@
 /**
- * The statements with which a worker finds work. None of them claims an item.
+ * The poll, with which a worker finds work. It claims no item.
  *
  * A poll makes items ready whose `wake_at` has passed. That column is the end of the lease of a running
  * item, and the timer of a scheduled, blocked or parked one. A sweep is a poll that scans from the
@@ -13,12 +13,11 @@
  *     their own. The scans of later polls and claims skip the time between that span and the present.
  */
 import { appendRecordSql, EXPIRED_RECORD_SQL } from './history.ts'
-import { assert } from '../base/errors/assert.ts'
 import { atMs, epochMs } from '../db/sql-times.ts'
 import type { Database } from '../db/database.ts'
-import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
-import { OPTIMIZATION_FENCE, USE_TIMER_INDEX } from '../db/planner-hints.ts'
-import { queryAllByIndex, queryByIndex } from '../db/planner-settings.ts'
+import { isHeldSql } from '../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
+import { queryAllByIndex } from '../db/planner-settings.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 import { isHeldVersionSql } from '../db/tables/copies.ts'
 import {
@@ -31,9 +30,8 @@ import type { DeclaredQueue, ExpiredItem, WorkTable } from './kind.ts'
 import { memoize } from './memoize.ts'
 import { isRenewedSql } from './renewals.ts'
 import { RENEWAL_MS_MAX, setStatusSql } from './transitions.ts'
-
-/** Bounds the rows that one statement changes for one name. */
-export const BATCH_ROWS = 1_000
+import { BATCH_ROWS } from './periodic-statements.ts'
+import { firstTurnsSql, MAY_WAKE, namesOf, queuesSql, timersSql, versionsOf } from './work-scans.ts'
 
 /**
  * How far the start of a scan stays behind the clock. A row becomes visible only when it commits,
@@ -41,154 +39,6 @@ export const BATCH_ROWS = 1_000
  */
 export const COMMIT_MARGIN_MS = 2_000
 const COMMIT_MARGIN_SQL = `interval '${COMMIT_MARGIN_MS} ms'`
-
-/** Bounds the lines of one queue that a sweep finds. */
-const LINES_MAX = 1_000
-
-const IS_OWNED = isOwnedSql()
-
-/** Runs a periodic statement, with a tag that hides it in simulator traces. @throws HF_DB_* */
-export async function select<Row>(
-  database: Pick<Database, 'queryAll'>,
-  text: string,
-  ...params: unknown[]
-): Promise<Row[]> {
-  const statement = { text: `${text} ${sqlTag('job-poll')}`, params, isPlannedOnce: true }
-  return (await queryByIndex<Row>(database, statement)).rows
-}
-
-/** Like `select`, for a statement without a table. @throws HF_DB_* */
-export async function selectOne<Row>(
-  database: Database,
-  text: string,
-  ...params: unknown[]
-): Promise<Row> {
-  const [row] = await select<Row>(database, text, ...params)
-  assert(row !== undefined, 'a select without a table returns one row')
-  return row
-}
-
-/** Returns a `from` item with a row for each queue. The arguments are parameters that hold arrays. */
-const queuesSql = (names: string, versions: string): string =>
-  `unnest(${names}::text[], ${versions}::int[]) as queues(wanted, declared_version)`
-
-const namesOf = (queues: readonly DeclaredQueue[]): string[] => queues.map(({ name }) => name)
-const versionsOf = (queues: readonly DeclaredQueue[]): number[] =>
-  queues.map(({ version }) => version)
-
-/**
- * True for every timer, and for the lease of an item that this worker could run. The crash of a
- * newer item is counted by a worker that declares its version. Its timer is not left
- * to that worker, because every sweep would read it again.
- */
-const MAY_WAKE = `(status <> 'running' or version <= declared_version)`
-
-/** Selects some timers. */
-interface TimerScan {
-  /** The result of `queuesSql`, which further `from` items can follow. */
-  readonly from: string
-  /** Returns the condition on the time, which is in `column`. */
-  readonly isInRange: (column: string) => string
-  /** The condition on an item that waits for nothing but its `wake_at`. */
-  readonly condition: string
-  /** It may end in a locking clause. @defaultValue 1 */
-  readonly limit?: string
-  /** @defaultValue the earliest first */
-  readonly order?: 'desc'
-}
-
-/**
- * Returns a `from` item with the first timers and leases: up to `limit` for each name and status. Each pair is one
- * ordered scan of the `_timer` index. The timers of the items that wait for a quota are one more.
- */
-function timersSql({ table, hasQuotaLines }: TimerKind, scan: TimerScan): string {
-  const { from, isInRange, condition, limit = '1', order = '' } = scan
-  const firstSql = (column: string, selects: string): string => `
-    lateral (
-      select ctid as address, status, owner, ${column} as due_at
-      from hf.${table} as item
-      where name = wanted
-        and ${selects}
-        and ${isInRange(column)}
-        and ${IS_OWNED}
-      order by ${column} ${order}
-      limit ${limit}
-    ) as first`
-  const inQuotaLines = `
-    union all
-    select first.*
-    from ${from}, ${firstSql('timer_at', 'timer_at is not null')}`
-  return `(
-    select first.*
-    from ${from},
-      unnest(array['scheduled', 'blocked', 'running', 'parked']) as statuses(waiting),
-      ${firstSql('wake_at', `status = waiting and ${USE_TIMER_INDEX} and ${condition}`)}
-    ${hasQuotaLines === true ? inQuotaLines : ''}
-  ) as timer`
-}
-
-type TimerKind = Pick<WorkTable, 'table' | 'hasQuotaLines'>
-
-/** Returns a `from` list with the first turn that the worker could use in each line of `queues`. */
-function firstTurnsSql(table: string, queues: string): string {
-  // The name of a line is that of its queue, which a space and more can follow. "!" is the character after the space.
-  const nextLineSql = (condition: string): string => `
-    select line, turn_at
-    from hf.${table}_turn
-    where ${condition}
-      and list < wanted || '!'
-      and version <= declared_version
-    order by list, turn_at
-    limit 1`
-  return `
-    ${queues},
-    lateral (
-      -- Each step finds the next line with one index lookup.
-      with recursive found as (
-        (${nextLineSql('list >= wanted')})
-        union all
-        select next.*
-        from found, lateral (${nextLineSql('list > found.line')}) as next
-      )
-      select *
-      from found
-      limit ${LINES_MAX}
-    ) as first`
-}
-
-/**
- * Returns a SQL expression for the time at which an idle worker next has work. `bind` adds a
- * parameter and returns its placeholder.
- */
-export function selectNextWork(
-  kind: TimerKind,
-  declared: readonly DeclaredQueue[],
-  bind: (value: unknown) => string,
-): string {
-  const { table } = kind
-  const queues = queuesSql(bind(namesOf(declared)), bind(versionsOf(declared)))
-  return `least(
-    -- The first timer or lease.
-    (
-      select min(due_at)
-      from ${timersSql(kind, { from: queues, isInRange: () => 'true', condition: MAY_WAKE })}
-    ),
-    -- The first end of a retention. It is delayed, so that one wakeup purges many rows.
-    (
-      select expires_at + interval '10 minutes'
-      from hf.${table}
-      where expires_at is not null
-        and ${IS_OWNED}
-      order by expires_at
-      limit 1
-    ),
-    -- The first turn.
-    (
-      select min(turn_at)
-      from ${firstTurnsSql(table, queues)}
-    )
-  )`
-}
 
 /** What a poll has done and found. */
 export interface Poll {

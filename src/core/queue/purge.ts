@@ -6,7 +6,7 @@ import type { Database } from '../db/database.ts'
 import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
 import { USE_BREAKER_EXPIRY_INDEX, USE_START_EXPIRY_INDEX } from '../db/planner-hints.ts'
 import type { WorkTable } from './kind.ts'
-import { BATCH_ROWS, selectOne } from './poll.ts'
+import { BATCH_ROWS, selectOne } from './periodic-statements.ts'
 import { purgeRenewalsSql } from './renewals.ts'
 
 const IS_OWNED = isOwnedSql()

@@ -30,7 +30,7 @@ import { PRIORITY_MAX } from './tables.ts'
 import type { Quota, Rate } from '../model/work-queue.ts'
 import type { ClaimedItem } from './kind.ts'
 import { type Limits, quotaScopeOf, rateScopeOf } from './limits.ts'
-import { selectOne } from './poll.ts'
+import { selectOne } from './periodic-statements.ts'
 
 /**
  * Returns the `quota_id` of an item that waits for a quota. It is stored, so it must never change. It is below every

@@ -17,7 +17,7 @@ import { inMs } from '../db/sql-times.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { DeclaredQueue, WorkTable } from './kind.ts'
 import { leaseMsOf } from './lease-duration.ts'
-import { select } from './poll.ts'
+import { select } from './periodic-statements.ts'
 import { storeRenewalsSql } from './renewals.ts'
 
 /** Bounds an extension, as a number of leases, and with it the wait after a crash during a stall. */

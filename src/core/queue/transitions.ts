@@ -9,7 +9,6 @@ import type { Database } from '../db/database.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { queryByIndex } from '../db/planner-settings.ts'
 import { CRASHES_PARKED } from './crashes.ts'
-import { STILL_RUNNING } from './function-runner.ts'
 import type { Lease, Outcome } from './kind.ts'
 import { setErrorSql } from './error-pattern.ts'
 
@@ -66,6 +65,9 @@ export const RETRY_SQL: string = `${setStatusSql(`'ready'`, RETRIED_WAKE_AT)},
 
 /** True for an item that waits for an operator to find out whether it has taken effect. */
 export const IS_OUTCOME_UNKNOWN_SQL = `(status = 'parked' and error_code is not distinct from 'HF_OUTCOME_UNKNOWN')`
+
+/** The part of an error that says that its function has not stopped. */
+export const STILL_RUNNING = 'its function has ignored `signal` and is still running'
 
 /** True for an item whose function is overdue or abandoned (`function-runner.ts`). */
 export const IS_STILL_RUNNING_SQL: string = `(status = 'running' and (

@@ -22,32 +22,31 @@
  *   duplicates-wait-for-durability: A duplicate is reported as done only when the original is as durable as a new
  *     commit would be (replay-locks-the-earlier-claim in `core/transaction/inbox.ts`).
  */
-import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
+import { isHoldfastError } from '../base/errors/error.ts'
 import { Deadline } from '../base/time/deadline.ts'
 import type { Statement } from '../db/connection.ts'
 import { type HandlerScope, openHandlerScope } from './handler-scope.ts'
 import {
   type Claim,
-  type InboxRecord,
   claimAll,
   claimKey,
+  findRecord,
+  findRecordWithTimeout,
   insertRecordStatement,
+  lockClaims,
   lockKey,
   storeRefusal,
   storeResponseStatement,
-  lockClaims,
-  findRecord,
-  findRecordWithTimeout,
 } from './inbox.ts'
 import { currentShareClaim } from '../db/connection-share.ts'
 import type { Transaction, TransactionOptions } from '../db/database.ts'
 import { whenVisible } from '../db/distribution.ts'
-import { ERASED_RESPONSE, withTenantLabel } from './erased-responses.ts'
-import { isSameInput } from './fingerprint.ts'
+import { withTenantLabel } from './erased-responses.ts'
 import { inProgressError, type KeyWait, lockTimeoutFor, whenKeyIsFree } from './key-wait.ts'
 import { transact } from './own-client.ts'
 import type { PendingEvent } from '../runtime/pending-event.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { type CommandResponse, toStoredResponse } from './stored-response.ts'
 
 /** Holds the result of a handler invocation, ready to be committed. */
 export interface HandlerResult {
@@ -62,13 +61,6 @@ export interface HandlerResult {
    * the response is stored.
    */
   readonly isRefused: boolean
-}
-
-/** Holds a command's response, which is either new or replayed from the inbox. */
-export interface CommandResponse {
-  readonly status: number
-  readonly body: string
-  readonly isReplayed: boolean
 }
 
 /** Configures one execution of a command handler. */
@@ -304,27 +296,6 @@ async function replay(tx: Transaction, keyClaim: Claim): Promise<CommandResponse
   const record = await findRecord(tx, keyClaim)
   if (record === undefined) throw inProgressError(keyClaim.id)
   return toStoredResponse(record, keyClaim)
-}
-
-/** Returns the response to replay. @throws HF_IDEMPOTENCY_KEY_CANCELLED, _ERASED or _MISMATCH */
-export function toStoredResponse(record: InboxRecord, keyClaim: Claim): CommandResponse {
-  // This check comes first, because a tombstone has no fingerprint.
-  if (record.state !== 'done') {
-    throw new HoldfastError('HF_IDEMPOTENCY_KEY_CANCELLED', {
-      detail: `the key '${keyClaim.id}' is ${record.state}`,
-    })
-  }
-  if (record.status === ERASED_RESPONSE.status && record.body?.startsWith(ERASED_RESPONSE.prefix)) {
-    throw new HoldfastError('HF_IDEMPOTENCY_KEY_ERASED', {
-      detail: `the key '${keyClaim.id}' has been used, and its response was erased`,
-    })
-  }
-  if (!isSameInput(record.fingerprint, keyClaim.fingerprint)) {
-    throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', {
-      detail: `the key '${keyClaim.id}' was first used with a different input`,
-    })
-  }
-  return { status: record.status ?? 200, body: record.body ?? '', isReplayed: true }
 }
 
 async function runInSavepoint(tx: Transaction, handler: CommandHandler): Promise<HandlerResult> {

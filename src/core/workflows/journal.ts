@@ -7,16 +7,16 @@
 import { assert } from '../base/errors/assert.ts'
 import type { Code } from '../base/errors/code.ts'
 import type { WorkflowChange } from '../telemetry/events.ts'
-import type { ReceivedRecord } from './received-values.ts'
 import {
   type Attempts,
+  awaitsOperator,
   type Entry,
   hasEnded,
   isUnknownPivot,
-  awaitsOperator,
   needsOutcome,
   type Payments,
   type Phase,
+  type ReceivedRecord,
   type Setback,
   type StoredFailure,
   taskOf,

@@ -17,7 +17,8 @@ import type { Workflow } from '../model/workflows/workflow.ts'
 import type { Journal } from './journal.ts'
 import { parseAccepted } from './received-values.ts'
 import type { Request, TimerRequest } from './requests.ts'
-import { eventValue, type StoredEvent } from './value-schemas.ts'
+import { eventValue } from './value-schemas.ts'
+import type { StoredEvent } from './send-event.ts'
 import { describeProblem, workflowValues } from './values.ts'
 
 /** An event that no wait has taken. */

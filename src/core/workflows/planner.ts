@@ -65,7 +65,7 @@ import { stepKeysOf } from './tree.ts'
 import { asSettled, isOutcomeUnknown, unansweredSince } from './unknown-outcomes.ts'
 import { UnsettledSteps } from './unsettled-steps.ts'
 import { describeProblem, encodeInput, encodeResult, workflowValues } from './values.ts'
-import { summarizeFanOuts } from './fan-out-progress.ts'
+import { summarizeFanOuts } from './fan-out-summary.ts'
 
 const STEPS_LISTED = 10
 const CYCLE_MS_MIN = 1_000

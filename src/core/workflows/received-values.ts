@@ -23,15 +23,7 @@ import { canonicalJson } from '../model/serialization/json.ts'
 import { isPlainObject } from '../model/serialization/shape.ts'
 import { withoutRefinements } from '../model/serialization/refinements.ts'
 import { decodeResult, encodeResult, workflowValues } from './values.ts'
-
-/**
- * The text of a `Patch`, by a hash of the stored text and the version (changed-values-are-parsed-afresh). It is empty
- * if nothing differed.
- */
-export type ReceivedRecord = Readonly<Record<string, string>>
-
-/** The record of a result that an operator has given. No schema has accepted it yet. */
-export const FROM_OPERATOR: ReceivedRecord = { operator: '' }
+import type { ReceivedRecord } from './states.ts'
 
 /** True if an operator has given the result. Version 0.4 has not recorded that. */
 export function isFromOperator(record: ReceivedRecord | undefined): boolean {

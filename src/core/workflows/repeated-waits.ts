@@ -12,7 +12,7 @@
 import type { Journal } from './journal.ts'
 import type { Request, TimerRequest } from './requests.ts'
 import { type Entry, hasEnded, savedOutputOf } from './states.ts'
-import type { StoredEvent } from './value-schemas.ts'
+import type { StoredEvent } from './send-event.ts'
 import { workflowValues } from './values.ts'
 
 /** Returns the event that a step has taken, if it is a wait. */

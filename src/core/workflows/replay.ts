@@ -32,7 +32,7 @@ import { currentContext, runInContext, type WorkflowScope } from '../telemetry/c
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { EventReader, type PendingEvent } from './pending-events.ts'
 import { RunProgress } from './progress.ts'
-import { receive, type ReceivedRecord, type StoredValue } from './received-values.ts'
+import { receive, type StoredValue } from './received-values.ts'
 import { assertMayWait } from './repeated-waits.ts'
 import {
   type FunctionRequest,
@@ -43,14 +43,15 @@ import {
 } from './requests.ts'
 import { checkShape } from './result-shapes.ts'
 import { type Decisions, searchDecisions } from './since.ts'
-import { type Entry, hasEnded, mayHaveEffect, savedOutputOf } from './states.ts'
 import {
-  eventValue,
-  inputValue,
-  isUnchecked,
-  resultValue,
-  type StoredEvent,
-} from './value-schemas.ts'
+  type Entry,
+  hasEnded,
+  mayHaveEffect,
+  type ReceivedRecord,
+  savedOutputOf,
+} from './states.ts'
+import { eventValue, inputValue, isUnchecked, resultValue } from './value-schemas.ts'
+import type { StoredEvent } from './send-event.ts'
 import { decodeResult, describeProblem, workflowValues } from './values.ts'
 import { refusingSurplus } from '../model/surplus-arguments.ts'
 

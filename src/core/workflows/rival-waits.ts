@@ -15,7 +15,7 @@ import { takenEventOf } from './repeated-waits.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import type { Request, TimerRequest } from './requests.ts'
 import type { Entry } from './states.ts'
-import type { StoredEvent } from './value-schemas.ts'
+import type { StoredEvent } from './send-event.ts'
 import { workflowValues } from './values.ts'
 
 /** Returns the mistake of a function with two waits for one event (one-wait-accepts-each-event). */

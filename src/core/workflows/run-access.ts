@@ -48,7 +48,7 @@ export function keyOf(
 }
 
 /** True for a run that has started, is on this shard and is still retained. */
-export const IS_VISIBLE = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED_SQL}`
+export const IS_VISIBLE: string = `status <> 'unmatched' and ${IN_CURRENT_BUCKET} and not ${IS_EXPIRED_SQL}`
 
 /** Matches the run whose `RunKey` is in $1, $2 and $3. */
 export const HAS_KEY = '(name, tenant, id) = ($1, $2, $3::text::uuid)'
@@ -77,7 +77,7 @@ export async function fingerprintOf(
  * Deletes runs whose retention has ended, so that their IDs can be used again. $1 is the name of the
  * workflow's job, $2 is the tenant, and $3 is a JSON array with the IDs of the rows.
  */
-export const DELETE_EXPIRED = `
+export const DELETE_EXPIRED: string = `
   delete from hf.job as job
   where name = $1
     and tenant = $2

@@ -30,7 +30,6 @@ import {
   type SendResult,
 } from './event-keys.ts'
 import { PHASE_SQL } from './status.ts'
-import type { StoredEvent } from './value-schemas.ts'
 import { workflowValues } from './values.ts'
 import {
   DELETE_EXPIRED,
@@ -247,4 +246,12 @@ export async function storeEvent(
   const detail = `'${type}' arrived, but the run ${mayBeNeeded ? 'has not started' : `is ${run.status}`}`
   await access.onChange(rowCount === 0 ? 'event-dropped' : 'event-unmatched', [runId], detail)
   return result
+}
+
+/** An event as it is stored. */
+export interface StoredEvent {
+  readonly type: string
+  /** JSON text. */
+  readonly payload: string
+  readonly version: number
 }

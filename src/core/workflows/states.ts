@@ -6,11 +6,10 @@
  * database's clock.
  */
 import type { Code } from '../base/errors/code.ts'
-import { STILL_RUNNING } from '../queue/function-runner.ts'
+import { STILL_RUNNING } from '../queue/transitions.ts'
 import type { AttemptRecord } from '../queue/history.ts'
 import type { WorkflowFailure } from '../model/workflows/workflow-client.ts'
 import type { StepKind } from '../telemetry/events.ts'
-import type { ReceivedRecord } from './received-values.ts'
 
 /** A `WorkflowFailure` whose `data` is the text from `encodeResult`. */
 export type StoredFailure = WorkflowFailure & { readonly data?: string | undefined }
@@ -310,3 +309,12 @@ export function attemptOf(entry: Entry): number {
   // Version 0.2 has counted only failures.
   return 1 + (history?.at(-1)?.attempt ?? setback?.failures ?? 0)
 }
+
+/**
+ * The text of a `Patch`, by a hash of the stored text and the version (changed-values-are-parsed-afresh). It is empty
+ * if nothing differed.
+ */
+export type ReceivedRecord = Readonly<Record<string, string>>
+
+/** The record of a result that an operator has given. No schema has accepted it yet. */
+export const FROM_OPERATOR: ReceivedRecord = { operator: '' }

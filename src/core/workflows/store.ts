@@ -28,7 +28,13 @@ import { pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
 import { listTakenTypes } from './repeated-waits.ts'
 import { toSavedBy } from './starts.ts'
-import { type SaveFields, toJournal, writeCheckpoint, writeEntry } from './stored-journal.ts'
+import {
+  type SaveFields,
+  selectArchive,
+  toJournal,
+  writeCheckpoint,
+  writeEntry,
+} from './stored-journal.ts'
 import { stepKeysOf } from './tree.ts'
 import { PRIORITY_MAX } from '../queue/tables.ts'
 import { quotaIdOf } from '../queue/quotas.ts'
@@ -462,10 +468,6 @@ export async function readInbox(
   } = await queryByIndex<Inbox>(database, { text: READ_INBOX, params, isPlannedOnce: true })
   return found?.wakes === known.wakes ? known : found
 }
-
-/** Returns the SQL for the archived entries of the run with an ID, as JSON text. */
-export const selectArchive = (id: string): string =>
-  `(select json_agg(entry)::text from hf.workflow_step where run = ${id})`
 
 /** Returns the journal of a claimed run. @throws HF_DB_* */
 export async function readJournal(

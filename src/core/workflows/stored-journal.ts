@@ -319,3 +319,7 @@ function assumptionOf({ step, undo }: Entry): StoredEntry['assumed'] {
   if (hasEnded(undo) && undo.isAssumed) return 'compensated'
   return hasEnded(step) && step.isAssumed ? step.state : undefined
 }
+
+/** Returns the SQL for the archived entries of the run with an ID, as JSON text. */
+export const selectArchive = (id: string): string =>
+  `(select json_agg(entry)::text from hf.workflow_step where run = ${id})`

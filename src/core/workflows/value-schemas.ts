@@ -10,14 +10,7 @@ import { isFromOperator, type StoredValue } from './received-values.ts'
 import { isTimer, type Request } from './requests.ts'
 import { type Entry, savedOutputOf } from './states.ts'
 import { decodeResult, workflowValues } from './values.ts'
-
-/** An event as it is stored. */
-export interface StoredEvent {
-  readonly type: string
-  /** JSON text. */
-  readonly payload: string
-  readonly version: number
-}
+import type { StoredEvent } from './send-event.ts'
 
 /** A schema, with its name for errors. */
 interface NamedSchema {

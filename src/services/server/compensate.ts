@@ -29,11 +29,11 @@ import {
 } from './compensation.ts'
 import type { Claim } from '../../core/transaction/inbox.ts'
 import {
-  type CommandResponse,
   executeCommand,
   executeTransaction,
   type HandlerResult,
 } from '../../core/transaction/idempotent-transaction.ts'
+import type { CommandResponse } from '../../core/transaction/stored-response.ts'
 import { copyForAttempt } from '../../core/transaction/copy-for-attempt.ts'
 import { type KeyWait, whenKeyIsFree } from '../../core/transaction/key-wait.ts'
 import type { Transaction } from '../../core/db/database.ts'

@@ -18,12 +18,12 @@ import type { Streaming } from '../../calls/model/streamed-output.ts'
 import { holdsSecret } from '../../core/model/serialization/secrets.ts'
 import type { Claim } from '../../core/transaction/inbox.ts'
 import {
-  type CommandResponse,
   executeCommand,
   findStoredResponse,
   type HandlerResult,
   isKeyUsed,
 } from '../../core/transaction/idempotent-transaction.ts'
+import type { CommandResponse } from '../../core/transaction/stored-response.ts'
 import { copyForAttempt } from '../../core/transaction/copy-for-attempt.ts'
 import { fingerprint, slowFingerprint } from '../../core/transaction/fingerprint.ts'
 import { inboxId } from '../../core/transaction/inbox-id.ts'

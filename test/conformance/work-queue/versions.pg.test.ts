@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { JOB_TABLE } from '../../../src/core/jobs/worker.ts'
-import { selectNextWork } from '../../../src/core/queue/poll.ts'
+import { selectNextWork } from '../../../src/core/queue/next-work.ts'
 import { jobDriver } from '../../core/jobs/driver.ts'
 import { engines } from '../../support/databases.ts'
 import type { Ending, Item, User, Work } from './driver.ts'

@@ -5,9 +5,6 @@ import { isOwnedSql } from '../../db/bucket-fence.ts'
 import type { Partition } from './partition.ts'
 import { heldParams, heldSql, IS_DELAYED, IS_READY, type WatermarkLookup } from './scan-bounds.ts'
 
-/** The channel that relays listen on. Like a table's name, it differs between services. */
-export const OUTBOX_CHANNEL = 'hf.outbox'
-
 /**
  * How far ahead the query looks for delayed events. Without a bound, it would have to pass the index entries
  * of all canceled events. A later query finds the events beyond the bound.

@@ -16,8 +16,7 @@ import type { Tracer } from '../../telemetry/tracer.ts'
 import type { World } from '../../base/world/world.ts'
 import { BacklogGauge } from './backlog.ts'
 import { createEmitter } from './emit-buffer.ts'
-import { OUTBOX_CHANNEL } from './next-due.ts'
-import { writeEvents } from './writer.ts'
+import { OUTBOX_CHANNEL, writeEvents } from './writer.ts'
 import type { Work } from '../../runtime/work.ts'
 
 /** Describes the result of emitting an event. */

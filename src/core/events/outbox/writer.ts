@@ -491,3 +491,6 @@ function reportEmitted(
     traceId: trace.traceId,
   })
 }
+
+/** The channel that relays listen on. Like a table's name, it differs between services. */
+export const OUTBOX_CHANNEL = 'hf.outbox'

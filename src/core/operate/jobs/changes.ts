@@ -23,8 +23,7 @@ import {
   RETRY_SQL,
   setStatusSql,
 } from '../../queue/transitions.ts'
-import { cooldownEndSql } from '../../queue/measure.ts'
-import { SCOPE_SQL } from '../../queue/limits.ts'
+import { cooldownEndSql, SCOPE_SQL } from '../../queue/limits.ts'
 import type { ChangeReport, RepairOptions } from '../../model/jobs/work-filter.ts'
 import { eraseKeysSql } from '../erasure/erase-keys.ts'
 import {

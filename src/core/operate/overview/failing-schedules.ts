@@ -3,7 +3,7 @@
  */
 import type { Database } from '../../db/database.ts'
 import { isOwnedSql } from '../../db/bucket-fence.ts'
-import { SCHEDULE_ERROR_SQL } from '../../jobs/schedule-store.ts'
+import { SCHEDULE_ERROR_SQL } from '../../jobs/stored-schedules.ts'
 import { type BoundedCount, selectNames, selectRows, shareSql } from '../search/bounded-reads.ts'
 
 /** The failing schedules with one name, and the error of one of them. */

@@ -13,7 +13,7 @@
 import { usageError } from '../../base/errors/error.ts'
 import { auditStatement, type Operator } from '../../db/audit.ts'
 import { PATTERN_SQL } from '../../queue/error-pattern.ts'
-import { breakerThresholds } from '../../queue/measure.ts'
+import { breakerThresholds } from '../../queue/limits.ts'
 import type { OperationCall } from '../../operate/operation.ts'
 import type { Risk } from '../../model/jobs/work-filter.ts'
 import { type Candidate, changeBatch, decisionSql, REFUSALS } from '../jobs/changes.ts'

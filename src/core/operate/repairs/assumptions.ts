@@ -2,11 +2,10 @@
  * Records in a journal what an operator has established about a step, without running the step. It does no I/O.
  */
 import { type Journal, ON_COMPENSATED } from '../../workflows/journal.ts'
-import { FROM_OPERATOR } from '../../workflows/received-values.ts'
 import { type Assumption, RepairRefused, type RepairRequest } from './repair-request.ts'
 import { hasPivot, isTimerEntry } from './repair-tree.ts'
 import { follows } from '../../workflows/step-order.ts'
-import { type Entry, hasEnded, taskOf } from '../../workflows/states.ts'
+import { type Entry, FROM_OPERATOR, hasEnded, taskOf } from '../../workflows/states.ts'
 import { asSettled } from '../../workflows/unknown-outcomes.ts'
 
 const BY_HAND = 'Do the work by hand, and use `--assume succeeded --result JSON --reason TEXT`.'

@@ -10,7 +10,8 @@ import { formatTimestamp } from '../../base/world/timestamp.ts'
 import type { Transaction } from '../../db/database.ts'
 import { CAN_DISMISS_SQL } from '../../jobs/failures.ts'
 import type { MissedSlots } from '../../jobs/missed-slots.ts'
-import type { SlotJob, SlotTarget, StoredSchedule } from '../../jobs/schedule-store.ts'
+import type { SlotJob, SlotTarget } from '../../jobs/schedule-store.ts'
+import type { StoredSchedule } from '../../jobs/stored-schedules.ts'
 
 /**
  * Selects the jobs that have run, that will run, or that wait for an operator. A job that stands for missed slots is

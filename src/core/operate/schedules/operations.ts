@@ -22,13 +22,8 @@ import { withoutRepeatedSlots } from './backfill.ts'
 import { deriveKey } from '../../jobs/idempotency-key.ts'
 import { readAllowed } from '../jobs/risks.ts'
 import { findSchedules, parsePosition, toSchedulePage } from './list.ts'
-import {
-  enqueueSlots,
-  IS_WRITABLE,
-  LAST_JOB,
-  SELECT_SCHEDULES,
-  type StoredSchedule,
-} from '../../jobs/schedule-store.ts'
+import { enqueueSlots, IS_WRITABLE } from '../../jobs/schedule-store.ts'
+import { LAST_JOB, SELECT_SCHEDULES, type StoredSchedule } from '../../jobs/stored-schedules.ts'
 import type { SearchResult } from '../search/operations.ts'
 import { findTarget, toSlotJob } from '../../jobs/slot-target.ts'
 import { quoteOwner } from '../../model/worker-name.ts'

@@ -11,7 +11,7 @@ import { types } from 'node:util'
 import { isTemporal, toEpochMs } from '../../base/time/temporal.ts'
 import { IN_CURRENT_BUCKET } from '../../db/bucket-fence.ts'
 import type { StoredValues } from '../../runtime/background/stored-values.ts'
-import { breakerThresholds } from '../../queue/measure.ts'
+import { breakerThresholds } from '../../queue/limits.ts'
 import { assertKnownOptions } from '../../model/options.ts'
 import type { Job } from '../../model/jobs/job.ts'
 import type {

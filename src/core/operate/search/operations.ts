@@ -2,7 +2,7 @@
  * Defines the operator actions that list and count jobs or runs.
  */
 import type { Database } from '../../db/database.ts'
-import { BATCH_ROWS } from '../../queue/poll.ts'
+import { BATCH_ROWS } from '../../queue/periodic-statements.ts'
 import {
   type AdminOperation,
   list,

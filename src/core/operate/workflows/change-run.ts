@@ -24,7 +24,7 @@ export interface RunTarget extends RunName {
 }
 
 /** Matches one run. $1 is the name of the workflow, and $2 is the ID of the run with its tenant. */
-export const HAS_NAME = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
+export const HAS_NAME: string = `name = '${WORKFLOW_JOB_PREFIX}' || $1::text and run_id = $2`
 
 interface SelectedRun extends StoredRow {
   readonly isMatch: boolean

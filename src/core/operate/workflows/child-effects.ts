@@ -9,8 +9,7 @@ import { CHILD_STATE_SQL, CHILD_STATES } from '../../jobs/tables.ts'
 import { ON_COMPENSATED } from '../../workflows/journal.ts'
 import type { Entry } from '../../workflows/states.ts'
 import { type ChildEffects, effectsOf } from './step-effects.ts'
-import { selectArchive } from '../../workflows/store.ts'
-import { toJournal } from '../../workflows/stored-journal.ts'
+import { selectArchive, toJournal } from '../../workflows/stored-journal.ts'
 import type { Query } from '../../workflows/tree.ts'
 
 /** What the children of some steps have left. */

@@ -24,8 +24,7 @@ import type { Journal } from '../../workflows/journal.ts'
 import { describeRepair, type RepairedStep, type RepairReport } from '../repairs/repair-report.ts'
 import { listRepeatable } from '../repairs/repair-request.ts'
 import { RUNS_FOR_OPERATORS } from '../search/run-snapshots.ts'
-import { selectArchive } from '../../workflows/store.ts'
-import { toJournal } from '../../workflows/stored-journal.ts'
+import { selectArchive, toJournal } from '../../workflows/stored-journal.ts'
 
 const NOT_ENDED_BY_CHILD: RepairOutcome = {
   isRepaired: false,

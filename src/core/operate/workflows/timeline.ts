@@ -11,7 +11,7 @@ import { hasStoppedChildren } from '../../workflows/child-holds.ts'
 import type { StepChildren } from './child-summaries.ts'
 import { ON_COMPENSATED } from '../../workflows/journal.ts'
 import { effectsOf, wasUnknown } from './step-effects.ts'
-import type { StoredEvent } from '../../workflows/value-schemas.ts'
+import type { StoredEvent } from '../../workflows/send-event.ts'
 import {
   type Entry,
   hasEnded,
