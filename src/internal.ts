@@ -1,6 +1,6 @@
 /**
  * `holdfast/internal`: the runtime internals that `holdfast-dev` needs. This is not a public API:
- * it changes without notice, which is why the two packages must have the same version.
+ * it changes without notice, which is why the two packages must come from the same build.
  *
  * The exports are grouped by folder, in the order of ARCHITECTURE.md.
  */
@@ -10,6 +10,7 @@ export type { Code } from './core/base/errors/code.ts'
 export { escapeLines, escapeText } from './core/base/errors/escape.ts'
 export { HoldfastError, isHoldfastError } from './core/base/errors/error.ts'
 export { isError } from './core/base/errors/is-error.ts'
+export { assertSameBuild } from './core/base/modules/build-check.ts'
 export { CronSlots } from './core/base/time/cron.ts'
 export { isPointInTime } from './core/base/time/delay.ts'
 export {

@@ -6,6 +6,7 @@
  * loads a few files much faster than several hundred (ADR 0075).
  */
 import { execFileSync } from 'node:child_process'
+import { hash } from 'node:crypto'
 import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, posix } from 'node:path'
 import { buildConsole } from '../packages/console/build.ts'
@@ -19,6 +20,9 @@ const COMMENTS = /^ *\/\*\*(?:(?!\*\/).)*\*\/\n/gms
 
 /** A comment that is followed by a declaration belongs to that. */
 const FILE_COMMENT = /^\/\*\*(?:(?!\*\/).)*\*\/\n(?=import |\/\*\*)/s
+
+/** It is the same on every machine that builds a commit (`core/base/modules/build-check.ts`). */
+const SOURCES_HASH = JSON.stringify(hashSources())
 
 const RUNTIME: PackageModules = {
   folder: '.',
@@ -34,7 +38,8 @@ const RUNTIME: PackageModules = {
     'services/sql-clients/drizzle',
     'services/sql-clients/kysely',
   ],
-  importMeta: {
+  define: {
+    SOURCES_HASH,
     // An application may bundle the runtime into an ES module, which has no `__filename`. Its main file is the best guess.
     'import.meta.filename': `(typeof __filename === 'string' ? __filename : process.argv[1] ?? process.execPath)`,
   },
@@ -57,7 +62,7 @@ const DEVELOPMENT_TOOLS: PackageModules = {
     'sim/database/lockstep/server-thread',
     'sim/node/patch/watchdog-thread',
   ],
-  importMeta: {
+  define: {
     'import.meta.main': '(require.main === module)',
     'import.meta.resolve': `((name) => require('node:url').pathToFileURL(require.resolve(name)).href)`,
   },
@@ -66,7 +71,8 @@ const DEVELOPMENT_TOOLS: PackageModules = {
     preserveModules: true,
     preserveModulesRoot: 'src',
     // The runtime refuses an older Node.js, which could not even parse some of these modules.
-    intro: ({ isEntry }) => (isEntry ? 'require("holdfast/internal");' : ''),
+    intro: ({ isEntry }) =>
+      isEntry ? `require("holdfast/internal").assertSameBuild(${SOURCES_HASH});` : '',
     entryFileNames: ({ name }) => `${name.replaceAll('node_modules', 'third-party')}.js`,
   },
 }
@@ -86,6 +92,12 @@ compile('packages/create-holdfast')
 for (const name of ['dev', 'create-holdfast']) cpSync('LICENSE', `packages/${name}/LICENSE`)
 writeDocs('packages/dev')
 writeFileSync('dist/guide.md', createRuntimeGuide())
+
+function hashSources(): string {
+  const files = globSync('src/**/*.{ts,sql}', { exclude: ['**/*.test.ts'] })
+  const texts = files.map((file) => readFileSync(file, 'utf8').replaceAll('\r\n', '\n'))
+  return hash('sha256', texts.toSorted().join('')).slice(0, 16)
+}
 
 /** Replaces the documentation in a package's folder. */
 function writeDocs(folder: string): void {

@@ -25,8 +25,11 @@ export interface PackageModules {
    * application does. They must not have any state.
    */
   readonly dualEntryPoints?: readonly string[]
-  /** CommonJS expressions for members of `import.meta`. Rolldown has defaults for `url`, `filename` and `dirname`. */
-  readonly importMeta: Readonly<Record<string, string>>
+  /**
+   * CommonJS expressions for constants and for members of `import.meta`. Rolldown has defaults for its `url`, `filename`
+   * and `dirname`.
+   */
+  readonly define: Readonly<Record<string, string>>
   readonly output: OutputOptions
 }
 
@@ -49,7 +52,7 @@ export async function emitModules(modules: PackageModules): Promise<void> {
 
 /** Returns the names that each entry point exports. */
 async function emitCommonJs(
-  { folder, importMeta, output }: PackageModules,
+  { folder, define, output }: PackageModules,
   entryPoints: readonly string[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
@@ -66,7 +69,7 @@ async function emitCommonJs(
     plugins: [inlineSql],
     preserveEntrySignatures: 'strict',
     experimental: { chunkOptimization: { avoidRedundantChunkLoads: false } },
-    transform: { target: TARGET, define: importMeta },
+    transform: { target: TARGET, define },
     // A warning can mean that a member of `import.meta` has no replacement.
     onLog: (level, log, handle) => handle(level === 'warn' ? 'error' : level, log),
   })

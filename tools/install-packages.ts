@@ -35,7 +35,8 @@ export function installPackages(groups: readonly PackageGroup[]): void {
 function installWithRetries(folder: string): void {
   for (let attempt = 1; ; attempt += 1) {
     try {
-      execSync('npm ci', {
+      // The compilers are optional dependencies, which a project that installs Holdfast from git may omit.
+      execSync('npm ci --include=optional', {
         cwd: folder,
         stdio: ['ignore', process.stderr, process.stderr],
         timeout: attempt * INSTALL_TIMEOUT_MS,

@@ -16,7 +16,7 @@ interface Task {
 const NODE = 'node --conditions=holdfast-src'
 const BUILD = 'node tools/build.ts'
 const PACK =
-  'npm pack --silent --include-workspace-root -w packages/dev -w packages/create-holdfast'
+  'npm pack --silent --ignore-scripts --include-workspace-root -w packages/dev -w packages/create-holdfast'
 const OXLINT = 'oxlint --type-aware'
 
 const withLibraries = (...commands: readonly string[]): Task => ({

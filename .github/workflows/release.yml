@@ -35,7 +35,7 @@ jobs:
       - name: Name this repository, which the registry compares with the provenance
         run: |
           url="git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
-          npm pkg set --workspaces repository.type=git repository.url="$url"
+          npm pkg set --workspaces --include-workspace-root repository.type=git repository.url="$url"
       - name: Write the scoped tarballs
         env:
           NPM_SCOPE: ${{ vars.NPM_SCOPE }}
@@ -43,7 +43,7 @@ jobs:
       - uses: actions/upload-artifact@v4
         with:
           name: packages
-          path: dist
+          path: release
           if-no-files-found: error
 
   # Only this job has credentials. It runs no code from the repository or its dependencies.

@@ -1,5 +1,5 @@
 /**
- * `npm run prepare`: bundles the pages into one module, which the runtime imports.
+ * Bundles the pages into one module, which the runtime imports.
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
@@ -56,5 +56,3 @@ export function buildConsole(): void {
   writeFileSync(temporary, `export const FILES = new Map(${JSON.stringify(files)})\n`)
   renameSync(temporary, join(DIST, 'files.js'))
 }
-
-if (import.meta.main) buildConsole()

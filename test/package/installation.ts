@@ -9,12 +9,12 @@ import { blocksOf, sectionsOf } from '../repository/docs/page.ts'
 import { emptyProject, type Project, ROOT } from './project.ts'
 import { assertNothingOfOursIsFetched } from './templates.ts'
 
-/** Runs the commands of `docs/library/install.md` for an existing project. */
+/** Runs the commands of `docs/reference/installation.md` that vendor the packages. */
 export async function checkExistingProject(): Promise<void> {
-  const page = readFileSync(join(ROOT, 'docs/library/install.md'), 'utf8')
-  const section = sectionsOf(page).get('Add Holdfast to an existing project') ?? ''
+  const page = readFileSync(join(ROOT, 'docs/reference/installation.md'), 'utf8')
+  const section = sectionsOf(page).get('Vendor the packages') ?? ''
   const block = blocksOf(section).find(({ text }) => text.includes('npm run add -- '))
-  assert.ok(block !== undefined, 'docs/library/install.md has no commands for an existing project.')
+  assert.ok(block !== undefined, 'The reference has no commands that vendor the packages.')
   const project = emptyProject()
 
   await project.run('npm init -y')

@@ -14,6 +14,7 @@ import {
   checkUnbundledEnvironments,
 } from './environments/run.ts'
 import { checkInstallOrders, checkRanges, checkSize } from './dependencies.ts'
+import { checkGitUrl, checkTarball } from './first-program.ts'
 import { checkCompiledImage, checkImage } from './image.ts'
 import { checkDeclarations, checkExistingProject, checkPackedScaffolder } from './installation.ts'
 import { checkLibraries } from './libraries.ts'
@@ -30,6 +31,8 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
   upgrade: checkUpgrade,
   tutorial: async () => followTutorial(await scaffold('services', 'sql')),
   libraries: checkLibraries,
+  'git/npm': async () => checkGitUrl('npm'),
+  'git/pnpm': async () => checkGitUrl('pnpm'),
   publish: checkPublishing,
   drizzle: async () => {
     const project = await checkTemplate('drizzle')
@@ -53,6 +56,8 @@ const STEPS: Readonly<Record<string, () => unknown>> = {
     await checkDeclarations(project)
   },
   library: checkFirstJob,
+  'tarball/npm': async () => checkTarball('npm'),
+  'tarball/pnpm': async () => checkTarball('pnpm'),
   loading: checkLoading,
   pgbouncer: checkPgBouncer,
   existing: checkExistingProject,

@@ -40,7 +40,7 @@ async function publishWithFailures(registry: Registry): Promise<void> {
   await assert.rejects(owner.run('npm view @acme/holdfast'), /E404/)
 
   // This is what a failure after the first package leaves behind.
-  await owner.run(`npm publish '${ROOT}'/dist/holdfast/*.tgz --registry ${registry.url}`)
+  await owner.run(`npm publish '${ROOT}'/release/holdfast/*.tgz --registry ${registry.url}`)
   assert.equal((await publish()).match(/is already published/g)?.length, 1)
   assert.equal((await publish()).match(/is already published/g)?.length, 3)
 

@@ -14,7 +14,9 @@ import { emptyProject, type Project, ROOT, scaffold } from './project.ts'
 import { checkProject } from './templates.ts'
 
 const PNPM_VERSION = '12.31.0'
-const PNPM = `pnpm@${PNPM_VERSION}`
+
+/** The package of pnpm that the checks use. */
+export const PNPM = `pnpm@${PNPM_VERSION}`
 const YARN = '@yarnpkg/cli-dist@4.19.0'
 
 /** The Kysely template with pnpm and TypeScript 5.9, and its image. */
@@ -84,7 +86,7 @@ async function checkToolchain(project: Project, lockFile: string): Promise<void>
 }
 
 /** Installs packages outside any project, and returns the folder of their programs. */
-async function installTools(packages: string): Promise<string> {
+export async function installTools(packages: string): Promise<string> {
   const tools = emptyProject()
   await tools.run(`
     echo '{ "allowScripts": { "pnpm": true } }' > package.json
@@ -92,7 +94,8 @@ async function installTools(packages: string): Promise<string> {
   return join(tools.folder, 'node_modules/.bin')
 }
 
-function writeDocumentedFile({ folder }: Project, name: string): void {
+/** Writes a file that the reference shows. */
+export function writeDocumentedFile({ folder }: Project, name: string): void {
   const blocks = blocksOf(readFileSync(join(ROOT, 'docs/reference/installation.md'), 'utf8'))
   const block = blocks.find(({ text }) => text.startsWith(`# ${name}\n`))
   writeFileSync(

@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { tarballOf, VENDORED } from '../../packages/create-holdfast/src/manifest.ts'
-import { detectManager, vendorPackages } from '../../tools/add.ts'
+import { detectManager, ignoreToolFiles, listDependencies } from '../../src/cli/install/vendor.ts'
+import { dependenciesFrom } from '../../tools/add.ts'
 import { collectPackagedDocs } from '../../tools/packaged-docs.ts'
 import { applyScope, findVendoringAdvice } from '../../tools/release/scope.ts'
 import { setVersion } from '../../tools/release/version.ts'
@@ -21,12 +22,14 @@ test("adding another build replaces the tarball, and keeps the project's own set
   for (const name of VENDORED) writeFileSync(join(path, tarballOf(name)), 'first')
   writeFileSync(join(path, 'package.json'), '{\n\t"dependencies": { "zod": "^3.24.0" }\n}')
   writeFileSync(join(path, '.gitignore'), '.env')
-  vendorPackages(path, path)
+  listDependencies(path, dependenciesFrom(path))
+  ignoreToolFiles(path)
   const first = dependencies()[RUNTIME].replace('file:', '')
 
   writeFileSync(join(path, tarballOf(RUNTIME)), 'second')
 
-  assert.deepEqual(vendorPackages(path, path), [first])
+  ignoreToolFiles(path)
+  assert.deepEqual(listDependencies(path, dependenciesFrom(path)), [first])
   assert.equal(read(path, dependencies()[RUNTIME].replace('file:', '')), 'second')
   assert.match(read(path, 'package.json'), /\t\t"zod": "\^3.24.0"/)
   assert.equal(read(path, '.gitignore'), '.env\n.holdfast/\n')

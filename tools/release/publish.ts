@@ -40,13 +40,13 @@ interface ScopedPackage {
   readonly tarball: string
 }
 
-/** Writes each scoped package to `dist/NAME`, and publishes those that the registry lacks. Throws if npm fails. */
+/** Writes each scoped package to `release/NAME`, and publishes those that the registry lacks. Throws if npm fails. */
 export function publish(scope: string, { packages, registry, isDryRun }: PublishOptions): void {
   // npm prefers the registry that is configured for a scope to the general one.
   const flags =
     registry === undefined ? [] : [`--registry=${registry}`, `--${scope}:registry=${registry}`]
   const scoped = PACKAGES.map((name) =>
-    repack(scope, join(packages, tarballOf(name)), resolve('dist', name)),
+    repack(scope, join(packages, tarballOf(name)), resolve('release', name)),
   )
   const missing = scoped.filter((each) => !isPublished(each, flags))
   for (const each of scoped) {
@@ -69,7 +69,7 @@ function repack(scope: string, tarball: string, destination: string): ScopedPack
 
   rmSync(destination, { recursive: true, force: true })
   mkdirSync(destination, { recursive: true })
-  const args = ['pack', '--json', '--pack-destination', destination]
+  const args = ['pack', '--json', '--ignore-scripts', '--pack-destination', destination]
   const report = execFileSync('npm', args, { cwd: folder, encoding: 'utf8' })
   const [{ id, integrity, filename }] = JSON.parse(report)
   return { id, integrity, tarball: join(destination, filename) }

@@ -1,8 +1,9 @@
 /**
  * Rewrites the files of the built packages for publication under a scope.
  *
- * The repository has unscoped names, and tells its readers to vendor the packages (ADR 0071). A published file differs
- * in three ways: the names of the packages, the commands that install them, and passages that are marked like this:
+ * The repository has unscoped names, and tells its readers to install from git or to vendor the packages (ADR 0071).
+ * A published file differs in three ways: the names of the packages, the commands that install them, and
+ * passages that are marked like this:
  *
  *   <!-- vendored -->Commit the folder.<!-- published: Install `@SCOPE/holdfast`. -->
  *
@@ -38,11 +39,13 @@ const PACKAGE_NAME = new RegExp(
 const NAME_IN_MANIFEST =
   /(?<="name": ")(?:create-)?holdfast(?=")|(?<=")holdfast(?=": (?:\{|"\d|"file:))/g
 
-/** The commands of a clone, each with the command for the registry. They are applied in this order. */
+/** The commands for git or a clone, each with the command for the registry. They are applied in this order. */
 const COMMANDS: readonly (readonly [RegExp, string])[] = [
+  [/^ +holdfast@<git URL>: true\n/gm, ''],
+  [/^npm install <git URL>/gm, 'npm install @SCOPE/holdfast'],
   [
-    /^npm ci && npm run add -- \S+$/gm,
-    'npm install @SCOPE/holdfast zod\nnpm install --save-dev @SCOPE/holdfast-dev @electric-sql/pglite@0.6',
+    /^npx --no-install holdfast add-dev/gm,
+    'npm install --save-dev @SCOPE/holdfast-dev @electric-sql/pglite@0.6',
   ],
   // The new project no longer has to be outside a clone.
   [/(?<=npm run create -- (?:.*\ncd )?)\.\.\//g, ''],
@@ -52,7 +55,7 @@ const COMMANDS: readonly (readonly [RegExp, string])[] = [
 const MARKED_PASSAGE = /<!-- vendored -->[^]*?<!-- published:\s([^]*?)\s?-->/g
 
 const VENDORING_ADVICE =
-  /not\s+on\s+(?:the\s+)?npm|not\s+ours|`vendor`\s+folder|folder\s+`vendor`|vendored|npm run (?:add|pack)\b/
+  /not\s+on\s+(?:the\s+)?npm|not\s+ours|`vendor`\s+folder|folder\s+`vendor`|vendored|<git URL>|npm run (?:add|pack)\b/
 
 /** Returns the published text of a file. `path` is relative to its package, and `scope` is like `@acme`. */
 export function applyScope(scope: string, path: string, text: string): string {
