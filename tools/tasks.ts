@@ -69,6 +69,7 @@ const TASKS: Readonly<Record<string, Task>> = {
   'docs check': withLibraries(`${NODE} test/repository/site/check.ts`),
   'docs console': withLibraries(`${NODE} tools/console-screenshots.ts`),
   'docs map': { needs: [], commands: [`${NODE} tools/market-map.ts`] },
+  'docs schema': { needs: [], commands: [`${NODE} tools/schema/main.ts`] },
 
   release: { needs: [], commands: ['node tools/release/main.ts'] },
   'release check': {

@@ -21,8 +21,10 @@ export async function updateBundle(): Promise<void> {
   const modules = globSync('**/*.ts', { cwd: SOURCES })
     .filter((file) => !file.endsWith('.test.ts'))
     .toSorted()
+  // No module reads `schema.sql`.
+  const scripts = globSync('**/*.sql', { cwd: SOURCES, exclude: ['core/schema/schema.sql'] })
   const hash = createHash('sha256').update(readFileSync(import.meta.filename))
-  for (const file of [...modules, ...globSync('**/*.sql', { cwd: SOURCES }).toSorted()])
+  for (const file of [...modules, ...scripts.toSorted()])
     hash.update(file).update(readFileSync(join(SOURCES, file)))
   const marker = join(BUNDLE, hash.digest('hex'))
   if (existsSync(marker)) return

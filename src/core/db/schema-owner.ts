@@ -396,7 +396,8 @@ const SELECT_SESSION = `
   select quote_ident(session_user) as role, current_setting('search_path') as path,
     quote_ident($1) as schema`
 
-const OWNER_TABLE = `
+/** Creates the table. */
+export const OWNER_TABLE = `
 create table hf.owner (service text primary key, service_schema text, jobs text[] not null default '{}');
 comment on table  hf.owner                is 'The one service that may use the tables in this schema';
 comment on column hf.owner.service_schema is 'The schema of the service''s own tables';

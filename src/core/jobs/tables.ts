@@ -1,5 +1,5 @@
 /**
- * The tables in which jobs are stored.
+ * The tables in which jobs are stored. `core/schema/schema.sql` shows the result of these migrations.
  */
 import {
   attemptColumnsSql,

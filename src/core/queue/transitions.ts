@@ -1,6 +1,8 @@
 /**
  * Changes the status of an item. Most exports are assignments for the `set` clause of an update, so
  * that every kind of work keeps the columns consistent in the same way.
+ *
+ * `docs/design/work-queue.md` has a diagram of the changes.
  */
 import { appendRecordSql, type AttemptRecord } from './history.ts'
 import type { Code } from '../base/errors/code.ts'

@@ -5,7 +5,8 @@
  * They share the service's database because their rows must commit in the same transaction as the
  * handler's writes. They are migrated in the same way as the service's tables, and before them.
  *
- * The column comments are stored in the database: `\d+ hf.outbox` in psql prints them.
+ * `schema.sql` shows the result of all migrations. The column comments are also stored in the database: `\d+ hf.outbox`
+ * in psql prints them.
  */
 import type { Migration } from '../db/migrations/migration.ts'
 import { laneSql, queueSql } from '../queue/migrations.ts'

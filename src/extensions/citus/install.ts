@@ -32,7 +32,8 @@ const DISTRIBUTES = /\b(?:create_(?:distributed|reference)_table|citus_schema_di
 
 const AS_OWNER = 'language plpgsql security definer set search_path = pg_catalog, pg_temp'
 
-const CREATE_OBJECTS = `
+/** Creates the table and the functions, but not the triggers. */
+export const CREATE_OBJECTS: string = `
   create table hf.two_phase (id int primary key);
 
   create function hf.use_two_phase() returns void ${AS_OWNER} as $$ begin
