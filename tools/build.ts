@@ -94,7 +94,7 @@ writeDocs('packages/dev')
 writeFileSync('dist/guide.md', createRuntimeGuide())
 
 function hashSources(): string {
-  const files = globSync('src/**/*.{ts,sql}', { exclude: ['**/*.test.ts'] })
+  const files = globSync('src/**/*.{ts,sql}', { exclude: ['**/*.test.ts', '**/schema.sql'] })
   const texts = files.map((file) => readFileSync(file, 'utf8').replaceAll('\r\n', '\n'))
   return hash('sha256', texts.toSorted().join('')).slice(0, 16)
 }

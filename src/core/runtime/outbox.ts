@@ -31,7 +31,7 @@ export interface EventScope {
   /** Returns a function that undoes all later emissions. */
   mark(): () => void
   /** Writes the events of other contracts, unless they are discarded, and returns the worker's own. */
-  close(options: { readonly isDiscarded: boolean }): Promise<readonly PendingEvent[]>
+  close(isDiscarded: boolean): Promise<readonly PendingEvent[]>
 }
 
 /** `R` is the runtime, which has this interface as a member. */

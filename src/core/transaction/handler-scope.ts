@@ -78,7 +78,7 @@ export function openHandlerScope(runtime: Runtime, tx: Transaction): HandlerScop
       if (!pending.isEmpty) await pending.settle()
       if (tx.client !== undefined) await tx.client.afterCallback()
       for (const part of parts) if (part.close !== undefined) await part.close(options)
-      return emitted.close(options)
+      return emitted.close(options.isDiscarded)
     },
   }
 }

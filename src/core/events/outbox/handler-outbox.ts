@@ -42,7 +42,7 @@ function openScope(runtime: Runtime, tx: Transaction, bind: BindToContext): Even
       const marks = [shared?.mark(), emitter.mark()]
       return () => marks.forEach((restore) => restore?.())
     },
-    async close({ isDiscarded }) {
+    async close(isDiscarded) {
       const captured = isDiscarded ? [] : (shared?.events ?? [])
       shared = undefined
       if (captured.length > 0) {
