@@ -8,7 +8,7 @@ import { command, contract, query, service, system, withCalls } from 'holdfast/s
 import { serverSentEvents, watchJob } from 'holdfast/http'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
-import { byId, database, Id, log } from './workflows/cases/kit.ts'
+import { byId, database, Id, log } from './workflows/kit.ts'
 
 const refusing = { input: Id, refuses: { no: Id } } as const
 const bank = contract('bank', {

@@ -17,7 +17,7 @@ export const repairMutants: readonly Mutant[] = [
     description: 'a job does not record that its `onFailed` has committed',
     patches: [patch('jobs/attempt.ts', "['fail', onFailed !== undefined]", "['fail', false]")],
     killedBy: {
-      file: 'test/core/jobs/cases/retried-job-is-refunded-twice-and-paid.pg.test.ts',
+      file: 'test/core/operate/repairs/retry.pg.test.ts',
       test: 'a job whose onFailed has committed runs again only if that risk is named',
     },
   },

@@ -62,7 +62,7 @@ export async function checkPgBouncer(): Promise<void> {
     cd '${ROOT}'
     export TEST_ENGINES=postgres TEST_PGBOUNCER='${installTool('pgbouncer-trixie')}'
     "$TEST_PGBOUNCER" --version | grep 'PgBouncer 1.24'
-    node --conditions=holdfast-src --test test/core/db/regressions/pgbouncer-refuses-start.system.test.ts
+    node --conditions=holdfast-src --test test/core/db/pooler-defaults.system.test.ts
     TEST_DATABASE_ACCESS=pgbouncer node --conditions=holdfast-src --test test/conformance/database{,-values,-concurrency}.matrix.test.ts`)
 }
 

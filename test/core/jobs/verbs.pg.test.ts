@@ -182,7 +182,7 @@ test('another process awaits, retries, advances and erases jobs', async () => {
 })
 
 const listOverrides = async (): Promise<string> =>
-  (await runCli(['overrides', 'list', 'test/core/jobs/regressions/letters'], environment)).out
+  (await runCli(['overrides', 'list', 'test/core/jobs/letters'], environment)).out
 
 test('an override from code lasts until it is cleared, and operators see it', async () => {
   const [held, free] = [idle('held'), idle('free')]

@@ -17,7 +17,7 @@ import { contract } from 'holdfast/services'
 import { z } from 'zod'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
-import { runWithSentry } from './regressions/claims/run-with-sentry.ts'
+import { runWithSentry } from './claims/run-with-sentry.ts'
 
 const store = new AsyncLocalStorage<string>()
 const claims = contract('claims', { filed: event({ payload: z.string() }) })

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from 'holdfast'
-import { byId, database, shop, startShop } from './cases/kit.ts'
+import { byId, database, shop, startShop } from './kit.ts'
 
 const CHILDREN = 20
 

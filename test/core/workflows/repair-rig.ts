@@ -71,7 +71,7 @@ export async function startRepairs(declared: readonly Workflow[], jobs: readonly
     url: environment.DATABASE_URL,
     /** Runs a command in a project that declares other work, and returns all of its output. */
     async cli(command: string): Promise<string> {
-      const args = [...command.split(' '), 'test/core/jobs/regressions/letters']
+      const args = [...command.split(' '), 'test/core/jobs/letters']
       const { out, errors } = await runCli(args, environment)
       return out + errors
     },

@@ -17,7 +17,7 @@ import { command, compensation, contract, edge, service, system } from 'holdfast
 import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
 import { latency } from '../../../examples/recipes/latency.ts'
-import { byId, database, Id } from './cases/kit.ts'
+import { byId, database, Id } from './kit.ts'
 import { byLevel } from '../../support/level.ts'
 
 const hotel = contract('hotel', {

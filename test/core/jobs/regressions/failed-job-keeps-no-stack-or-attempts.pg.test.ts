@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { startWorker } from 'holdfast'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { letter, mailing } from './letters/jobs.ts'
+import { letter, mailing } from '../letters/jobs.ts'
 import { eventually } from '../../../support/eventually.ts'
 
 test('jobs show and workflows show print each attempt after its worker has gone', async (t) => {
@@ -25,7 +25,7 @@ test('jobs show and workflows show print each attempt after its worker has gone'
   await eventually(async () => (await worker.workflows.get(mailing, 'c1'))?.status === 'failed')
   await worker.drain()
 
-  const folder = fileURLToPath(new URL('./letters/', import.meta.url))
+  const folder = fileURLToPath(new URL('../letters/', import.meta.url))
   const cli = ['--conditions=holdfast-src', 'src/cli/main.ts']
   for (const command of [
     ['jobs', 'show', 'letter', id],

@@ -9,9 +9,9 @@ import { z } from 'zod'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
-import { sendReceipt } from './programs/jobs.ts'
+import { sendReceipt } from '../receipts/jobs.ts'
 
-const FOLDER = 'test/core/jobs/regressions/programs'
+const FOLDER = 'test/core/jobs/receipts'
 
 test('the doctor names due work without a live worker, and its fixes work', async () => {
   const url = await freshPostgresUrl()

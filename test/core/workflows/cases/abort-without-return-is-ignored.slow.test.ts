@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from 'holdfast'
-import { byId, database, shop, startShop } from './kit.ts'
+import { byId, database, shop, startShop } from '../kit.ts'
 
 test('an abort that is not returned stops the run in a transaction, a step and the function', async () => {
   const paid: string[] = []

@@ -8,7 +8,7 @@ import { workflow } from 'holdfast'
 import { runCli } from '../../../support/command-line.ts'
 import { quick, startRepairs } from '../repair-rig.ts'
 
-const RELEASE = 'test/core/jobs/regressions/programs'
+const RELEASE = 'test/core/jobs/receipts'
 
 test('the check fails for every name with open runs that the release lacks, unless `--other` has it', async () => {
   const payout = workflow({ ...quick, name: 'payout', run: (w) => w.sleep('month', '30d') })

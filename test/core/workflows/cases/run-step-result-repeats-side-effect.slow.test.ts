@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from 'holdfast'
-import { byId, database, shop, startShop } from './kit.ts'
+import { byId, database, shop, startShop } from '../kit.ts'
 
 test("a step that returns an SDK's result sends one mail, and does not change the input", async () => {
   let sent = 0

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from 'holdfast'
 import { z } from 'zod'
-import { byId, database, shop, startShop } from './kit.ts'
+import { byId, database, shop, startShop } from '../kit.ts'
 
 test('two approvals of one proposal execute one action', async () => {
   const seen: string[] = []

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url'
 import { NODE_FLAGS } from '../../../support/node-options.ts'
 
 test("a helper that is awaited late ends no process, but the application's own rejection still does", () => {
-  const script = fileURLToPath(new URL('./late-await.ts', import.meta.url))
+  const script = fileURLToPath(new URL('../late-await.ts', import.meta.url))
   const { stdout, stderr, status } = spawnSync(process.execPath, [...NODE_FLAGS, script], {
     encoding: 'utf8',
   })

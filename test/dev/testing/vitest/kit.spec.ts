@@ -4,7 +4,7 @@
 import { replace, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { afterAll, afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { byId, database, shop, startShop } from '../../../core/workflows/cases/kit.ts'
+import { byId, database, shop, startShop } from '../../../core/workflows/kit.ts'
 import { bankStub } from '../bank-stub.ts'
 import { lodging, greeting, hotel } from '../system.ts'
 

@@ -1,0 +1,78 @@
+/** When the server refused one more connection, the request failed although the pool had others. */
+import assert from 'node:assert/strict'
+import { test, type TestContext } from 'node:test'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
+import { freshPostgresUrl } from '../../support/databases.ts'
+import { startPgBouncer } from '../../support/pgbouncer.ts'
+import { queryOnce } from '../../support/postgres-cluster.ts'
+
+const WAIT_MS = 30_000
+
+/** Opens a pool of the default size for a role that has a connection limit. */
+async function openLimited(t: TestContext, limit: number) {
+  const admin = await freshPostgresUrl()
+  const url = new URL(admin)
+  const role = (url.username = url.password = `limited_${url.pathname.slice(1)}`)
+  await queryOnce(admin, `create role ${role} login password '${role}' connection limit ${limit}`)
+  const pool = connectPostgres({ url: url.href })
+  t.after(() => pool.close())
+  return { pool, liftLimit: () => queryOnce(admin, `alter role ${role} connection limit -1`) }
+}
+
+/** Returns the number of callers whose statement ran. */
+async function runTogether(
+  pool: ReturnType<typeof connectPostgres>,
+  callers: number,
+): Promise<number> {
+  const run = async (): Promise<void> => {
+    const connection = await pool.acquire(WAIT_MS)
+    await connection.query('select pg_sleep(0.02)')
+    connection.release({ broken: false })
+  }
+  const results = await Promise.allSettled(Array.from({ length: callers }, run))
+  return results.filter(({ status }) => status === 'fulfilled').length
+}
+
+test('full-server-makes-callers-wait: callers share the connections that the server allows', async (t) => {
+  const { pool } = await openLimited(t, 3)
+  await runTogether(pool, 1)
+
+  assert.equal(await runTogether(pool, 30), 30)
+})
+
+test('full-server-makes-callers-wait: callers share the connections that a pooler allows', async (t) => {
+  const url = await freshPostgresUrl()
+  await using pooler = await startPgBouncer([url], 'transaction', ['max_client_conn = 3'])
+  const pool = connectPostgres({ url: pooler.through(url) })
+  t.after(() => pool.close())
+  await runTogether(pool, 1)
+
+  assert.equal(await runTogether(pool, 30), 30)
+})
+
+test('a caller that gets none learns of the limit, and the pool grows once it is lifted', async (t) => {
+  const { pool, liftLimit } = await openLimited(t, 1)
+  const held = await pool.acquire(WAIT_MS)
+
+  await assert.rejects(pool.acquire(2_000), { effect: 'none', message: /too many connections/ })
+  await liftLimit()
+
+  const others = await Promise.all(Array.from({ length: 9 }, () => pool.acquire(WAIT_MS)))
+  for (const each of [held, ...others]) each.release({ broken: false })
+  assert.equal(pool.usage?.().used, 0)
+})
+
+test('a pool without any connection reports the limit instead of waiting', async (t) => {
+  const { pool } = await openLimited(t, 0)
+
+  await assert.rejects(pool.acquire(3_600_000), { message: /too many connections/ })
+})
+
+test('full-server-makes-callers-wait: a dedicated pool, which renews leases, borrows a connection', async (t) => {
+  const { pool } = await openLimited(t, 2)
+  await runTogether(pool, 2)
+  const dedicated = pool.openDedicated?.() ?? assert.fail()
+  t.after(() => dedicated.close())
+
+  assert.deepEqual(await Promise.all([runTogether(pool, 10), runTogether(dedicated, 3)]), [10, 3])
+})
