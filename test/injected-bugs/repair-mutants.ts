@@ -44,7 +44,7 @@ export const repairMutants: readonly Mutant[] = [
     description: 'a kept step may have used a result that a repair replaces',
     patches: [patch('operate/repairs/repair.ts', 'if (user !== undefined &&', 'if (false &&')],
     killedBy: {
-      file: 'test/core/workflows/cases/bulk-restart-keeps-id-of-released-hold.pg.test.ts',
+      file: 'test/core/operate/repairs/retry.pg.test.ts',
       test: 'a run that has used the result of an undone step needs that step to be repeated',
     },
   },

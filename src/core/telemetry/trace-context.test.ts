@@ -8,6 +8,7 @@ import {
   newTrace,
   parseTraceparent,
 } from './trace-context.ts'
+import { parseTracestate } from './tracestate.ts'
 
 const VALID = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`
 
@@ -88,4 +89,9 @@ test('a long tracestate loses whole members, starting with the long ones', () =>
     members(30, 'x'.repeat(10)),
   )
   assert.equal(stateOf(members(10, 'x'.repeat(100))), members(4, 'x'.repeat(100)))
+})
+
+test('the first entry of a repeated key in `tracestate` is kept, and so are all other keys', () => {
+  assert.equal(parseTracestate('a=1,b=2,a=1'), 'a=1,b=2')
+  assert.equal(parseTracestate('a=new,a=old,b=2'), 'a=new,b=2')
 })

@@ -1,5 +1,5 @@
 /**
- * A service started with a writable foreign table, and its retries repeated the remote writes.
+ * A service is refused if it can write to a foreign table, because its retries would repeat the remote writes.
  * `test/failures/non-atomic-commit.pg.test.ts` shows the damage. These tests cover the detection.
  */
 import assert from 'node:assert/strict'

@@ -1,4 +1,4 @@
-/** When the server refused one more connection, the request failed although the pool had others. */
+/** When the server refuses one more connection, callers wait for those that the pool already has. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'

@@ -1,7 +1,6 @@
 /**
- * URLs that `pg` accepts were refused, an unescaped password was printed, and a missing certificate
- * was blamed on special characters. This also covers the other inputs of a connection: rotating
- * credentials, and the application's driver settings.
+ * The inputs of a connection: each form of URL that `pg` accepts, certificates, rotating credentials, and the
+ * application's driver settings. No error shows a password.
  */
 import assert from 'node:assert/strict'
 import { mkdtempDisposableSync, writeFileSync } from 'node:fs'

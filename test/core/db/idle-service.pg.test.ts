@@ -1,6 +1,6 @@
 /**
- * Connections that one busy second had opened were never closed, and an idle service ran 4.6
- * statements per second. The tests run concurrently, because they mostly wait.
+ * An idle service closes its unused connections and seldom polls, but still finds new work. The tests run
+ * concurrently, because they mostly wait.
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, mock, test } from 'node:test'

@@ -1,6 +1,6 @@
 /**
- * A default PgBouncer refused Holdfast's startup parameters. In transaction mode, prepared
- * statements and LISTEN would also have reached other clients.
+ * Holdfast works behind a PgBouncer with default settings, and leaves nothing on a server connection that
+ * the next client could see.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

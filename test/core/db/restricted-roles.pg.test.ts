@@ -1,6 +1,6 @@
 /**
- * Services with restricted roles in one database: generated migrations failed, the restore recipe
- * did not work, and several errors gave the wrong advice.
+ * Services with restricted roles in one database: the documented recipes for migrations and restores work, and
+ * each error names its remedy.
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

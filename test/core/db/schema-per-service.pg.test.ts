@@ -1,7 +1,4 @@
-/**
- * Two services in one database shared the schema `hf`, and reported each other's migrations as
- * changed files.
- */
+/** Services that share a database each keep Holdfast's tables in a schema of their own. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { campaign, connectSystem, external, fence, system } from 'holdfast/services'

@@ -1,4 +1,7 @@
-/** A SQL error says the same in logs and stored errors, whichever client has thrown it. */
+/**
+ * Errors of the application's SQL clients. A SQL error says the same in logs and stored errors, whichever client has
+ * thrown it, and a lost connection fails only its transaction.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { drizzle } from 'drizzle-orm/node-postgres'
@@ -12,6 +15,7 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../../src/core/base/world/
 import { openDatabase } from '../../../src/core/db/create-database.ts'
 import { describeError } from '../../../src/core/runtime/background/stored-values.ts'
 import { redactFields } from '../../../src/core/telemetry/redact.ts'
+import { findLibrary } from '../../../src/core/db/sql-clients/find-library.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
@@ -66,4 +70,22 @@ test('every client names the schema objects of an error, and none shows a value'
       }
     }
   }
+})
+
+test("a connection that is lost during Drizzle's BEGIN fails the transaction, and leaves room in the pool", async () => {
+  const pool = new Pool({
+    connectionString: await freshPostgresUrl(),
+    max: 1,
+    allowExitOnIdle: true,
+  })
+  const db = drizzle(pool.on('error', () => {}))
+  const transact = async () =>
+    findLibrary(db)?.transact(db, async () => {}, { connectTimeoutMs: 120_000, timeoutMs: 120_000 })
+  pool.once('acquire', (client) => Object(client).connection.stream.destroy())
+
+  await assert.rejects(transact(), /begin/)
+
+  assert.equal(pool.totalCount, 0)
+  await transact()
+  await pool.end()
 })

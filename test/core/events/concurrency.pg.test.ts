@@ -1,6 +1,6 @@
 /**
- * An edge ran at most 4 handlers at once, or 16 with a backlog, whatever the consumer's pool and the
- * number of its instances.
+ * The number of handlers that an edge runs at once follows its subscription's `concurrency`, the consumer's pool
+ * and the number of its instances.
  */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'

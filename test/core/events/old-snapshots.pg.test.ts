@@ -1,6 +1,6 @@
 /**
- * While a snapshot such as that of `pg_dump` was open, each poll of the outbox read the index entries
- * of all earlier delayed events.
+ * While a snapshot such as that of `pg_dump` is open, the watermarks keep the polls of the outbox from reading the
+ * index entries of deleted events. They hide no event that is due.
  */
 import assert from 'node:assert/strict'
 import { after, beforeEach, describe, test } from 'node:test'

@@ -13,14 +13,17 @@ import { sql } from '../../../src/core/model/executor.ts'
 import { subscribe } from '../../../src/core/model/subscription.ts'
 import { system as declareSystem } from '../../../src/services/model/system.ts'
 import { withPrepare } from '../../../src/core/model/handler.ts'
+import { enqueueReceived, settle } from '../../../src/core/events/outbox/waiting.ts'
 import { engines } from '../../support/databases.ts'
 import {
+  claimEvent,
   EDGE,
-  Relays,
   numberedSteps,
   queueOutbox,
   recordingBroker,
+  Relays,
   sentSteps,
+  storedEvent,
 } from '../../support/event-relays.ts'
 import {
   clear,
@@ -230,3 +233,17 @@ for (const engine of engines) {
     })
   })
 }
+
+for (const engine of engines)
+  test(`${engine.name}: an event stays on the queue if the next one cannot be unblocked`, async (context) => {
+    const database = await eventDatabase(await engine.fresh('core'))
+    context.after(() => database.close())
+    await enqueueReceived(database, EDGE, [storedEvent('a1', 'a'), storedEvent('a2', 'a')], [])
+    const item = await claimEvent(database, 'a1')
+    await database.query(`alter table hf.waiting_event add check (status <> 'ready')`)
+
+    await assert.rejects(settle(database, item, [item.event], []), /check constraint/)
+
+    const { rows } = await database.query('select status from hf.waiting_event order by seq')
+    assert.deepEqual(rows, [{ status: 'running' }, { status: 'blocked' }])
+  })

@@ -6,11 +6,15 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
+import { event, job, subscribe } from 'holdfast'
+import { contract } from 'holdfast/services'
+import { z } from 'zod'
 import { HoldfastError } from '../../../src/core/base/errors/error.ts'
 import type { Database } from '../../../src/core/db/database.ts'
 import { listDeadLetters, redrive } from '../../../src/core/events/dead-letters.ts'
 import { httpPush } from '../../../src/services/host/http-push.ts'
 import { CRASHES_PARKED, PARKED_BY_CRASHES } from '../../../src/core/queue/crashes.ts'
+import { totalDelayMs } from '../../../src/core/model/retry-policy.ts'
 import { engines } from '../../support/databases.ts'
 import {
   EDGE,
@@ -35,6 +39,9 @@ import {
   outboxSize,
 } from '../../support/event-world.ts'
 import { receive } from '../../support/service-server.ts'
+import { openRigs } from '../../conformance/attempts/rig.ts'
+
+const startRig = await openRigs()
 
 for (const engine of engines) {
   const database = await eventDatabase(await engine.fresh('core'))
@@ -115,12 +122,12 @@ for (const engine of engines) {
     test('an event type that the consumer cannot handle yet uses no attempts, and delays only its own keys', async () => {
       const world = manualWorld()
       let isFixed = false
-      const broker = recordingBroker(({ event }) => {
-        if (event === 'orders.placed' && !isFixed)
+      const broker = recordingBroker((message) => {
+        if (message.event === 'orders.placed' && !isFixed)
           throw new HoldfastError('HF_EVENT_VERSION_UNSUPPORTED', { detail: 'version 2' })
       })
       const notedKeys = (): string[] =>
-        broker.sent.filter(({ event }) => event === 'orders.noted').map(({ key }) => key)
+        broker.sent.filter((each) => each.event === 'orders.noted').map(({ key }) => key)
       // There are more failing events than one fetch returns.
       await database.query(
         `insert into hf.outbox (edge, partition, id, key, payload, headers)
@@ -291,3 +298,33 @@ function sendToConsumer(database: Database, consume?: Consume): ManualWorld['net
   return (_, { body, headers }) =>
     receive(serviceContext, incomingRequest(body ?? new Uint8Array(), headers))
 }
+
+const { placed } = contract('orders', { placed: event({ payload: z.object({}) }) })
+
+test('retries that outlast an event are rejected when they are declared', () => {
+  for (const retry of [
+    ['1d', '3d', '7d'],
+    ['7d'],
+    { maxAttempts: 200 },
+    { maxDuration: '8d' },
+  ] as const)
+    assert.throws(() => subscribe(placed, () => {}, { retry }), /expires after 7 days/)
+  for (const retry of [
+    ['1d', '5d'],
+    { maxAttempts: 150 },
+    { maxAttempts: 200, maxDuration: '3d' },
+  ] as const)
+    subscribe(placed, () => {}, { retry })
+})
+
+test('a job gets all the attempts that it declares, however long they take', () => {
+  const { retry } = job({ name: 'remind', retry: { maxAttempts: 200 }, run() {} })
+  assert.equal(totalDelayMs(retry), (4_095 + 187 * 3_600) * 1_000)
+  assert.ok(retry.maxDurationMs > totalDelayMs(retry))
+})
+
+test('a retryAfter beyond the expiry makes a dead letter at once', async () => {
+  await using rig = await startRig('event handler', { run: ({ retryAfter }) => retryAfter('8d') })
+  await rig.assertState({ status: 'failed', starts: 1 })
+  assert.match((await rig.read()).error ?? '', /^HF_RETRY_REQUESTED.*at most 7 days/)
+})

@@ -1,5 +1,6 @@
 /**
- * One tenant's failing events stopped the delivery of everyone's events of that type.
+ * Events of several tenants and users on one edge. Those of one tenant that fail, hang or are paused hold up only
+ * their own keys, and a key that many users share is delivered in batches.
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, beforeEach, describe, test } from 'node:test'
@@ -7,7 +8,7 @@ import { HoldfastError } from '../../../src/core/base/errors/error.ts'
 import { sleep } from '../../../src/core/base/world/wait.ts'
 import type { Message } from '../../../src/core/events/envelope/message.ts'
 import { PartialDeliveryError } from '../../../src/core/events/envelope/results.ts'
-import { engines } from '../../support/databases.ts'
+import { engines, postgres } from '../../support/databases.ts'
 import { EDGE, recordingBroker, Relays } from '../../support/event-relays.ts'
 import {
   clear,
@@ -16,6 +17,9 @@ import {
   manualWorld,
   until,
 } from '../../support/event-world.ts'
+import { EventRig } from '../../conformance/work-queue/event-rig.ts'
+import { TRANSPORTS } from '../../conformance/work-queue/event-transports.ts'
+import { range, SECOND, tenant } from '../../conformance/work-queue/rig.ts'
 
 const isBad = ({ id }: Message): boolean => id.startsWith('bad')
 
@@ -120,3 +124,57 @@ for (const engine of engines) {
     })
   })
 }
+
+/** Returns a rig in which `doc.first` blocks its key until its retry. It records each event with its user. */
+async function openBlocked(
+  transport: (typeof TRANSPORTS)[number],
+  handled: string[],
+  isBatch = false,
+): Promise<EventRig> {
+  let hasFailed = false
+  const rig = await EventRig.open(postgres, transport, {
+    isBatch,
+    retry: ['1s'],
+    run(label, user) {
+      if (label !== 'doc.first') return void handled.push(`${label} ${user}`)
+      if (hasFailed) return undefined
+      hasFailed = true
+      throw new Error('The first attempt fails.')
+    },
+  })
+  await rig.override({ pause: true }, 'paused')
+  await rig.emit('doc.first')
+  return rig
+}
+
+for (const transport of TRANSPORTS)
+  test(`60 users' events with one key need at most 6 claims through ${transport.name}`, async () => {
+    const handled: string[] = []
+    await using rig = await openBlocked(transport, handled)
+    for (const n of range(60)) await rig.commit(`doc.${n}`, { id: `user${n}` })
+    await rig.time.advance(50, 2)
+    await rig.time.advance(SECOND, 2)
+
+    assert.deepEqual(
+      handled,
+      range(60).map((n) => `doc.${n} user${n}`),
+    )
+    // Each claim of the key follows a new pair of turns.
+    const { rows } = await rig.db.query<{ turns: number }>(
+      'select last_value::int / 2 as turns from hf.waiting_event_turn_id_seq',
+    )
+    assert.ok(Number(rows[0]?.turns) <= 6, `${rows[0]?.turns} claims`)
+  })
+
+for (const isBatch of [false, true])
+  test(`a key stops exactly at the event of a paused tenant, ${isBatch ? 'with' : 'without'} a batch handler`, async () => {
+    const handled: string[] = []
+    await using rig = await openBlocked({ name: 'HTTP' }, handled, isBatch)
+    for (const n of range(5)) await rig.commit(`doc.${n}`, tenant(n === 3 ? 'paused' : `t${n}`))
+    await rig.time.advance(50, 2)
+    while (handled.length === 0 && rig.time.nowMs < 10 * SECOND) await rig.time.advance(SECOND / 2)
+
+    assert.equal(handled.length, 3)
+    await rig.assertEvent('doc.3', 'scheduled', { failures: 0 })
+    await rig.assertEvent('doc.4', 'blocked')
+  })

@@ -1,11 +1,17 @@
-/** A statement in `complete` that exceeded its time limit was repeated for an hour, without a line in the log. */
+/**
+ * How a job completes. A timeout in `complete` counts against its attempts, and a value that it returns without
+ * declaring a result is discarded.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
 import { database, defaults, log, media } from './rig.ts'
 import { readLog } from '../../conformance/work-queue/rig.ts'
 import { eventually } from '../../support/eventually.ts'
+import { openRigs } from '../../conformance/attempts/rig.ts'
 import { startRealTimeWorker } from './real-time-worker.ts'
+
+const startRig = await openRigs()
 
 for (const [method, slowCount, status, lines] of [
   ['query', 2, 'failed', []],
@@ -44,4 +50,15 @@ for (const [method, slowCount, status, lines] of [
     const errors = rig.telemetry.filter((each) => each.type === 'error')
     assert.equal(errors.length, slowCount, errors.map(({ error }) => String(error)).join())
     assert.match(String(errors[0]?.error), /complete\(work, \{ timeout: '30s' \}\)/)
+  })
+
+for (const kind of ['job', 'complete'] as const)
+  test(`${kind}: a response that could not even be stored is discarded`, async () => {
+    const response = { messageId: 'm-1', headers: new Map(), request: {} }
+    response.request = response
+
+    await using rig = await startRig(kind, { run: () => response })
+
+    await rig.assertState({ status: 'completed', starts: 1, error: null })
+    assert.deepEqual(await rig.lines(), kind === 'job' ? [] : ['done'])
   })

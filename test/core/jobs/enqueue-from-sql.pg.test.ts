@@ -4,9 +4,17 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { job } from 'holdfast'
 import { z } from 'zod'
-import { engines } from '../../support/databases.ts'
+import { nodeWorld } from '../../../src/core/base/world/node.ts'
+import { migrate } from '../../../src/core/schema/migrate.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
+import { engines, postgres } from '../../support/databases.ts'
 import { script } from '../../support/migrating.ts'
+import { queryOnce } from '../../support/postgres-cluster.ts'
+import { openStoredWork } from '../../console/stored-work.ts'
+import { ALL_FEATURES } from '../../support/all-features.ts'
+import { ManualNetwork } from '../../support/manual-world.ts'
 import { database, JobRig, media } from './rig.ts'
+import { openProducers } from './producer-rig.ts'
 
 const encode = job(media, database, {
   name: 'encode',
@@ -117,3 +125,55 @@ for (const engine of engines)
         )
     })
   })
+
+test('a job that a trigger enqueues before the first worker starts waits for it', async (t) => {
+  const { environment, start } = await openStoredWork(t)
+  const ran: string[] = []
+  const welcome = job<{ id: string }>({ name: 'welcome', run: ({ input }) => ran.push(input.id) })
+  await queryOnce(
+    environment.DATABASE_URL,
+    `create table account (id text primary key);
+     create function welcome() returns trigger language plpgsql as $$
+     begin
+       perform hf.enqueue('welcome', jsonb_build_object('id', new.id), version => 1);
+       return null;
+     end $$;
+     create trigger welcome after insert on account for each row execute function welcome();
+     insert into account values ('ada')`,
+  )
+
+  await (await start({ jobs: [welcome], lease: '5m' })).settle()
+
+  assert.deepEqual(ran, ['ada'])
+})
+
+test('`hf.enqueue` ignores a function in `public` that fits better than a built-in one', async () => {
+  await using rig = await openProducers()
+  const client = await rig.connect()
+  await client.query(`create function public.to_json(text) returns json language plpgsql as
+    $$ begin raise exception 'the function in public has run'; end $$`)
+
+  await client.query(`select hf.enqueue('mail', '1', 1)`)
+
+  assert.equal((await client.query('table hf.job')).rowCount, 1)
+})
+
+test("every function in Holdfast's schema sets its search path", async () => {
+  await using pool = await postgres.fresh()
+  const migrated = openDatabase(pool, nodeWorld(new ManualNetwork()))
+  await migrate(migrated, [], ALL_FEATURES)
+
+  const { rows } = await migrated.query<{ name: string }>(`
+    select oid::regprocedure::text as name
+    from pg_proc
+    where pronamespace = 'hf'::regnamespace
+      -- The names in a body in standard SQL are resolved when it is created.
+      and prosqlbody is null
+      and not exists (select from unnest(proconfig) as setting where setting like 'search_path=%')
+    order by 1`)
+
+  assert.deepEqual(
+    rows.map(({ name }) => name),
+    [],
+  )
+})

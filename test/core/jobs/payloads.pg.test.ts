@@ -1,5 +1,6 @@
 /**
- * Rows, DTOs, text with a NUL or half an emoji, computed delays and common names were refused at run time.
+ * Jobs, workflows and schedules accept the values of ordinary applications: rows, DTOs, text with a NUL or half
+ * an emoji, computed delays and common names.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** A job whose function returns something unusable fails at once, because a retry would repeat its effects. */
+/**
+ * A job whose function returns something unusable fails at once, because a retry would repeat its effects.
+ * Any value that it throws can be recorded.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
@@ -74,5 +77,38 @@ test('an invalid option of complete fails its job at once', async () => {
       )
     },
     INVALID,
+  )
+})
+
+const withFields = (fields: object): Error => Object.assign(new Error('replaced'), fields)
+
+const THROWN: readonly (readonly [thrown: unknown, stored: string])[] = [
+  [withFields({ message: undefined }), 'Error: [the message is not text]'],
+  [withFields({ message: { code: 'bad' } }), 'Error: [the message is not text]'],
+  [withFields({ message: '', code: 'ECONNREFUSED' }), 'Error:  (ECONNREFUSED)'],
+  [withFields({ name: Symbol('name') }), 'an error that cannot be read'],
+  [{ status: 429, message: 'quota' }, 'quota'],
+  ['token=abc', 'token=[redacted]'],
+  [undefined, 'a value of type undefined'],
+]
+
+test('whatever a job throws fails its attempt, and reaches onFailed', async () => {
+  const send = job(mail, database, {
+    ...defaults,
+    retry: ['1ms'],
+    run: ({ input }) => Promise.reject(THROWN[input]?.[0]),
+    onFailed: ({ tx, input, error }) => log(tx, `${input} ${error}`),
+  })
+  await simulateJobs(
+    send,
+    async (rig) => {
+      await rig.enqueue([...THROWN.keys()])
+      await sleep(5_000)
+      assert.deepEqual(
+        await rig.lines(),
+        THROWN.map(([, stored], index) => `${index} ${stored}`),
+      )
+    },
+    { allowed: /^/ },
   )
 })

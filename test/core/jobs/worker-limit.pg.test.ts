@@ -8,6 +8,8 @@ import { range } from '../../conformance/work-queue/rig.ts'
 import { hang, startCountedWorker } from './counted-worker.ts'
 import { entries } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
+import { eventually } from '../../support/eventually.ts'
+import { openStoredWork } from '../../console/stored-work.ts'
 
 /** Gives each name a backlog of jobs that hang, and returns how many of each have started. */
 async function fill(
@@ -82,4 +84,18 @@ test('a run gives the only slot to another name between its steps', async () => 
   await rig.time.advance(500, 6)
 
   assert.equal((await rig.jobs.get(mail, id))?.status, 'completed')
+})
+
+test('one name gets all slots while another name is idle', async (t) => {
+  const concurrency = 5
+  const { start, held } = await openStoredWork(t)
+  const busy = job({ name: 'import', run: () => held })
+  const idle = job({ name: 'cleanup', run() {} })
+  const { jobs } = await start({ jobs: [busy, idle], concurrency, lease: '5m' })
+
+  await jobs.enqueueMany(busy, entries(2 * concurrency))
+
+  await eventually(async () =>
+    assert.equal((await jobs.count(busy, { status: 'running' })).count, concurrency),
+  )
 })

@@ -1,6 +1,5 @@
 /**
- * A client could use up an error budget by sending its body slowly, and redriving a dead letter
- * gave its budget back.
+ * What counts against an error budget. A client's slow upload does not, and a dead letter still does after a redrive.
  */
 import assert from 'node:assert/strict'
 import { request } from 'node:http'

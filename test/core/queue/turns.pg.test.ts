@@ -1,6 +1,4 @@
-/**
- * A tenant's single event or keyed saga waited for half of another tenant's backlog, while a job waited for a few items.
- */
+/** A tenant's single event, job or run waits for only a few items of another tenant's backlog. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { EventRig } from '../../conformance/work-queue/event-rig.ts'

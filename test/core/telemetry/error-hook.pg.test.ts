@@ -1,4 +1,6 @@
-/** The only event with the thrown error had no ID, step or attempt, so an error tracker could not name the work. */
+/**
+ * `onError` receives the thrown error with the ID, the step and the attempt, so an error tracker can name the work.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ErrorContext, event, job, schedule, startWorker, subscribe, workflow } from 'holdfast'

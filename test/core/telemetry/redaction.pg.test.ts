@@ -1,6 +1,6 @@
 /**
- * Payloads reached the log and the read-only admin token through the errors of workflow steps and wrapped
- * functions, and through keys. Lines could also hold an unlimited amount of memory.
+ * No payload reaches the log or a read-only admin token through an error or a key, and the lines that a process
+ * keeps hold a bounded amount of memory.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

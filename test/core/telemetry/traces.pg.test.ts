@@ -1,4 +1,4 @@
-/** Work that the application started inside its own span had no connection to it, and each step was another trace. */
+/** Work that the application starts inside its own span is connected to that span, and a run keeps one trace. */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'

@@ -1,4 +1,4 @@
-/** Each duplicate of a slow command waited for it on a connection, so twelve of them took the whole pool. */
+/** The duplicates of a slow command wait for it without holding a connection. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, serve, service, sql, system } from 'holdfast/services'

@@ -1,6 +1,4 @@
-/**
- * What a run's output keeps across cycles, and how much of it a worker holds. In virtual time.
- */
+/** Who can read a run's output, what it keeps across cycles, and how much of it a worker holds. */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -9,6 +7,7 @@ import { service } from 'holdfast/services'
 import { z } from 'zod'
 import { startHost } from '../../conformance/work-queue/rig.ts'
 import { database, media } from '../jobs/rig.ts'
+import { openApplication } from '../client/rig.ts'
 import { collect, openWatchRig, textOf } from './rig.ts'
 
 const common = { name: 'chat', input: z.int(), id: () => 'a', output: z.string() }
@@ -135,4 +134,39 @@ test('chunks that a step writes after it has returned are reported once', async 
   const errors = telemetry.flatMap((each) => (each.type === 'error' ? [String(each.error)] : []))
   assert.equal(errors.length, 1)
   assert.match(errors.join(), /step 'speak' has called `write` after it returned/)
+})
+
+const chat = workflow({
+  name: 'chat',
+  input: z.string(),
+  id: (id) => id,
+  events: { never: z.null() },
+  output: z.string(),
+  async run(w, id) {
+    await w.step('model', ({ write }) => ['alpha', 'beta', 'gamma'].forEach((each) => write(each)))
+    if (id === 'endless') await w.wait('idle', 'never', { timeout: '1d' })
+  },
+})
+
+test('a worker and a process without one read the output, until they are closed', async () => {
+  await using app = await openApplication()
+  const worker = await app.startWorker({ workflows: [chat] })
+  const client = app.connect()
+  for (const id of ['a', 'endless']) await client.workflows.start(chat, id)
+
+  for (const { workflows } of [client, worker]) {
+    const { ended, text } = collect(workflows.watch(chat, 'a'))
+    await ended
+    assert.equal(text(), 'alphabetagamma')
+  }
+  for (const [{ workflows }, close] of [
+    [client, () => client.close()],
+    [worker, () => worker.drain()],
+  ] as const)
+    await assert.rejects(
+      async () => {
+        for await (const _ of workflows.watch(chat, 'endless')) await close()
+      },
+      { code: 'HF_DRAINING' },
+    )
 })

@@ -1,5 +1,6 @@
 /**
- * The test kit parked a run because the AI SDK calls `Math.random()`, although the same workflow completed in a worker.
+ * The AI SDK calls `Math.random()`. The test kit lets its loop complete, as a worker does, but still refuses such a
+ * call in the application's code.
  */
 
 import assert from 'node:assert/strict'

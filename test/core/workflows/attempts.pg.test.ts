@@ -1,13 +1,17 @@
-/** A graceful deploy sent a payment with `maxAttempts: 1` twice, both times with `attempt === 1`. */
+/**
+ * What counts as an attempt of a step, and what follows when the only attempt is interrupted, throws or times out.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { startWorker, workflow } from 'holdfast'
 import { z } from 'zod'
+import { HoldfastError } from '../../../src/core/base/errors/error.ts'
 import { runCli } from '../../support/command-line.ts'
 import { untilAborted } from '../../conformance/attempts/rig.ts'
-import { freshPostgresUrl } from '../../support/databases.ts'
-import { begin } from './planner-rig.ts'
+import { freshPostgresUrl, postgres } from '../../support/databases.ts'
+import { begin, PlannedRun } from './planner-rig.ts'
 import { eventually } from '../../support/eventually.ts'
+import { database, defaults, rooms, trips, WorkflowRig } from './rig.ts'
 
 const retry = { maxAttempts: 1 }
 
@@ -66,4 +70,39 @@ test('a pivot with one attempt that throws has an unknown outcome too', async ()
   const run = await begin((w) => w.step('wire', () => 1, { retry, pivot: true }))
   await run.end('unknown')
   assert.partialDeepStrictEqual(run.next, { kind: 'park', code: 'HF_OUTCOME_UNKNOWN' })
+})
+
+const confirming = workflow(trips, database, {
+  ...defaults,
+  retry: { maxAttempts: 1, maxDelay: '10ms' },
+  run: (w) => w.call('p', rooms.confirm, { item: 'a' }, { pivot: true }),
+})
+
+test('a rejected call is not an attempt', async () => {
+  await using rig = await WorkflowRig.open(postgres, confirming)
+  const full = new HoldfastError('HF_BULKHEAD_FULL', { detail: 'full' })
+  let calls = 0
+  rig.intercept = (_, send) => ((calls += 1) < 4 ? Promise.reject(full) : send())
+  await rig.start(confirming, { id: 't1' })
+
+  assert.equal((await rig.until(confirming, 't1')).status, 'completed')
+})
+
+test('a call that a crash interrupted is not an attempt', async () => {
+  const run = new PlannedRun(confirming)
+  for (let claims = 0; claims < 3; claims += 1) assert.deepEqual(await run.claim(), ['p'])
+
+  assert.equal(run.journal.get('p')?.step.setback, undefined)
+})
+
+test('the error of a transaction that times out names its `timeout`', async () => {
+  const declared = workflow(trips, database, {
+    ...defaults,
+    retry: { maxAttempts: 1 },
+    run: (w) => w.transaction('slow', () => new Promise<void>(() => {}), { timeout: '50ms' }),
+  })
+  await using rig = await WorkflowRig.open(postgres, declared)
+  await rig.start(declared, { id: 't1' })
+
+  assert.match((await rig.until(declared, 't1')).failure?.message ?? '', /`timeout` of 50 ms/)
 })

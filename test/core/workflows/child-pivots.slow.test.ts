@@ -1,6 +1,4 @@
-/**
- * A parent undid its debit after a child had paid, because a pivot protected only its own run.
- */
+/** The pivot of a child also protects its parent, which undoes nothing once a descendant may have paid. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { workflow, type WorkflowSteps } from 'holdfast'

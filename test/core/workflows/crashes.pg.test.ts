@@ -1,6 +1,4 @@
-/**
- * A run that killed its process was never reported, and stopped the runs that were claimed with it.
- */
+/** A run that keeps killing its process is parked, and does not stop the runs that are claimed with it. */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { test } from 'node:test'

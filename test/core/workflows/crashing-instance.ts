@@ -1,5 +1,5 @@
 /**
- * The process that `workflow-crash-loop-never-counted.pg.test.ts` restarts. It starts seven runs, and is
+ * The process that `crashes.pg.test.ts` restarts. It starts seven runs, and is
  * killed whenever it runs the step of the one with the ID `poison`.
  */
 import { httpNetwork } from '../../../src/calls/http/network.ts'

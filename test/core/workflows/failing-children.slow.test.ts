@@ -1,10 +1,10 @@
-/**
- * One invalid row stopped a fan-out despite `maxFailures: Infinity`, and children that waited for a retry held its places.
- */
+/** A child that fails or waits for a retry stops neither its siblings nor a parent that allows for the failure. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, workflow } from 'holdfast'
+import { job, StepFailed, workflow } from 'holdfast'
+import { startTestSystem } from 'holdfast-dev/testing'
 import { z } from 'zod'
+import { latency } from '../../../examples/recipes/latency.ts'
 import { byId, database, shop, startShop } from './kit.ts'
 
 const Reader = z.object({ id: z.int(), email: z.string() })
@@ -47,7 +47,7 @@ async function sendCampaign(invalidId: number, isRejected: (id: number) => boole
   return { delivered, run: await app.handle((workflows) => workflows.get(campaign, 'may')) }
 }
 
-test('an invalid row counts as a failed item, and every other reader gets one mail', async () => {
+test('an invalid row counts as a failed item of a fan-out, and every other reader gets one mail', async () => {
   const { delivered, run } = await sendCampaign(25, () => false)
 
   assert.deepEqual([delivered.length, new Set(delivered).size], [119, 119])
@@ -59,4 +59,47 @@ test('children that wait for a retry hold up no others', async () => {
 
   assert.deepEqual([delivered.length, new Set(delivered).size], [108, 108])
   assert.deepEqual([run?.status, run?.error], ['waiting', undefined])
+})
+
+const convert = job({
+  name: 'convert',
+  input: z.string(),
+  run: ({ input, fail }) => (input === 'corrupt' ? fail('corrupt') : latency(3_000)),
+})
+
+test('a run that catches a failure of `Promise.all` completes, whether the other step is a child, in flight or waiting for a retry', async () => {
+  const undone: string[] = []
+  const flow = workflow({
+    name: 'flow',
+    id: (id: string) => id,
+    async run(w, id) {
+      const other =
+        id === 'child'
+          ? w.child('other', convert, 'valid')
+          : w.step(
+              'other',
+              ({ retryAfter }) => (id === 'retrying' ? retryAfter('1h') : latency(3_000)),
+              {
+                compensate: () => undone.push(id),
+              },
+            )
+      try {
+        await Promise.all([w.child('one', convert, 'corrupt'), other])
+        return 'converted'
+      } catch (error) {
+        await w.step('tellUser', () => {})
+        return error instanceof StepFailed ? error.code : 'unknown'
+      }
+    },
+  })
+  await using app = await startTestSystem({ jobs: [convert], workflows: [flow] })
+  for (const id of ['child', 'retrying', 'running']) await app.workflows.start(flow, id)
+  await app.advance('10s')
+
+  const runs = await app.workflows.list(flow)
+  assert.deepEqual(
+    runs.items.map(({ result }) => result),
+    ['corrupt', 'corrupt', 'corrupt'],
+  )
+  assert.deepEqual(undone, ['retrying', 'running'])
 })

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { workflow } from '../../../src/core/model/workflows/workflow.ts'
+import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
 import { postgres } from '../../support/databases.ts'
 import {
   database,
@@ -149,5 +150,59 @@ test('an event ends a wait while another branch has a call in flight', async () 
   await rig.deliver('approved', 't1')
 
   await rig.until(declared, 't1', ({ steps }) => steps.join() === 'reserve')
+  assert.equal(rig.count('step-failed'), 0)
+})
+
+test('a timer fires while a call is in flight', async () => {
+  const declared = workflow(trips, database, {
+    ...defaults,
+    run: (w) =>
+      Promise.all([
+        w.call('c', rooms.confirm, { item: 'a' }, { compensate: false }),
+        w.sleep('s', '50ms').then(() => w.transaction('l', () => {})),
+      ]),
+  })
+  await using rig = await WorkflowRig.open(postgres, declared)
+  using call = rig.hold('confirm')
+  await rig.start(declared, { id: 't1' })
+  await rig.until(declared, 't1', ({ steps }) => steps.join() === 'c')
+  call.open()
+
+  assert.equal((await rig.until(declared, 't1')).status, 'completed')
+  assert.equal(rig.count('step-failed'), 0)
+})
+
+test('slow steps leave connections for requests, /readyz and other workflows', async (t) => {
+  const gate = Promise.withResolvers<void>()
+  let running = 0
+  const hold = (): Promise<void> => {
+    running += 1
+    return gate.promise
+  }
+  const slow = workflow(trips, database, {
+    ...defaults,
+    run: (w) => w.transaction('hold', hold, { timeout: '50s' }),
+  })
+  const quick = workflow(trips, database, {
+    ...defaults,
+    name: 'quick',
+    run: (w) => w.transaction('pass', () => {}),
+  })
+  await using rig = await WorkflowRig.open(postgres)
+  const pool = connectPostgres({ url: rig.url ?? '', poolSize: 10 })
+  t.after(() => pool.close())
+  const instance = await rig.addInstance([slow, quick], { pool })
+  try {
+    await rig.insert(slow, ...Array.from({ length: 40 }, (_, n) => ({ id: `t${n}` })))
+    await rig.time.advanceUntil(() => running >= 6)
+
+    assert.equal((await instance.health.readiness()).ready, true)
+    await rig.start(quick, { id: 'q' }, instance)
+    assert.equal((await rig.until(quick, 'q')).status, 'completed')
+    assert.equal(running, 6)
+  } finally {
+    gate.resolve()
+  }
+  await rig.time.advanceUntil(() => rig.count('completed') === 41)
   assert.equal(rig.count('step-failed'), 0)
 })

@@ -1,5 +1,6 @@
 /**
- * A run kept the entry and the input of every step in its row, and rewrote them all after each step.
+ * A run moves its finished steps out of its row, so each write stays small. Compensations, deploys and operators
+ * still see those steps.
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

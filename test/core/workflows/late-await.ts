@@ -1,5 +1,5 @@
 /**
- * The process of `late-await-ends-process.slow.test.ts`. It needs its own, because the test runner fails on any unhandled rejection.
+ * A process for `steps.slow.test.ts`. It needs its own, because the test runner fails on any unhandled rejection.
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import { workflow } from 'holdfast'

@@ -6,6 +6,7 @@ import { describe, test } from 'node:test'
 import { z } from 'zod'
 import { workflow, type Workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
+import { holdfast } from '../../support/holdfast.ts'
 import { database, decisions, defaults, log, type Steps, trips, WorkflowRig } from './rig.ts'
 
 /** Logs its name and the release. */
@@ -229,4 +230,58 @@ describe('releases', () => {
     await store(7)
     assert.equal((await rig.until(first, 't1')).status, 'completed')
   })
+})
+
+const Hold = z.object({ reason: z.string() })
+
+const declarePayout = (hold: z.ZodType, match = (): boolean => true) =>
+  workflow(trips, database, {
+    ...defaults,
+    events: { due: z.object({}), hold },
+    async run(w) {
+      await w.wait('coolingOff', 'due', { timeout: '7d', match })
+      if (await w.wait('anyHold', 'hold', { timeout: '1ms' })) w.abort('held')
+      await w.transaction('pay', ({ tx }) => log(tx, 'paid'), { pivot: true })
+    },
+  })
+
+test('a release that cannot read or match a stored event is refused, and one that can takes it', async () => {
+  const original = declarePayout(Hold, () => false)
+  await using rig = await WorkflowRig.open(postgres, original)
+  await holdfast.in(rig.trips).workflows.send(original, 'p1', 'hold', { reason: 'fraud' })
+  await holdfast.in(rig.trips).workflows.send(original, 'p1', 'due', {})
+  await rig.start(original, { id: 'p1' })
+  await rig.untilWaiting('p1', 'coolingOff')
+  await rig.stop()
+
+  const code = 'HF_WORKFLOW_RELEASE_REFUSED'
+  await assert.rejects(rig.addInstance([declarePayout(Hold.extend({ analyst: z.string() }))]), {
+    code,
+    message: /'hold' does not match its schema: .*analyst/,
+  })
+  await assert.rejects(rig.addInstance([declarePayout(Hold, () => assert.fail('a bug'))]), {
+    code,
+    message: /Step 'coolingOff': its `match` threw/,
+  })
+  await holdfast.in(rig.trips).workflows.send(original, 'p1', 'due', {})
+  await rig.addInstance([declarePayout(Hold.extend({ analyst: z.string().default('unknown') }))])
+
+  assert.equal((await rig.until(original, 'p1')).failure?.code, 'held')
+  assert.deepEqual(await rig.lines('trips'), [])
+})
+
+test('the status and the result of a finished run stay readable when its input no longer fits', async () => {
+  const declared = workflow(trips, database, {
+    ...defaults,
+    run: async () => 'done',
+  })
+  await using rig = await WorkflowRig.open(postgres, declared)
+  await rig.start(declared, { id: 't1' })
+  await rig.until(declared, 't1')
+  const found = await rig.until(
+    { ...declared, job: { ...declared.job, input: z.object({ currency: z.string() }) } },
+    't1',
+  )
+
+  assert.deepEqual([found.status, found.result], ['completed', 'done'])
 })

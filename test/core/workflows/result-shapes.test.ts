@@ -11,8 +11,8 @@ import { job } from '../../../src/core/model/jobs/job.ts'
 import { unchecked } from '../../../src/core/model/unchecked.ts'
 import { correctResult } from '../../../src/core/operate/repairs/assumptions.ts'
 import { checkShape } from '../../../src/core/workflows/result-shapes.ts'
-import { declare, PlannedRun, type Run } from './planner-rig.ts'
-import { database, type Steps, trips } from './rig.ts'
+import { begin, declare, PlannedRun, type Run } from './planner-rig.ts'
+import { database, rooms, type Steps, trips } from './rig.ts'
 
 /** The code is text, so that no tool reformats it. */
 function compile(source: string): never {
@@ -295,4 +295,29 @@ test('`unchecked` states that a release handles a saved result as it is', async 
     return suite
   })
   assert.equal(run.next.kind, 'suspend')
+})
+
+test('a compensation that lacks the result of its call parks the run', async () => {
+  const run = await begin((w) =>
+    w.call(
+      'c',
+      rooms.charge,
+      { item: 'a' },
+      {
+        compensate: { call: rooms.refund, input: ({ output }) => ({ item: output.receipt }) },
+      },
+    ),
+  )
+  for (const entry of run.journal.entries)
+    run.journal.move(entry, {
+      state: 'succeeded',
+      output: '',
+      endedAtMs: 0,
+      effect: 'possible',
+      isAssumed: true,
+    })
+  run.cancelReason = 'canceled'
+
+  assert.deepEqual(await run.claim(), [])
+  assert.match(run.parkedReason, /Step 'c': .*receipt/)
 })

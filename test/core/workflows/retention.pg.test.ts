@@ -7,6 +7,7 @@ import { purge } from '../../../src/core/queue/purge.ts'
 import { JOB_TABLE } from '../../../src/core/jobs/worker.ts'
 import { workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
+import { holdfast } from '../../support/holdfast.ts'
 import { database, decisions, defaults, rooms, trips, WorkflowRig } from './rig.ts'
 
 const trip = workflow(trips, database, {
@@ -38,4 +39,43 @@ test('a run is deleted with its journal and events, and its ID starts again with
   }
 
   assert.deepEqual(await rig.lines('hotel'), ['confirm t1', 'confirm t1'])
+})
+
+const review = workflow(trips, database, {
+  ...defaults,
+  events: decisions,
+  run: (w, { note }) => w.wait('w', 'approved', { timeout: '1h' }).then(() => note),
+})
+
+/** Completes the run `t1`, and ends its retention before any purge. */
+async function expire(rig: WorkflowRig): Promise<void> {
+  await rig.start(review, { id: 't1', note: 'first' })
+  await rig.deliver('approved', 't1')
+  await rig.until(review, 't1')
+  await rig.trips.query('update hf.job set expires_at = now()')
+}
+
+test('an ID is unknown and starts again when its retention ends', async () => {
+  await using rig = await WorkflowRig.open(postgres, review)
+  await expire(rig)
+  const found = [
+    await holdfast.in(rig.trips).workflows.get(review, 't1'),
+    await rig.cancel(review, 't1'),
+  ]
+
+  await rig.insert(review, { id: 't1', note: 'second' })
+
+  assert.deepEqual(found, [undefined, 'not-found'])
+  await rig.deliver('approved', 't1')
+  assert.equal((await rig.until(review, 't1')).result, 'second')
+})
+
+test('an event after the retention is kept for the next run with that ID', async () => {
+  await using rig = await WorkflowRig.open(postgres, review)
+  await expire(rig)
+
+  await rig.deliver('approved', 't1')
+  await rig.start(review, { id: 't1', note: 'second' })
+
+  assert.equal((await rig.until(review, 't1')).result, 'second')
 })

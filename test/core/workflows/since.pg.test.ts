@@ -1,11 +1,10 @@
-/**
- * An old instance began a step that the accepted release had renamed, and the run never ended.
- */
+/** `since` lets a release continue the runs of earlier ones, and can be removed later. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from '../../../src/core/model/workflows/workflow.ts'
 import { postgres } from '../../support/databases.ts'
 import { database, decisions, defaults, trips, WorkflowRig } from './rig.ts'
+import { openDeploys, withSteps } from './deploy-rig.ts'
 
 const options = { ...defaults, events: decisions }
 
@@ -41,4 +40,23 @@ test('a release that renames a step with `since` continues a run that has begun 
     runs.map(({ result }) => result),
     ['old', 'new'],
   )
+})
+
+test('a `since` that is added afterward continues the runs of both releases', async (t) => {
+  const rig = await openDeploys(t)
+  await rig.begin(withSteps('pay w'))
+  await rig.begin(withSteps('screen pay w'), 'new')
+  await rig.begin(withSteps('pay w'), 'old')
+
+  assert.deepEqual(await rig.finish(withSteps('+screen pay w'), 'new', 'old'), [
+    'completed',
+    'completed',
+  ])
+})
+
+test('a `since` can be removed while runs for which it is true are waiting', async (t) => {
+  const rig = await openDeploys(t)
+  await rig.begin(withSteps('+audit w'), 'new')
+
+  assert.deepEqual(await rig.finish(withSteps('audit w'), 'new'), ['completed'])
 })

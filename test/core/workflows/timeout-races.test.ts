@@ -105,3 +105,11 @@ test('timeout-spares-finished-runs: an event that arrived after the timeout does
 
   assert.equal(run.failure?.reason, 'timeout')
 })
+
+test('the last step completes a run whose timeout has passed', async () => {
+  const run = await begin((w) => w.transaction('last', () => {}), { deadline: '1h' })
+  run.nowMs = HOUR_MS
+  await run.completeWith('ok')
+
+  assert.deepEqual([run.isFinished, run.failure], [true, undefined])
+})

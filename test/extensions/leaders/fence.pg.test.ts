@@ -12,13 +12,15 @@ import { fence } from 'holdfast/services'
 import { Kysely, PostgresDialect } from 'kysely'
 import { Pool } from 'pg'
 import postgresJs from 'postgres'
+import { migrate } from '../../../src/core/schema/migrate.ts'
 import { postgresServers, requireServer } from '../../../tools/test/servers.ts'
-import { freshPostgresUrl } from '../../support/databases.ts'
+import { freshPostgresUrl, postgres } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 import { expire, grant } from '../../support/leaders/grant.ts'
 import { connect, startCandidate, write } from '../../support/leaders/rig.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 import { autocommit } from '../../support/holdfast.ts'
+import { open, script } from '../../support/migrating.ts'
 
 const LOST = { code: 'HF_LEASE_LOST' }
 
@@ -220,4 +222,21 @@ test('acceptToken works under a role without access to the hf schema, and keeps 
     { role: 'pg_monitor' },
   ])
   await assert.rejects(acceptToken(client, { name, token: '8' }), LOST)
+})
+
+test('concurrent transactions accept the same first token', async () => {
+  await using database = open(await postgres.fresh())
+  await migrate(database, [])
+  // A slow index is written first, so each transaction looks for a conflict before the other has an index entry.
+  await script(
+    database,
+    `create function slow(name text) returns text immutable language sql as 'select name from pg_sleep(0.3)';
+     create index on hf.accepted_token (slow(name));
+     alter table hf.accepted_token drop constraint accepted_token_fence;
+     create unique index accepted_token_fence on hf.accepted_token (name, token);
+     alter table hf.accepted_token drop constraint accepted_token_pkey, add primary key (name)`,
+  )
+  const accept = () => database.query(`select hf.accept_token('pricing', 1)`)
+
+  await assert.doesNotReject(Promise.all([accept(), accept()]))
 })

@@ -1,4 +1,4 @@
-/** A name had one override, which was either a pause or limits, so each erased the other. */
+/** A pause and a limit of one name are set, cleared and deleted independently. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { job } from 'holdfast'

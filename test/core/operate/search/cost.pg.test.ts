@@ -1,14 +1,16 @@
-/**
- * The list of jobs sorted all retained rows, so a page took seconds when there were millions.
- */
+/** Lists and lookups stay cheap, however many finished jobs and runs are retained. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, workflow } from 'holdfast'
+import { connect, job, workflow } from 'holdfast'
+import pg from 'pg'
 import { isOwnedSql } from '../../../../src/core/db/bucket-fence.ts'
 import { findJobs } from '../../../../src/core/operate/jobs/show-jobs.ts'
 import { JOBS } from '../../../../src/core/operate/search/job-snapshots.ts'
+import type { Executor } from '../../../../src/core/db/connection.ts'
+import { countRows } from '../../../../src/core/operate/search/search.ts'
 import { holdfast } from '../../../support/holdfast.ts'
 import { startCountedWorker } from '../../jobs/counted-worker.ts'
+import { freshPostgresUrl } from '../../../support/databases.ts'
 
 const ROWS = 24_000
 
@@ -59,4 +61,29 @@ test('a page reads few rows, and a search that stops early can be continued', as
     assert.deepEqual(await jobs.count(mail), { count: ROWS, next: undefined, stoppedEarly: false })
     assert.equal((await jobs.delete(mail, { input: ROWS })).changed, 1)
   })
+})
+
+const JIT_ABOVE_COST_DEFAULT = 100_000
+
+test('the estimated cost of a lookup among all names stays far below that which starts JIT', async (t) => {
+  const url = await freshPostgresUrl()
+  const producer = connect({ environment: { DATABASE_URL: url } })
+  const client = new pg.Client(url)
+  await client.connect()
+  t.after(() => Promise.all([producer.close(), client.end()]))
+  const { id } = await producer.jobs.enqueue(job({ name: 'mail' }), 1, { uniqueKey: 'a' })
+  const executor: Executor = {
+    async query(text, params = []) {
+      const plan = await client.query(`explain (format json) ${text}`, [...params])
+      const cost: number = plan.rows[0]['QUERY PLAN'][0].Plan['Total Cost']
+      assert.ok(cost < JIT_ABOVE_COST_DEFAULT / 4, `the estimated cost is ${cost}`)
+      const { rows } = await client.query(text, [...params])
+      return { rows, rowCount: rows.length }
+    },
+  }
+
+  for (const filter of [{ ids: [id] }, { uniqueKey: 'a' }]) {
+    const selection = { kind: JOBS, bucketSql: 'true', ...filter }
+    assert.equal((await countRows(executor, selection, undefined)).count, 1)
+  }
 })
