@@ -4,7 +4,7 @@
 import type { Patch } from './bug.ts'
 import type { Mutant } from './mutants.ts'
 
-const REPAIRS = 'test/core/workflows/repairs.pg.test.ts'
+const REPAIRS = 'test/core/operate/repairs/repairs.pg.test.ts'
 
 function patch(file: string, original: string, replacement: string): Patch {
   return { file: `src/core/${file}`, original, replacement }

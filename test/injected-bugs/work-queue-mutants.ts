@@ -157,7 +157,7 @@ export const workQueueMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/core/jobs/planner.pg.test.ts',
+      file: 'test/core/queue/planner.pg.test.ts',
       test: 'each statement reads few rows with the plan for an empty table',
     },
   },

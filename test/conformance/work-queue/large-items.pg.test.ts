@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { z } from 'zod'
-import { openQuotaRig } from '../../core/workflows/quota-rig.ts'
+import { openQuotaRig } from '../../core/queue/quota-rig.ts'
 import { range, SECOND } from './rig.ts'
 
 type Rig = Awaited<ReturnType<typeof openQuotaRig>>

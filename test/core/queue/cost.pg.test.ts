@@ -8,7 +8,7 @@ import { type Job, job, quota, workflow } from 'holdfast'
 import { z } from 'zod'
 import { countTurns, range } from '../../conformance/work-queue/rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
-import { hang, startCountedWorker } from '../jobs/counted-worker.ts'
+import { hang, startCountedWorker } from './counted-worker.ts'
 import { entries } from '../jobs/rig.ts'
 
 type CountedWorker = Awaited<ReturnType<typeof startCountedWorker>>

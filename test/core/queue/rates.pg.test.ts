@@ -6,8 +6,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, quota, workflow } from 'holdfast'
 import { range } from '../../conformance/work-queue/rig.ts'
-import { openQuotaRig } from '../workflows/quota-rig.ts'
-import { quick, startRepairs } from '../workflows/repair-rig.ts'
+import { openQuotaRig } from './quota-rig.ts'
+import { quick, startRepairs } from '../operate/repairs/rig.ts'
 
 const threePerHour = quota({ name: 'provider', maxPerKey: 3, per: '1h' })
 

@@ -6,7 +6,7 @@ import type { WatchEvent } from 'holdfast'
 import { createHoldfast } from '../../../src/core/client/client.ts'
 import { openDatabase } from '../../../src/core/db/create-database.ts'
 import { frameworkExecutor } from '../../../src/core/db/framework-schema.ts'
-import { openQuotaRig } from '../workflows/quota-rig.ts'
+import { openQuotaRig } from '../queue/quota-rig.ts'
 
 /** `client` has the methods of `connect`. */
 export async function openWatchRig() {

@@ -9,7 +9,7 @@ import { runCli } from '../../support/command-line.ts'
 import { openDeploys, withSteps } from './deploy-rig.ts'
 import { renamed } from './renamed/jobs.ts'
 import { eventually } from '../../support/eventually.ts'
-import { quick, startRepairs } from './repair-rig.ts'
+import { quick, startRepairs } from '../operate/repairs/rig.ts'
 
 const REFUSED = { code: 'HF_WORKFLOW_RELEASE_REFUSED' }
 const [first, second] = [withSteps('a w'), withSteps('a b w')]

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from 'holdfast'
 import { z } from 'zod'
-import { openQuotaRig } from './quota-rig.ts'
+import { openQuotaRig } from '../queue/quota-rig.ts'
 
 const waitForTick = () => new Promise((resolve) => process.nextTick(resolve))
 

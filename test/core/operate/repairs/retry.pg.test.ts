@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job, workflow } from 'holdfast'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
-import { quick, startRepairs, Vendor } from '../../workflows/repair-rig.ts'
+import { quick, startRepairs, Vendor } from './rig.ts'
 
 test('a job whose onFailed has committed runs again only if that risk is named', async () => {
   const ledger: string[] = []

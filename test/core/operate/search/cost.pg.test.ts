@@ -9,7 +9,7 @@ import { JOBS } from '../../../../src/core/operate/search/job-snapshots.ts'
 import type { Executor } from '../../../../src/core/db/connection.ts'
 import { countRows } from '../../../../src/core/operate/search/search.ts'
 import { holdfast } from '../../../support/holdfast.ts'
-import { startCountedWorker } from '../../jobs/counted-worker.ts'
+import { startCountedWorker } from '../../queue/counted-worker.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 
 const ROWS = 24_000

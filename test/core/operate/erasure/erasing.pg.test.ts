@@ -4,11 +4,11 @@ import { test } from 'node:test'
 import { event, events, job, subscribe, workflow } from 'holdfast'
 import { Pool } from 'pg'
 import { z } from 'zod'
-import { runCli } from '../../support/command-line.ts'
-import { eventually } from '../../support/eventually.ts'
-import { send, serveExpress } from '../../support/idempotent-routes.ts'
-import { INSTALLED_CLIENTS } from '../../support/own-clients/clients.ts'
-import { openApplication } from './rig.ts'
+import { runCli } from '../../../support/command-line.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { send, serveExpress } from '../../../support/idempotent-routes.ts'
+import { INSTALLED_CLIENTS } from '../../../support/own-clients/clients.ts'
+import { openApplication } from '../../client/rig.ts'
 
 type Application = Awaited<ReturnType<typeof openApplication>>
 

@@ -6,9 +6,9 @@ import { once } from 'node:events'
 import { test } from 'node:test'
 import { job, type Risk, startWorker } from 'holdfast'
 import { z } from 'zod'
-import { eventually } from '../../support/eventually.ts'
-import { queryOnce } from '../../support/postgres-cluster.ts'
-import { startRepairs } from '../workflows/repair-rig.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { queryOnce } from '../../../support/postgres-cluster.ts'
+import { startRepairs } from '../repairs/rig.ts'
 
 test('a job with one attempt', async (t) => {
   const ledger: string[] = []

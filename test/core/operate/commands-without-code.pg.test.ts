@@ -60,7 +60,7 @@ test("a worker's database is migrated, read and changed as with the code", async
     'dead-letters list',
     'migrate --dry-run',
   ])
-    assert.equal(await succeed(line), await succeed(line, 'test/core/client/operated'), line)
+    assert.equal(await succeed(line), await succeed(line, 'test/core/operate/operated'), line)
 
   assert.match(await succeed('jobs cancel mail --all --reason=test'), /Nothing was changed/)
   assert.match(await succeed('jobs cancel mail --all --reason=test --yes'), /1 job canceled/)

@@ -11,7 +11,7 @@ import { range, startHost } from '../../conformance/work-queue/rig.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 import { postgres } from '../../support/databases.ts'
 import { holdfast } from '../../support/holdfast.ts'
-import { database, defaults, media } from './rig.ts'
+import { database, defaults, media } from '../jobs/rig.ts'
 
 const BLOCK_MS = 6_000
 

@@ -24,7 +24,7 @@ import { ALL_FEATURES } from '../../support/all-features.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { byLevel } from '../../support/level.ts'
 import { flushStatistics } from '../../support/statistics.ts'
-import { database, defaults, entries, media } from './rig.ts'
+import { database, defaults, entries, media } from '../jobs/rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 const encode = job(media, database, { ...defaults, concurrency: { max: 2 }, run() {} })

@@ -7,15 +7,15 @@ import { after, afterEach, beforeEach, describe, test } from 'node:test'
 import {
   countEvents,
   groupEventErrors,
-} from '../../../src/core/operate/overview/subscription-sample.ts'
-import { HoldfastError } from '../../../src/core/base/errors/error.ts'
+} from '../../../../src/core/operate/overview/subscription-sample.ts'
+import { HoldfastError } from '../../../../src/core/base/errors/error.ts'
 import {
   getDeadLetterDetails,
   listDeadLetters,
   redrive,
   skip,
-} from '../../../src/core/events/dead-letters.ts'
-import { engines } from '../../support/databases.ts'
+} from '../../../../src/core/events/dead-letters.ts'
+import { engines } from '../../../support/databases.ts'
 import {
   DEAD,
   EDGE,
@@ -24,7 +24,7 @@ import {
   numberedSteps,
   recordingBroker,
   sentSteps,
-} from '../../support/event-relays.ts'
+} from '../../../support/event-relays.ts'
 import {
   clear,
   emitSteps,
@@ -34,7 +34,7 @@ import {
   createTestContext,
   until,
   outboxSize,
-} from '../../support/event-world.ts'
+} from '../../../support/event-world.ts'
 
 const operator = { by: 'ada', reason: 'order was cancelled by phone' }
 

@@ -5,8 +5,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { workflow } from 'holdfast'
 import { Client } from 'pg'
-import { byLevel } from '../../support/level.ts'
-import { quick, startRepairs, Vendor } from './repair-rig.ts'
+import { byLevel } from '../../../support/level.ts'
+import { quick, startRepairs, Vendor } from './rig.ts'
 
 /** The status in which the outage leaves each kind of run. */
 const SAFE = {

@@ -10,7 +10,7 @@ import { z } from 'zod'
 import { assembleHost } from '../../../src/serve/assemble-host.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 import { postgres } from '../../support/databases.ts'
-import { database, media } from './rig.ts'
+import { database, media } from '../jobs/rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 const TIMEOUT = { timeout: 50_000 }

@@ -4,10 +4,10 @@ import { job, quota, workflow } from 'holdfast'
 import { startTestSystem } from 'holdfast-dev/testing'
 import { Client } from 'pg'
 import { z } from 'zod'
-import { postgres } from '../../support/databases.ts'
-import { eventually } from '../../support/eventually.ts'
-import { JobRig } from '../jobs/rig.ts'
-import { quick, startRepairs, Vendor } from './repair-rig.ts'
+import { postgres } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
+import { JobRig } from '../../jobs/rig.ts'
+import { quick, startRepairs, Vendor } from '../repairs/rig.ts'
 
 const ALL = { createdAfter: new Date(0) }
 

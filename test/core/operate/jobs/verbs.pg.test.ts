@@ -2,11 +2,11 @@ import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { connect, type Job, job, startWorker } from 'holdfast'
 import { z } from 'zod'
-import { mergePages } from '../../../src/core/operate/search/search.ts'
-import { range } from '../../conformance/work-queue/rig.ts'
-import { runCli } from '../../support/command-line.ts'
-import { freshPostgresUrl } from '../../support/databases.ts'
-import { queryOnce } from '../../support/postgres-cluster.ts'
+import { mergePages } from '../../../../src/core/operate/search/search.ts'
+import { range } from '../../../conformance/work-queue/rig.ts'
+import { runCli } from '../../../support/command-line.ts'
+import { freshPostgresUrl } from '../../../support/databases.ts'
+import { queryOnce } from '../../../support/postgres-cluster.ts'
 
 const environment = { DATABASE_URL: await freshPostgresUrl() }
 const client = connect({ environment })

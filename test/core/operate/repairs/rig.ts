@@ -3,9 +3,9 @@
  */
 import { type Job, startWorker, type Workflow } from 'holdfast'
 import { z } from 'zod'
-import { runCli } from '../../support/command-line.ts'
-import { freshPostgresUrl } from '../../support/databases.ts'
-import { eventually } from '../../support/eventually.ts'
+import { runCli } from '../../../support/command-line.ts'
+import { freshPostgresUrl } from '../../../support/databases.ts'
+import { eventually } from '../../../support/eventually.ts'
 
 /** The options of a workflow whose input is its ID, and whose steps give up at once. */
 export const quick = { input: z.string(), id: (id: string) => id, retry: ['1ms'] } as const

@@ -12,7 +12,7 @@ import { appendStatement } from '../../../src/core/operate/overrides/store.ts'
 import { hang, untilAborted } from '../../conformance/attempts/rig.ts'
 import { postgres } from '../../support/databases.ts'
 import { holdfast } from '../../support/holdfast.ts'
-import { database, defaults, JobRig, media, type Release } from './rig.ts'
+import { database, defaults, JobRig, media, type Release } from '../jobs/rig.ts'
 
 const select = (id: string) => ({ kind: JOBS, bucketSql: 'true', names: ['encode'], ids: [id] })
 

@@ -9,7 +9,7 @@ import { startHost } from '../../conformance/work-queue/rig.ts'
 import { VirtualTime } from '../../conformance/work-queue/virtual-time.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { flushStatistics } from '../../support/statistics.ts'
-import { database, media } from './rig.ts'
+import { database, media } from '../jobs/rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 /** Starts the worker. It learns of new jobs through `time.notify`. */

@@ -3,13 +3,17 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Database } from '../../../src/core/db/database.ts'
-import { listDecisions, listDeadLetters, redrive } from '../../../src/core/events/dead-letters.ts'
-import { deleteAndFetch } from '../../../src/core/events/outbox/reader.ts'
-import { postgres } from '../../support/databases.ts'
-import { EDGE } from '../../support/event-relays.ts'
-import { eventDatabase, outboxSize } from '../../support/event-world.ts'
-import { byLevel } from '../../support/level.ts'
+import type { Database } from '../../../../src/core/db/database.ts'
+import {
+  listDecisions,
+  listDeadLetters,
+  redrive,
+} from '../../../../src/core/events/dead-letters.ts'
+import { deleteAndFetch } from '../../../../src/core/events/outbox/reader.ts'
+import { postgres } from '../../../support/databases.ts'
+import { EDGE } from '../../../support/event-relays.ts'
+import { eventDatabase, outboxSize } from '../../../support/event-world.ts'
+import { byLevel } from '../../../support/level.ts'
 
 /** A redrive works in batches of 1,000. */
 const KEYS = byLevel({ push: 2_500, full: 50_000 })

@@ -7,7 +7,7 @@ import type { KeyRate } from '../../../src/core/model/work-queue.ts'
 import type { User } from '../../conformance/work-queue/driver.ts'
 import { HOUR, keyed, MINUTE, SECOND, tenant, WorkRig } from '../../conformance/work-queue/rig.ts'
 import { engines } from '../../support/databases.ts'
-import { jobDriver, referTo } from './driver.ts'
+import { jobDriver, referTo } from '../jobs/driver.ts'
 import { holdfast } from '../../support/holdfast.ts'
 
 async function setRate(rig: WorkRig, rate: KeyRate | null, user?: User): Promise<void> {
