@@ -3,7 +3,7 @@
  *
  * The vendor has an outage, and then the release `v2` has two bugs. An operator has 14 ordinary questions. Twelve
  * are answered here, from the first page, within three clicks or one search. Those on Sentry and on a collector are in
- * `error-event-names-no-job.pg.test.ts` and `worker-splits-a-run-into-unrelated-traces.pg.test.ts`.
+ * `error-hook.pg.test.ts` and `traces.pg.test.ts` in `test/core/telemetry`.
  *
  * The tests run in order. They use SQL only to wait for the incident, and to check the outcome.
  * On a push, `console-pages.system.test.ts` opens every page, and `test/console` tests its data and repairs.

@@ -1,4 +1,4 @@
-/** The errors have the forms that Prisma 5 to 7 and Sequelize 6 throw. `own-sql-error-is-withheld` runs the others. */
+/** The errors have the forms that Prisma 5 to 7 and Sequelize 6 throw. `sql-clients.pg.test.ts` runs the others. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { redactFields, redactMessage } from './redact.ts'

@@ -14,7 +14,7 @@ import { entries } from '../jobs/rig.ts'
 type CountedWorker = Awaited<ReturnType<typeof startCountedWorker>>
 
 /** Runs ten jobs, one after another, and returns the number of rows that were read meanwhile. */
-function countRowsRead(rig: CountedWorker, mail: Job): Promise<number> {
+function countRowsRead(rig: CountedWorker, mail: Job<unknown>): Promise<number> {
   return rig.count('seq_tup_read + idx_tup_fetch', async () => {
     for (const n of range(10)) {
       await rig.jobs.enqueue(mail, n)

@@ -1,6 +1,6 @@
 /**
  * Tests the race of a timeout and of a cancellation with each kind of step that is in progress.
- * The worker, not the planner, rolls back a transaction. `races.test.ts` tests that.
+ * The worker, not the planner, rolls back a transaction. `races.pg.test.ts` tests that.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
