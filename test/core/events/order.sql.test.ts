@@ -135,6 +135,20 @@ for (const engine of engines) {
       }
     })
 
+    test('an event stays on the queue if the next one cannot be unblocked', async (t) => {
+      await enqueueReceived(database, EDGE, [storedEvent('a1', 'a'), storedEvent('a2', 'a')], [])
+      const item = await claimEvent(database, 'a1')
+      await database.query(
+        `alter table hf.waiting_event add constraint never_ready check (status <> 'ready')`,
+      )
+      t.after(() => database.query('alter table hf.waiting_event drop constraint never_ready'))
+
+      await assert.rejects(settle(database, item, [item.event], []), /check constraint/)
+
+      const { rows } = await database.query('select status from hf.waiting_event order by seq')
+      assert.deepEqual(rows, [{ status: 'running' }, { status: 'blocked' }])
+    })
+
     if (!engine.isConcurrent) return
 
     test('a row that takes its sequence number early and commits late is delivered', async () => {
@@ -233,17 +247,3 @@ for (const engine of engines) {
     })
   })
 }
-
-for (const engine of engines)
-  test(`${engine.name}: an event stays on the queue if the next one cannot be unblocked`, async (context) => {
-    const database = await eventDatabase(await engine.fresh('core'))
-    context.after(() => database.close())
-    await enqueueReceived(database, EDGE, [storedEvent('a1', 'a'), storedEvent('a2', 'a')], [])
-    const item = await claimEvent(database, 'a1')
-    await database.query(`alter table hf.waiting_event add check (status <> 'ready')`)
-
-    await assert.rejects(settle(database, item, [item.event], []), /check constraint/)
-
-    const { rows } = await database.query('select status from hf.waiting_event order by seq')
-    assert.deepEqual(rows, [{ status: 'running' }, { status: 'blocked' }])
-  })
