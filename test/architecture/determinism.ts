@@ -82,6 +82,17 @@ export const timeAndRandomnessComeFromWorld: Rule = {
 /** The folders whose tests are about real time and real sockets, or about replacing them. */
 const REAL_IO_TEST_FOLDERS = ['test/chaos', 'test/citus', 'test/conformance', `${DEV}/sim`]
 
+/** Files in other folders that need a real socket, or whose simulated code calls `fetch` or `setTimeout`. */
+const REAL_IO_TEST_FILES: ReadonlySet<string> = new Set([
+  'test/core/db/connection-settings.pg.test.ts',
+  'test/core/db/idle-service.pg.test.ts',
+  'test/core/db/restricted-roles.pg.test.ts',
+  'test/core/events/outages.slow.test.ts',
+  'test/core/metrics/objectives.pg.test.ts',
+  'test/core/telemetry/redaction.pg.test.ts',
+  'test/core/transaction/concurrent-duplicates.pg.test.ts',
+])
+
 /**
  * Other tests use no real timers or sockets, unless they run real processes as a `.system.test.ts`, or reproduce a bug
  * in a `regressions` folder. `setImmediate` is allowed, because it does not wait for a clock.
@@ -91,6 +102,7 @@ export const testsUseNoRealTimeOrNetwork: Rule = {
     isTest(source) &&
     !isInFolder(source, REAL_IO_TEST_FOLDERS) &&
     !source.path.endsWith('.system.test.ts') &&
+    !REAL_IO_TEST_FILES.has(source.path) &&
     !source.path.includes('/regressions/'),
   check: allOf(
     eachImport((_, specifier) =>
