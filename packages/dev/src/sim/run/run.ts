@@ -60,7 +60,7 @@ import {
   FAULTS_AFTER_TIMER_MS,
   FAULTS_WHILE_ASLEEP_MS,
   hasFaultWindow,
-} from './phases.ts'
+} from './phases/durations.ts'
 import { DurableTimers } from './recovery/durable-timers.ts'
 import { isLongOneShot } from './recovery/idle-time.ts'
 import { QUIESCENCE_CHECK_MS, Recovery } from './recovery/recovery.ts'

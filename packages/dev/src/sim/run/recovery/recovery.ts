@@ -16,7 +16,7 @@ import { randomFor } from '../../kernel/prng.ts'
 import type { DurableTimer, DurableTimers } from './durable-timers.ts'
 import { formatSpan } from '../../kernel/format-span.ts'
 import { IdleTime, type Skip } from './idle-time.ts'
-import { DEFAULT_DURATIONS } from '../phases.ts'
+import { DEFAULT_DURATIONS } from '../phases/durations.ts'
 import type { Scheduler } from '../../kernel/scheduler.ts'
 
 /** Limits the events, because code that retries without a delay would never finish. */

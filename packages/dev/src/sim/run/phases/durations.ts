@@ -6,7 +6,7 @@
  * behind, or a job may run again because its completion was not recorded.
  */
 import type { Duration } from 'holdfast/internal'
-import { randomFor } from '../kernel/prng.ts'
+import { randomFor } from '../../kernel/prng.ts'
 
 /** The time that services have to start when no faults are injected. */
 export const BOOT_MS_MAX = 60_000
