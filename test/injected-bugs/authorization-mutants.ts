@@ -83,7 +83,11 @@ export const authorizationMutants: readonly Mutant[] = [
     number: 'M56',
     description: 'an external producer can state a principal',
     patches: [
-      patch('core/events/consumer/consumer.ts', '!isTrustedProducer(work, producer)', 'false'),
+      patch(
+        'core/events/consumer/event-principal.ts',
+        '!isTrustedProducer(work, producer)',
+        'false',
+      ),
     ],
     killedBy: {
       file: 'test/services/auth/trust.test.ts',

@@ -40,7 +40,7 @@ export const frameworkBugs: readonly Bug[] = [
     },
   ),
   frameworkBug('ack-before-commit', 'M5: the consumer acknowledges an event before it commits.', {
-    file: 'src/core/events/consumer/consumer.ts',
+    file: 'src/core/events/consumer/subscription-slots.ts',
     original: 'return slots.track(ids, consume(route(delivery, first), group))',
     replacement: `void consume(route(delivery, first), group).catch(() => 0)
     return new Set(group.map(({ sent }) => sent))`,

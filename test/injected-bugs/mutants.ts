@@ -153,7 +153,7 @@ function totalBytes(`,
     description: 'a message is acknowledged before its effect is committed',
     patches: [
       {
-        file: 'src/core/events/consumer/consumer.ts',
+        file: 'src/core/events/consumer/subscription-slots.ts',
         original: 'return slots.track(ids, consume(route(delivery, first), group))',
         replacement: `void consume(route(delivery, first), group).catch(() => 0)
     return new Set(group.map(({ sent }) => sent))`,

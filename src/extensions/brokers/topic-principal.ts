@@ -13,7 +13,7 @@ import type { RowMode } from '../../core/model/executor.ts'
 import type { Subscription } from '../../core/model/subscription.ts'
 import type { Envelope } from '../../core/events/envelope/envelope.ts'
 import { decodeTopicEnvelope, isTopicEnvelope } from './topic-envelope.ts'
-import type { TopicReader } from '../../core/events/consumer/consumer.ts'
+import type { TopicReader } from '../../core/events/consumer/topic-reader.ts'
 import { acrossTenants } from '../../services/auth/tenancy.ts'
 
 /** Returns the reader with which a service's consumer handles the messages of topics. */
