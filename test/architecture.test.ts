@@ -49,6 +49,9 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rejects: [
       runtime('core/jobs/a.ts', "import { x } from '../../services/host/host.ts'"),
       runtime('core/db/a.ts', "import type { X } from '../../calls/model/edge.ts'"),
+      runtime('core/model/a.ts', "export type { Call } from '../../calls/model/call.ts'"),
+      runtime('core/model/a.ts', "type X = import('../../calls/model/call.ts').Call"),
+      runtime('core/model/a.ts', "declare module '../../calls/model/call.ts' {}"),
       runtime('core/db/a.ts', "await import('../../extensions/citus/open-citus.ts')"),
       runtime('core/client/open-database.ts', "await import('../../extensions/quorum/quorum.ts')"),
       runtime('console/a.ts', "import type { System } from '../services/model/system.ts'"),
@@ -66,6 +69,7 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
         'core/client/open-database.ts',
         "await import('../../extensions/citus/open-citus.ts')",
       ),
+      runtime('calls/model/a.ts', "declare module '../../core/model/handler.ts' {}"),
       runtime('core/db/a.test.ts', "import { x } from '../../serve/serve.ts'"),
       runtime('index.ts', "export { x } from './core/model/jobs/job.ts'"),
       dev('sim/a.ts', "import { x } from '../map/index.ts'"),
@@ -76,25 +80,26 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     rejects: [runtime('unlisted/a.ts'), dev('model/index.ts')],
     accepts: [runtime('calls/model/edge.ts'), runtime('index.ts'), dev('map/index.ts')],
   },
-  'the core imports only Citus and a few types from above': {
-    rule: imports.exceptionsStaySmall,
+  'the core loads Citus only with import()': {
+    rule: imports.citusIsLoadedOnDemand,
     rejects: [
-      runtime('core/model/service-types.ts', "export { edge } from '../../calls/model/edge.ts'"),
-      runtime(
-        'core/model/service-types.ts',
-        "export type { A, B, C, D, E, F, G, H, I } from '../../calls/a.ts'",
-      ),
+      "import { x } from '../../extensions/citus/open-citus.ts'",
+      "import type { X } from '../../extensions/citus/open-citus.ts'",
+      "import '../../extensions/citus/open-citus.ts'",
+      "declare module '../../extensions/citus/open-citus.ts' {}",
+    ].map((line) => runtime('core/client/open-database.ts', line)),
+    accepts: [
       runtime(
         'core/client/open-database.ts',
-        "import { x } from '../../extensions/citus/open-citus.ts'",
+        "await import('../../extensions/citus/open-citus.ts')",
       ),
     ],
-    accepts: [runtime('core/model/service-types.ts', "export type { A } from '../../calls/a.ts'")],
   },
   'imports inside the core follow its layers': {
     rule: imports.subfoldersFollowLayers(`${RUNTIME}/core`, layers),
     rejects: [
       runtime('core/queue/a.ts', "import type { X } from '../jobs/attempt.ts'"),
+      runtime('core/queue/a.ts', "declare module '../jobs/attempt.ts' {}"),
       runtime('core/unlisted/a.ts'),
       runtime('core/a.ts'),
     ],
@@ -186,6 +191,10 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
         dev('sim/a.ts', "import { b } from './b.ts'"),
         dev('sim/b.ts', "export { c } from './c.ts'"),
         dev('sim/c.ts', "import type { A } from './a.ts'"),
+      ],
+      [
+        dev('sim/a.ts', "import type { B } from './b.ts'"),
+        dev('sim/b.ts', "declare module './a.ts' {}"),
       ],
     ],
     accepts: [

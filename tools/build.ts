@@ -15,7 +15,7 @@ import { collectPackagedDocs, createRuntimeGuide } from './packaged-docs.ts'
 
 const VERSION_CHECK = 'core/base/modules/node-version-check'
 
-const RELATIVE_IMPORT = /(?:from |import\(|import )['"](\.[^'"]+)\.[jt]s['"]/g
+const RELATIVE_IMPORT = /(?:from |import\(|import |declare module )['"](\.[^'"]+)\.[jt]s['"]/g
 const COMMENTS = /^ *\/\*\*(?:(?!\*\/).)*\*\/\n/gms
 
 /** A comment that is followed by a declaration belongs to that. */

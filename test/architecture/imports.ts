@@ -8,6 +8,7 @@ import {
   allOf,
   DEV,
   eachImport,
+  forbid,
   isInFolder,
   isPackageSource,
   isTest,
@@ -47,19 +48,11 @@ function folderOf(path: string): string | undefined {
 const resolve = ({ path }: Pick<Source, 'path'>, specifier: string): string | undefined =>
   specifier.startsWith('.') ? join(dirname(path), specifier) : undefined
 
-/** The only value that the core imports from above. It is loaded if the database has Citus. */
+/** The only module that the core imports from above. It is loaded if the database has Citus. */
 const CITUS = {
   importer: `${RUNTIME}/core/client/open-database.ts`,
   module: `${RUNTIME}/extensions/citus/open-citus.ts`,
 }
-
-/** The only file of the core that imports types from above. It explains each of them. */
-const SERVICE_TYPES = `${RUNTIME}/core/model/service-types.ts`
-
-const SERVICE_TYPES_MAX = 8
-
-const isException = (path: string, target: string): boolean =>
-  path === SERVICE_TYPES || (path === CITUS.importer && target === CITUS.module)
 
 /** A folder imports only from the folders listed before it, and never from a package entry point. */
 export function importsFollowLayers(layers: Layers): Rule {
@@ -69,7 +62,7 @@ export function importsFollowLayers(layers: Layers): Rule {
       const target = resolve(source, specifier)
       const from = folderOf(source.path) ?? ''
       if (target === undefined || folderOf(target) === from) return undefined
-      if (isException(source.path, target)) return undefined
+      if (source.path === CITUS.importer && target === CITUS.module) return undefined
       const [own, other] = [layers.get(from), layers.get(folderOf(target) ?? '')]
       const isAllowed = own !== undefined && other !== undefined && other < own
       return isAllowed ? undefined : `ARCHITECTURE.md does not list it before ${from}`
@@ -106,22 +99,14 @@ export function subfoldersFollowLayers(root: string, layers: Layers): Rule {
   }
 }
 
-/** The core's exceptions stay what they are: a few types, and a module that it does not load with itself. */
-export const exceptionsStaySmall: Rule = {
+/** The core does not load Citus with itself, and takes no type from it. */
+export const citusIsLoadedOnDemand: Rule = {
   appliesTo: (source) => isPackageSource(source) && isInFolder(source, [`${RUNTIME}/core`]),
-  check: (sources) =>
-    sources.flatMap(({ path, text }) => {
-      const statements = statementsOf(text)
-      if (path === CITUS.importer && /from '[^']*\/extensions\//.test(statements))
-        return [`${path}: load Citus with import()`]
-      if (path !== SERVICE_TYPES) return []
-      const typeExport = /export type \{([^}]*)\} from '[^']+'/g
-      const names = [...statements.matchAll(typeExport)].flatMap(([, list = '']) => list.split(','))
-      const hasOnlyTypes = statements.replaceAll(typeExport, '').trim() === ''
-      return hasOnlyTypes && names.length <= SERVICE_TYPES_MAX
-        ? []
-        : [`${path}: it may only re-export types, and at most ${SERVICE_TYPES_MAX}`]
-    }),
+  check: forbid(
+    statementsOf,
+    /\b(?:from|import|module) '[^']*\/extensions\/[^']*'/g,
+    'load Citus with import()',
+  ),
 }
 
 /** Every top-level folder is listed in ARCHITECTURE.md. */
@@ -224,7 +209,7 @@ export const thirdPartyImportsStayInAdapters: Rule = {
   }),
 }
 
-/** No file imports itself, directly or indirectly. Type-only and dynamic imports count. */
+/** No file imports itself, directly or indirectly. Type-only imports, dynamic imports and augmentations count. */
 export const importsHaveNoCycles: Rule = {
   appliesTo: isPackageSource,
   check(sources) {
@@ -235,7 +220,7 @@ export const importsHaveNoCycles: Rule = {
       if (stack.includes(path))
         cycles.push([...stack.slice(stack.indexOf(path)), path].join(' -> '))
       const source = byPath.get(path)
-      if (source === undefined || visited.has(path) || path === SERVICE_TYPES) return
+      if (source === undefined || visited.has(path)) return
       visited.add(path)
       for (const specifier of importsOf(source.text))
         visit(resolve(source, specifier) ?? specifier, [...stack, path])

@@ -56,13 +56,17 @@ export function commentsOf(text: string): string {
   return parts.join('') + blank(text.slice(end))
 }
 
-/** The specifiers of a file's static imports, dynamic imports and re-exports. */
+/** The specifiers of a file's static imports, dynamic imports, re-exports and augmentations (`declare module`). */
 export function importsOf(text: string): readonly string[] {
   const statements = statementsOf(text)
-  return [...codeOf(text).matchAll(/\b(?:from|import)\b/g)].flatMap(({ index }) => {
-    const named = /^(?:from|import)\s*\(?\s*['"]([^'"]+)['"]/.exec(statements.slice(index))
-    return named?.[1] === undefined ? [] : [named[1]]
-  })
+  return [...codeOf(text).matchAll(/\b(?:from|import|declare\s+module)\b/g)].flatMap(
+    ({ index }) => {
+      const named = /^(?:from|import|declare\s+module)\s*\(?\s*['"]([^'"]+)['"]/.exec(
+        statements.slice(index),
+      )
+      return named?.[1] === undefined ? [] : [named[1]]
+    },
+  )
 }
 
 /** The line number of a position, starting at 1. */

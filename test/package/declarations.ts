@@ -76,6 +76,15 @@ export const checkout = workflow(stock, database, {
   id: ({ id }) => id,
   run: async (w, item) => w.call('find', toStock.find, item),
 })
+// These members come from `declare module`, whose paths must resolve in the package too.
+export const audit = job(stock, database, {
+  name: 'audit',
+  input: Item,
+  async run({ input, call, transaction }) {
+    await call(toStock.find, input)
+    await transaction(({ push, streams, projections }) => [push, streams, projections])
+  },
+})
 export const report = schedule({ name: 'report', cron: '@daily', run: () => {} })
 export const worker = await startWorker({ jobs: [welcome] })
 export const enqueued = await worker.jobs.enqueue(welcome, { id: 'a' })

@@ -149,7 +149,8 @@ function partsOf(checker: ts.TypeChecker, type: ts.Type): readonly ts.Type[] {
 
 /** Returns the names of a declaration and of those around it, starting with the outermost. */
 function pathOf(node: ts.Node): readonly string[] {
-  if (ts.isSourceFile(node)) return []
+  // A module block is the body of a `declare module`, whose name is a path.
+  if (ts.isSourceFile(node) || ts.isModuleBlock(node)) return []
   const name = hasName(node) && !ts.isObjectBindingPattern(node.name) ? [node.name.getText()] : []
   return [...pathOf(node.parent), ...name]
 }

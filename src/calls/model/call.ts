@@ -1,10 +1,12 @@
 /**
- * The `call` function that handlers, jobs and steps receive.
+ * The `call` function that handlers, jobs and steps receive, and the step `w.call` of a workflow. This file adds both to
+ * the core's interfaces. The type that a compiler error names is the rule that was broken.
  */
 import type { EdgeOperation } from './edge.ts'
 import type { CallerInput, CallerOutput } from './contract.ts'
 import type { Outcome } from './outcome.ts'
 import type { AnyPrincipal } from '../../core/model/principal.ts'
+import type { PivotOption, RetryOption } from '../../core/model/workflows/workflow-steps.ts'
 
 /**
  * Calls an operation of another service over a declared edge, and returns its output. It throws
@@ -51,4 +53,66 @@ export interface CallOptions {
    *   and `wrap`
    */
   readonly principal?: AnyPrincipal
+}
+
+declare module '../../core/model/handler.ts' {
+  interface BasePrepareContext<Tx> {
+    /** Calls an operation through one of the edges in the service's `uses`. */
+    readonly call: Call
+  }
+}
+
+/** A workflow retries its calls, so a command needs an `idempotencyKey` in its contract. */
+export interface CommandNeedsAnIdempotencyKey {
+  readonly '~rule': 'CommandNeedsAnIdempotencyKey'
+}
+
+/** A command needs `compensate`, or `pivot: true` if it cannot be undone. */
+export interface CommandNeedsCompensateOrPivot<Op, Undo> {
+  readonly pivot?: false
+  /**
+   * Prefer the operation that the callee declares with `compensation(...)`. It is sent after any outcome
+   * that may have had an effect, and cancels a call that has not arrived yet.
+   *
+   * `{ call, input }` uses any command with an idempotency key, such as a third party's refund. The run first
+   * repeats the original call until its outcome is known, and compensates it only if it succeeded.
+   *
+   * `false` leaves the effect in place, as for a call after the pivot.
+   */
+  readonly compensate:
+    | EdgeOperation<{ readonly compensates: Op extends { readonly name: infer N } ? N : never }>
+    | {
+        readonly call: Repeatable<Undo>
+        readonly input: (context: { readonly output: CallerOutput<Op> }) => CallerInput<Undo>
+      }
+    | false
+}
+
+type Repeatable<Op> = EdgeOperation<Op> &
+  (Op extends { readonly keyed: false } ? CommandNeedsAnIdempotencyKey : unknown)
+
+type CallStepOptions<Op, Undo> = Op extends { readonly kind: 'query' }
+  ? RetryOption
+  : RetryOption & (CommandNeedsCompensateOrPivot<Op, Undo> | PivotOption)
+
+// The exports of the augmented module, such as `ResultOption`, are in scope here.
+declare module '../../core/model/workflows/workflow-steps.ts' {
+  interface WorkflowSteps<C, Tx, Input, Events, Chunk> {
+    /** Calls a query, or a command with an idempotency key, over an edge in the service's `uses`. */
+    call<Op, Undo = never>(
+      name: string,
+      operation: Repeatable<Op>,
+      input: CallerInput<NoInfer<Op>>,
+      options: CallStepOptions<NoInfer<Op>, Undo> & ResultOption<CallerOutput<NoInfer<Op>>>,
+    ): Promise<CallerOutput<Op>>
+    /** Only a query needs no options. */
+    call<Op>(
+      name: string,
+      operation: EdgeOperation<Op> &
+        (Op extends { readonly kind: 'query' }
+          ? unknown
+          : CommandNeedsCompensateOrPivot<Op, never>),
+      input: CallerInput<NoInfer<Op>>,
+    ): Promise<CallerOutput<Op>>
+  }
 }

@@ -184,6 +184,13 @@ export type Push<C> = {
   ]: (channel: Channel, event: PushedEvent<C[K]>) => void
 }
 
+declare module '../../core/model/handler.ts' {
+  interface TransactionContext<C, Tx> {
+    /** Sends a server-sent event of at most 16 KiB to a channel's clients, if the transaction commits. */
+    readonly push: Push<C>
+  }
+}
+
 /** Returns the fields of an operation for its declared output. */
 export function unwrapOutput(output: Schema | StreamedOutput): {
   readonly output: Schema

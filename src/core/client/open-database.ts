@@ -26,7 +26,7 @@ export async function openApplicationDatabase(
   try {
     if (database.isServer !== true) return database
     if (!(await hasCitus(database))) return Object.assign(database, { wasOpenedWithoutCitus: true })
-    // This is the only import of a value from above the core.
+    // This is the only import from above the core.
     const { openCitus } = await import('../../extensions/citus/open-citus.ts')
     return await openCitus(connections, world)
   } catch (error) {

@@ -55,7 +55,7 @@ import type { EventGroup } from '../model/event.ts'
 import { type Job, jobOperation } from '../model/jobs/job.ts'
 import type { JobContext, JobTransactionOptions } from '../model/jobs/job-context.ts'
 import type { Principal } from '../model/principal.ts'
-import type { Calls, RepeatableWork } from '../runtime/calls.ts'
+import type { Calls, RepeatableWork, UntypedCall } from '../runtime/calls.ts'
 import { createPrepareContext } from '../transaction/prepare-context.ts'
 import { captureContext, currentContext } from '../telemetry/context.ts'
 import { createLogger } from '../telemetry/logger.ts'
@@ -78,7 +78,6 @@ import { RELEASE_KEY_SQL } from './unique-keys.ts'
 import { CANCELED_UNANSWERED } from './unknown-outcome.ts'
 import { WriteRetrier } from './write-retrier.ts'
 import { savingReceipts } from './receipts.ts'
-import type { Call } from '../model/service-types.ts'
 
 /** The context of a job's function, without the types of its declaration. */
 export type AnyJobContext = JobContext<EventGroup, unknown, unknown, unknown, unknown>
@@ -683,7 +682,7 @@ export class Attempt implements WorkAttempt {
     return createPrepareContext(own, call, this.#runner.abort, scope)
   }
 
-  #createCall(): Call {
+  #createCall(): UntypedCall {
     const saveReceipts = savingReceipts(this.options, (write) => this.#retrier.persist(write))
     return this.options.calls.bind(this.#runner.abort, this.#describeWork(), saveReceipts)
   }

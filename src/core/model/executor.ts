@@ -5,7 +5,6 @@
  * that client. A service can wrap it in its own query builder.
  */
 import { assertKnownOptions } from './options.ts'
-import type { Sharding } from './service-types.ts'
 
 /**
  * The result of one statement. `rowCount` is the number of affected rows, even if none are
@@ -124,12 +123,15 @@ export const DATABASE_OPTIONS: readonly string[] = [
   'durability',
 ]
 
+/** How a database is sharded. The core only asks whether it is, so the extension declares the members. */
+export interface DatabaseSharding {}
+
 /**
  * A service's database: the location of its migrations and the SQL client that its handlers use.
  */
 export interface DatabaseDeclaration<Tx = unknown> extends DatabaseOptions {
   /** Present if the database is declared with `sharded`. */
-  readonly sharding?: Sharding
+  readonly sharding?: DatabaseSharding
   /** Present if the database is declared with `distributed`, from `holdfast/citus`. */
   readonly '~distribution'?: object
   /** Wraps a transaction in the SQL client that handlers receive as `tx`. */

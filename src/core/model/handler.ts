@@ -4,6 +4,9 @@
  * A handler has an optional prepare phase, which may call other services and holds no transaction,
  * and a transaction phase (`run`), which is one local transaction and cannot use the network.
  *
+ * The members that work only in a service are declared beside their types, with `declare module`: `call` and `push` in
+ * `calls/model`, and `streams` and `projections` by their extension (ADR 0137).
+ *
  * Invariants:
  *   no-calls-inside-transactions: `run` has no `call` and `prepare` has no `tx`, so a network call inside a transaction
  *     does not compile. Inside the `read` of a prepare phase, `call` fails at run time.
@@ -15,7 +18,6 @@ import type { Use } from './dependency.ts'
 import type { JobWaiter, JobWriter } from './jobs/job-client.ts'
 import type { Logger } from './logger.ts'
 import type { PrincipalContext } from './principal.ts'
-import type { Call, ProjectionReader, Push, StreamWriter } from './service-types.ts'
 import type { WorkflowWaiter, WorkflowWriter } from './workflows/workflow-client.ts'
 
 /** One function for each event that the contract declares, as in `emit.placed(order)`. */
@@ -59,8 +61,6 @@ export type EmitDeclared = <E extends NamedOperation<Event>>(
 
 /** The context that every prepare phase receives. It has no transaction. */
 export interface BasePrepareContext<Tx = unknown> {
-  /** Calls an operation through one of the edges in the service's `uses`. */
-  readonly call: Call
   /** Reads and awaits the runs of this service's workflows. */
   readonly workflows: WorkflowWaiter
   /** Reads this service's jobs. */
@@ -90,16 +90,10 @@ export interface TransactionContext<C extends EventGroup, Tx> extends PrincipalC
   readonly tx: Tx
   /** Emits this service's events, or in a worker any event. They are delivered only if the transaction commits. */
   readonly emit: Emit<C> & EmitDeclared
-  /** Sends a server-sent event of at most 16 KiB to a channel's clients, if the transaction commits. */
-  readonly push: Push<C>
   /** Starts, reads and cancels the runs of this service's workflows in the transaction, and sends them events. */
   readonly workflows: WorkflowWriter
   /** Enqueues, reads and cancels this service's jobs in the transaction. */
   readonly jobs: JobWriter
-  /** Reads and appends to this service's streams in the transaction. */
-  readonly streams: StreamWriter
-  /** Chooses the version of a projection to read. */
-  readonly projections: ProjectionReader
   /** Returns one of the service's `dependencies`. */
   readonly use: Use
   /** Writes log lines that carry the trace, service, operation and caller. */

@@ -2,7 +2,7 @@
  * The interface through which jobs, steps and subscriptions call other services. A service implements it with the
  * client pipeline (`services/context/service-calls.ts`), and the calls of any other worker fail.
  */
-import type { Call, EdgeOperation } from '../model/service-types.ts'
+import type { Schema } from '../model/schema.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 import { TimedSignal } from '../base/world/wait.ts'
 
@@ -17,9 +17,30 @@ export interface RepeatableWork {
   readonly isResumable?: boolean
 }
 
+/** What a workflow reads of an `EdgeOperation`. */
+export interface CallableOperation {
+  /** The service that provides it. */
+  readonly target: string
+  readonly operation: { readonly name: string; readonly input: Schema; readonly output: Schema } & (
+    | { readonly kind: 'query' }
+    | {
+        readonly kind: 'command'
+        /** True if it has an idempotency key. */
+        readonly keyed: boolean
+        /** `'from-caller'` if the step has to send a key. */
+        readonly idempotencyKey: 'from-caller' | ((input: never) => string) | undefined
+        /** How long the callee retains that key. */
+        readonly retentionMs: number
+        /** The name of the command that it undoes, if any. */
+        readonly compensates: string | undefined
+      }
+  )
+}
+
 /** The call of a step `w.call`. */
 export interface StepCall {
-  readonly operation: EdgeOperation
+  /** An element of `Work.callable`. */
+  readonly operation: CallableOperation
   /** The stored JSON of the input. It is sent as it is, whatever the current schema makes of it. */
   readonly json: () => unknown
   /** Present if the command takes its key from the caller. */
@@ -35,12 +56,18 @@ export type CallOutcome =
     }
   | { readonly kind: 'failed' | 'unknown'; readonly error: HoldfastError }
 
+/** The `call` of a handler's context. The core passes its arguments on without reading them. */
+export interface UntypedCall {
+  (operation: never, input: never, options?: never): Promise<unknown>
+  outcome(operation: never, input: never, options?: never): Promise<CallOutcome>
+}
+
 /** Makes the calls of one worker. `abort` cancels them. */
 export interface Calls {
   /** @throws HF_OVERRIDE_ACTIVE (effect none) while a pause that has rejected a call of the work is in force. */
   assertMayStart?(work: RepeatableWork): void
   /** Returns the `call` of one attempt. It throws as `assertMayStart` does. */
-  bind(abort: TimedSignal, work: RepeatableWork, saveReceipts?: SaveReceipts): Call
+  bind(abort: TimedSignal, work: RepeatableWork, saveReceipts?: SaveReceipts): UntypedCall
   /** Sends the call of a step. */
   send(abort: TimedSignal, step: StepCall, saveReceipts: SaveReceipts): Promise<CallOutcome>
 }

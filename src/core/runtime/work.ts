@@ -10,7 +10,7 @@ import type { Subscription } from '../model/subscription.ts'
 import { checkDependencies, type Dependency } from '../model/dependency.ts'
 import { type Event, type EventGroup, events, type NamedOperation } from '../model/event.ts'
 import { buildEventEdges, type EventEdge } from '../model/event-edge.ts'
-import type { EdgeOperation } from '../model/service-types.ts'
+import type { CallableOperation } from './calls.ts'
 import type { OtherTargets } from './override-target.ts'
 import type { World } from '../base/world/world.ts'
 import type { PendingEvent } from './pending-event.ts'
@@ -61,7 +61,7 @@ export interface Work {
   /** The producers that cannot act for a tenant or a user, and that learn no details of errors. */
   readonly untrustedProducers?: readonly string[]
   /** The operations that `w.call` accepts. */
-  readonly callable?: readonly EdgeOperation[]
+  readonly callable?: readonly CallableOperation[]
   readonly lagObjectives?: readonly LagObjective[]
   /** Present if a query can wait for the events of its caller. */
   readonly receipts?: Receipts

@@ -10,7 +10,7 @@ import { createLogger } from '../telemetry/logger.ts'
 import type { Deadline } from '../base/time/deadline.ts'
 import type { TimedSignal } from '../base/world/wait.ts'
 import { refuseInsideRead, runRead } from './prepare-read.ts'
-import type { Call } from '../model/service-types.ts'
+import type { UntypedCall } from '../runtime/calls.ts'
 
 /** The service in which a prepare phase runs, and the deadline of its `read` transactions. */
 interface PrepareScope {
@@ -28,17 +28,18 @@ interface PrepareScope {
  */
 export function createPrepareContext<Subject extends object>(
   subject: Subject,
-  call: Call,
+  call: UntypedCall,
   timed: TimedSignal,
   { runtime, deadline, onIndirectRead, trackRead = (read) => read() }: PrepareScope,
 ): Subject & BasePrepareContext {
   const bind = captureContext()
-  const members: Omit<BasePrepareContext, 'workflows' | 'jobs' | 'signal'> = {
-    call: lazyFunction(() => bindCall(bind, refuseInsideRead(call))),
-    use: useOf(runtime),
-    log: lazyObject(() => bind(createLogger)(runtime)),
-    read: bind((work) => trackRead(() => runRead(runtime, deadline, work))),
-  }
+  const members: Pick<BasePrepareContext, 'use' | 'log' | 'read'> & { readonly call: UntypedCall } =
+    {
+      call: lazyFunction(() => bindCall(bind, refuseInsideRead(call))),
+      use: useOf(runtime),
+      log: lazyObject(() => bind(createLogger)(runtime)),
+      read: bind((work) => trackRead(() => runRead(runtime, deadline, work))),
+    }
   const context: Subject = Object.assign(subject, { principal: currentPrincipal() }, members)
   Object.defineProperty(context, TIMED, { value: timed })
   Object.defineProperty(context, 'signal', SIGNAL)
@@ -60,8 +61,8 @@ const SIGNAL: PropertyDescriptor = {
   configurable: true,
 }
 
-function bindCall(bind: BindToContext, call: Call): Call {
-  const outcome: Call['outcome'] = bind((operation, input, options) =>
+function bindCall(bind: BindToContext, call: UntypedCall): UntypedCall {
+  const outcome: UntypedCall['outcome'] = bind((operation, input, options) =>
     call.outcome(operation, input, options),
   )
   return Object.assign(bind(call), { outcome })

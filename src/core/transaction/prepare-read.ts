@@ -16,7 +16,7 @@ import type { Transaction } from '../db/database.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { DEADLINE_MS_MAX } from '../model/limits.ts'
 import type { Deadline } from '../base/time/deadline.ts'
-import type { Call } from '../model/service-types.ts'
+import type { UntypedCall } from '../runtime/calls.ts'
 
 /** Distinguishes errors of this service's database from those that a callee reports about its own. */
 const readErrors = new WeakSet<HoldfastError>()
@@ -69,17 +69,20 @@ export async function runRead<T>(
 }
 
 /** Returns a `call` function that fails inside a transaction (no-calls-inside-prepare-reads). */
-export function refuseInsideRead(call: Call): Call {
-  const outcome: Call['outcome'] = (operation, input, options) =>
+export function refuseInsideRead(call: UntypedCall): UntypedCall {
+  const outcome: UntypedCall['outcome'] = (operation, input, options) =>
     currentTransaction() === undefined
       ? call.outcome(operation, input, options)
       : Promise.resolve({ kind: 'failed', error: callInsideReadError() })
-  const guarded: (...args: Parameters<Call>) => Promise<unknown> = (operation, input, options) =>
+  const guarded: (...args: Parameters<UntypedCall>) => Promise<unknown> = (
+    operation,
+    input,
+    options,
+  ) =>
     currentTransaction() === undefined
       ? call(operation, input, options)
       : Promise.reject(callInsideReadError())
-  // `guarded` returns the result of `call` unchanged.
-  return Object.assign(guarded, { outcome }) as Call
+  return Object.assign(guarded, { outcome })
 }
 
 function callInsideReadError(): HoldfastError {

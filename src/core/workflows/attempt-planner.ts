@@ -5,7 +5,7 @@
 import { TRANSACTION_MS } from '../jobs/fenced-commit.ts'
 import { assert } from '../base/errors/assert.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
-import type { EdgeOperation } from '../model/service-types.ts'
+import type { CallableOperation } from '../runtime/calls.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { type Action, halt, withAttempts } from './outcomes.ts'
 import { type Circumstances, countUnder, isTransactional, quotaOf } from './plan.ts'
@@ -267,7 +267,7 @@ export class AttemptPlanner {
     request: CallRequest,
     entry: Entry,
     earlier: Attempts,
-    { operation }: EdgeOperation,
+    { operation }: CallableOperation,
     inputOf: () => unknown,
   ): Promise<Partial<Attempts> | undefined> {
     const times =

@@ -20,7 +20,7 @@ import { unqualifyId } from '../runtime/tenant-id.ts'
 import { describeError, toStoredKey, toStoredText } from '../runtime/background/stored-values.ts'
 import type { FailOptions } from '../model/attempt-ending.ts'
 import { deepFreeze } from '../model/freeze.ts'
-import type { EdgeOperation } from '../model/service-types.ts'
+import type { CallableOperation } from '../runtime/calls.ts'
 import { jobOperation } from '../model/jobs/job.ts'
 import type { JobProgress } from '../model/jobs/work-filter.ts'
 import type { Principal } from '../model/principal.ts'
@@ -550,7 +550,7 @@ export class Replay {
       principal: deepFreeze(principal),
       step: run('step'),
       transaction: run('transaction'),
-      call: (name: string, operation: EdgeOperation, input: unknown, options: Options = {}) =>
+      call: (name: string, operation: CallableOperation, input: unknown, options: Options = {}) =>
         this.#request(name, (stored) => build.call(stored, operation, input, options)),
       sleep: (name: string, until: TimerRequest['until']) =>
         this.#request(name, (stored) => build.sleep(stored, until)),

@@ -9,7 +9,7 @@ import { outsideTransaction } from '../db/transaction-context.ts'
 import { copyForAttempt } from '../transaction/copy-for-attempt.ts'
 import { assertKnownOptions, optionMs } from '../model/options.ts'
 import { canStart, type Work } from '../runtime/work.ts'
-import type { EdgeOperation } from '../model/service-types.ts'
+import type { CallableOperation } from '../runtime/calls.ts'
 import { type Job, resolveKeyRetention } from '../model/jobs/job.ts'
 import { isQuota, type QueueOptions, type Quota, resolveQueueRetry } from '../model/work-queue.ts'
 import type { RetryPolicy } from '../model/retry-policy.ts'
@@ -52,9 +52,11 @@ export interface FunctionRequest extends Common {
 /** A `call`. If `compensate` has no `input`, the compensation is the one that the callee declares. */
 export interface CallRequest extends Common {
   readonly kind: 'call'
-  readonly operation: EdgeOperation
+  readonly operation: CallableOperation
   readonly result?: Schema | undefined
-  readonly compensate: { readonly call: EdgeOperation; readonly input?: StepFunction } | undefined
+  readonly compensate:
+    | { readonly call: CallableOperation; readonly input?: StepFunction }
+    | undefined
 }
 
 /** A `wait` for an event of one of the `types`, or a `sleep`, whose `types` are empty. */
@@ -89,7 +91,7 @@ export interface Options {
   readonly pivot?: boolean
   readonly compensate?:
     | StepFunction
-    | EdgeOperation
+    | CallableOperation
     | NonNullable<CallRequest['compensate']>
     | false
   readonly timeout?: Duration
@@ -159,7 +161,7 @@ export class RequestBuilder {
     return { ...common, ...own, kind, work, compensate, compensation }
   }
 
-  call(name: string, operation: EdgeOperation, input: unknown, options: Options): Request {
+  call(name: string, operation: CallableOperation, input: unknown, options: Options): Request {
     const target = this.#checkOperation(operation)
     const isCommand = operation.operation.kind === 'command'
     const common = this.#common(name, options, [
@@ -259,7 +261,7 @@ export class RequestBuilder {
   }
 
   /** Checks that a step may call an operation, and returns the operation's name. */
-  #checkOperation(reference: EdgeOperation): string {
+  #checkOperation(reference: CallableOperation): string {
     if (this.#work.callable?.includes(reference) !== true)
       throw invalidValue(
         `it calls an operation that is not in the \`uses\` of ${quoteOwner(this.#work.name)}`,
@@ -282,7 +284,7 @@ function assertNoPivot({ pivot }: Options): void {
 
 function assertUndoes(
   { call, input }: NonNullable<CallRequest['compensate']>,
-  { target, operation }: EdgeOperation,
+  { target, operation }: CallableOperation,
 ): void {
   const compensates = call.operation.kind === 'command' ? call.operation.compensates : undefined
   const isValid =

@@ -92,7 +92,10 @@ export function backgroundCalls(
       paused.assertMayStart(repeatable)
       return bind(abort, save, repeatable, new HeldCalls((pause) => paused.add(repeatable, pause)))
     },
-    send(abort, { operation, json, idempotencyKey }, save) {
+    send(abort, step, save) {
+      const { json, idempotencyKey } = step
+      // It is an element of `Work.callable`, which `service-work.ts` has taken from the service's edges.
+      const operation = step.operation as EdgeOperation
       // The callee compares the JSON with that of the first attempt, which may predate this schema.
       const options = withInternalOptions(idempotencyKey === undefined ? {} : { idempotencyKey }, {
         isKeyGenerated: true,

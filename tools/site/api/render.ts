@@ -1,6 +1,7 @@
 /**
  * Renders the API as Markdown pages. Signatures are HTML, because their type names are links.
  */
+import { ts } from '../../compiler.ts'
 import type { Api, Code, Declaration } from './extract.ts'
 import { type Topic, TOPICS } from './topics.ts'
 
@@ -78,10 +79,12 @@ function renderDeclaration(declaration: Declaration, linkTo: LinkTo): readonly s
   return [
     `### ${name} {#${linkTo(declaration).split('#')[1]}}`,
     paths === '' ? '' : `<p class="api-import">Import from ${paths}</p>`,
-    ...signatures.flatMap(({ code, comment }) => [
-      `<pre class="api-signature">${renderCode(code, linkTo).replace(/^export (async )?/, '')}</pre>`,
-      renderComment(comment),
-    ]),
+    ...signatures
+      .filter(({ node }) => !isAugmentation(node))
+      .flatMap(({ code, comment }) => [
+        `<pre class="api-signature">${renderCode(code, linkTo).replace(/^export (async )?/, '')}</pre>`,
+        renderComment(comment),
+      ]),
     !declaration.isType && members.length > 0 ? '**Options**' : '',
     ...members.flatMap(({ code, comment }) => [
       '<div class="api-member">',
@@ -92,6 +95,11 @@ function renderDeclaration(declaration: Declaration, linkTo: LinkTo): readonly s
       '</div>',
     ]),
   ]
+}
+
+/** True for a declaration inside `declare module`. Its members are listed with those of the interface itself. */
+function isAugmentation({ parent }: ts.Node): boolean {
+  return ts.isModuleBlock(parent)
 }
 
 function renderCode(code: Code, linkTo: LinkTo, indent = ''): string {

@@ -1,10 +1,11 @@
 /**
  * The first argument of a workflow's function. The type that a compiler error names is the rule that was broken.
+ *
+ * The step `w.call` works only in a service, so `calls/model/call.ts` adds it.
  */
 import type { AttemptEnding, EndingContext, FailOptions } from '../attempt-ending.ts'
 import type { Delay } from '../../base/time/delay.ts'
 import type { Duration } from '../../base/time/duration.ts'
-import type { CallerInput, CallerOutput, EdgeOperation } from '../service-types.ts'
 import type { EventGroup } from '../event.ts'
 import type { BasePrepareContext, TransactionContext } from '../handler.ts'
 import type { JobProgress } from '../jobs/work-filter.ts'
@@ -15,11 +16,6 @@ import type { Stored } from '../stored.ts'
 import type { Unchecked } from '../unchecked.ts'
 import type { QueueOptions, Quota } from '../work-queue.ts'
 import type { WorkflowReference } from './workflow-client.ts'
-
-/** A workflow retries its calls, so a command needs an `idempotencyKey` in its contract. */
-export interface CommandNeedsAnIdempotencyKey {
-  readonly '~rule': 'CommandNeedsAnIdempotencyKey'
-}
 
 /** Nothing is undone once the pivot has succeeded. Remove `compensate` or `pivot`. */
 export interface PivotIsNeverCompensated {
@@ -121,34 +117,6 @@ export interface ProviderOptions {
   readonly keyRetention?: Duration
 }
 
-/** A command needs `compensate`, or `pivot: true` if it cannot be undone. */
-export interface CommandNeedsCompensateOrPivot<Op, Undo> {
-  readonly pivot?: false
-  /**
-   * Prefer the operation that the callee declares with `compensation(...)`. It is sent after any outcome
-   * that may have had an effect, and cancels a call that has not arrived yet.
-   *
-   * `{ call, input }` uses any command with an idempotency key, such as a third party's refund. The run first
-   * repeats the original call until its outcome is known, and compensates it only if it succeeded.
-   *
-   * `false` leaves the effect in place, as for a call after the pivot.
-   */
-  readonly compensate:
-    | EdgeOperation<{ readonly compensates: Op extends { readonly name: infer N } ? N : never }>
-    | {
-        readonly call: Repeatable<Undo>
-        readonly input: (context: { readonly output: CallerOutput<Op> }) => CallerInput<Undo>
-      }
-    | false
-}
-
-type Repeatable<Op> = EdgeOperation<Op> &
-  (Op extends { readonly keyed: false } ? CommandNeedsAnIdempotencyKey : unknown)
-
-type CallStepOptions<Op, Undo> = Op extends { readonly kind: 'query' }
-  ? RetryOption
-  : RetryOption & (CommandNeedsCompensateOrPivot<Op, Undo> | PivotOption)
-
 /** A workflow or a job of the same service. */
 type Child<Input, Result> = WorkflowReference<Input, Result> | JobReference<Input, Result>
 
@@ -238,20 +206,6 @@ export interface WorkflowSteps<
       Stored<NoInfer<T>>
     >,
   ): Promise<Stored<T>>
-  /** Calls a query, or a command with an idempotency key, over an edge in the service's `uses`. */
-  call<Op, Undo = never>(
-    name: string,
-    operation: Repeatable<Op>,
-    input: CallerInput<NoInfer<Op>>,
-    options: CallStepOptions<NoInfer<Op>, Undo> & ResultOption<CallerOutput<NoInfer<Op>>>,
-  ): Promise<CallerOutput<Op>>
-  /** Only a query needs no options. */
-  call<Op>(
-    name: string,
-    operation: EdgeOperation<Op> &
-      (Op extends { readonly kind: 'query' } ? unknown : CommandNeedsCompensateOrPivot<Op, never>),
-    input: CallerInput<NoInfer<Op>>,
-  ): Promise<CallerOutput<Op>>
   /** Waits for a duration or until a time, by the database's clock. It holds no worker. */
   sleep(name: string, until: Delay): Promise<void>
   /**

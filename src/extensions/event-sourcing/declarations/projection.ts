@@ -100,6 +100,13 @@ export interface ProjectionReader {
   version(name: string): Promise<number>
 }
 
+declare module '../../../core/model/handler.ts' {
+  interface TransactionContext<C, Tx> {
+    /** Chooses the version of a projection to read. */
+    readonly projections: ProjectionReader
+  }
+}
+
 const NAME_PATTERN = /^[a-z][A-Za-z0-9]{0,62}$/
 const TABLE_PATTERN = /^(?:[A-Za-z_]\w{0,62}\.)?[A-Za-z_]\w{0,62}$/
 const BATCH_SIZE = { default: 1_000, max: 10_000 }

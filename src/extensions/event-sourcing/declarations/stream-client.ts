@@ -107,3 +107,10 @@ export interface StreamWriter extends StreamReader {
     announcement: NewEvent<E>,
   ): Promise<{ readonly version: number; readonly redacted: number }>
 }
+
+declare module '../../../core/model/handler.ts' {
+  interface TransactionContext<C, Tx> {
+    /** Reads and appends to this service's streams in the transaction. */
+    readonly streams: StreamWriter
+  }
+}

@@ -33,3 +33,7 @@ export interface ShardingOptions {
 
 /** `ShardingOptions` with the defaults applied. */
 export type Sharding = Required<ShardingOptions>
+
+declare module '../../../core/model/executor.ts' {
+  interface DatabaseSharding extends Sharding {}
+}
