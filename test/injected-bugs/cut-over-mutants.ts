@@ -68,7 +68,7 @@ export const cutOverMutants: readonly Mutant[] = [
       ),
     ],
     killedBy: {
-      file: 'test/extensions/sharding/regressions/move-stalls-other-buckets.pg.test.ts',
+      file: 'test/extensions/sharding/moves/sealed-buckets.pg.test.ts',
       test: 'keys are bound during the pause of a move',
     },
   },

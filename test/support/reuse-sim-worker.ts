@@ -4,7 +4,7 @@
  *
  * The command reruns a violation to confirm it and again after shrinking, each time in a new process
  * that has to start its databases. Separate processes are needed only to detect leaked state, which
- * `test/dev/sim/regressions/package-state-false-violation.slow.test.ts` covers.
+ * `test/dev/sim/leaked-state.slow.test.ts` covers.
  */
 import childProcess, { type ChildProcess } from 'node:child_process'
 import { syncBuiltinESMExports } from 'node:module'

@@ -3,8 +3,8 @@
  */
 import { emptyProject } from '../project.ts'
 
-const UNBUNDLED = ['es-modules', 'commonjs-project-cannot-import-holdfast']
-const BUNDLED = ['commonjs-bundle-crashes-on-load', 'nextjs']
+const UNBUNDLED = ['es-modules', 'commonjs']
+const BUNDLED = ['bundlers', 'nextjs']
 
 /** Checks ES modules, and NestJS with CommonJS and Jest. */
 export async function checkUnbundledEnvironments(): Promise<void> {
@@ -13,7 +13,7 @@ export async function checkUnbundledEnvironments(): Promise<void> {
 
 /** Checks Bun. */
 export async function checkBun(): Promise<void> {
-  await runTests(['bun-is-refused-although-it-works'])
+  await runTests(['bun'])
 }
 
 /** Checks esbuild, webpack and Next.js. */

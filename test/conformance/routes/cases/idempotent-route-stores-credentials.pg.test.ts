@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { hash } from 'node:crypto'
 import { test } from 'node:test'
 import { send } from '../../../support/idempotent-routes.ts'
-import { startRoute } from './route.ts'
+import { startRoute } from '../single-route.ts'
 
 const signUp = { email: 'ada@example.com', password: 'summer48213' }
 const request = { key: 'k', path: '/refunds', body: JSON.stringify(signUp) }

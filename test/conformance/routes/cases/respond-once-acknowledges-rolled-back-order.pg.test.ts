@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { send } from '../../../support/idempotent-routes.ts'
-import { startRoute } from './route.ts'
+import { startRoute } from '../single-route.ts'
 
 test('an order is acknowledged only if it is stored, wherever the error falls', async () => {
   let reads = 0

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { send } from '../../../support/idempotent-routes.ts'
-import { startRoute } from './route.ts'
+import { startRoute } from '../single-route.ts'
 
 test('a response without a status is an error, and rolls back', async () => {
   const responses: unknown[] = [{ body: { error: 'The credit limit is exceeded.' } }, undefined]

@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Flow } from 'holdfast-dev/sim'
 import { sweepCase } from '../sweep/sweep-some.ts'
-import { publish } from './sim-misses-renamed-result-over-deploy/jobs.ts'
+import { publish } from '../sweep/images/jobs.ts'
 
-const folder = new URL('sim-misses-renamed-result-over-deploy/', import.meta.url)
+const folder = new URL('../sweep/images/', import.meta.url)
 const flow: Flow = (app) => app.workflows.start(publish, { id: crypto.randomUUID() })
 
 test('a row that neither release writes by itself is reported', async () => {

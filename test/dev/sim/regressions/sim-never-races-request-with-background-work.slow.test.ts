@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import type { Flow } from 'holdfast-dev/sim'
 import { sweepCase } from '../sweep/sweep-some.ts'
 
-const folder = new URL('sim-never-races-request-with-background-work/', import.meta.url)
+const folder = new URL('../sweep/recycle-bin/', import.meta.url)
 const flow: Flow = async (app) => {
   const post = (path: string, json: unknown) =>
     app.fetch(path, { method: 'POST', headers: { 'idempotency-key': crypto.randomUUID() }, json })

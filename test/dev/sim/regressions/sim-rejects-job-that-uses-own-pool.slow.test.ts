@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Flow } from 'holdfast-dev/sim'
 import { sweepCase } from '../sweep/sweep-some.ts'
-import { record } from './sim-rejects-job-that-uses-own-pool/jobs.ts'
+import { record } from '../sweep/meters/jobs.ts'
 
-const folder = new URL('sim-rejects-job-that-uses-own-pool/', import.meta.url)
+const folder = new URL('../sweep/meters/', import.meta.url)
 const flow: Flow = (app) => app.jobs.enqueue(record, { units: 2 })
 
 test('a job may read through its pool, and a write through it is reported as repeated', async () => {

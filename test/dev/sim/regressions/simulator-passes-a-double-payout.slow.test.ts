@@ -5,9 +5,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Flow } from 'holdfast-dev/sim'
 import { sweepCase } from '../sweep/sweep-some.ts'
-import { payout } from './simulator-passes-a-double-payout/jobs.ts'
+import { payout } from '../sweep/double-payout/jobs.ts'
 
-const folder = new URL('simulator-passes-a-double-payout/', import.meta.url)
+const folder = new URL('../sweep/double-payout/', import.meta.url)
 const flow: Flow = (app) => app.workflows.start(payout, { id: crypto.randomUUID() })
 
 test('a payout with a new key in each attempt is reported', async () => {

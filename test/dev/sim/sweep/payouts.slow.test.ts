@@ -37,7 +37,7 @@ test('the example has no finding, and its setup has at most 25 lines', async () 
   )
 })
 
-// On a push, `replay.slow.test.ts` replays a token, and `simulator-passes-a-double-payout` finds this bug.
+// On a push, `replay.slow.test.ts` replays a token, and `workflows.slow.test.ts` finds this bug.
 if (isFull)
   test('the quoted token replays the double payout in a worker process, with the quoted output', async (t) => {
     const folder = copyExample(t, 'cents }, idempotencyKey', 'cents }, crypto.randomUUID()')
