@@ -1,6 +1,4 @@
-/**
- * One tenant's slow workflows took every slot of an edge.
- */
+/** Tenants share the slots of an edge, however slow one tenant's calls are. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -11,7 +9,7 @@ import { z } from 'zod'
 
 const options = { principal: z.object({ id: z.string(), tenant: z.string() }) }
 const Id = z.object({ id: z.string() })
-const database = sql({ migrations: new URL('./', import.meta.url) })
+const database = sql()
 const orders = contract(
   'orders',
   { start: command({ input: Id }), buy: query({ input: Id, output: z.int() }) },

@@ -30,6 +30,7 @@ import { startFastify } from '../../examples/mount/fastify.ts'
 import { startHono } from '../../examples/mount/hono.ts'
 import { startNest } from '../../examples/mount/nestjs.ts'
 import { createShop, shop } from '../../examples/mount/system.ts'
+import manifest from '../../package.json' with { type: 'json' }
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
 
@@ -494,4 +495,26 @@ describe('HoldfastModule', () => {
       await app.close()
     })
   }
+})
+
+test('a route answers in Hono 5 or later', async (t) => {
+  assert.ok(Number.parseInt(manifest.devDependencies.hono, 10) >= 5)
+  const ping = query({ input: z.object({}), output: z.string(), http: { route: 'GET /ping' } })
+  const claims = service(contract('claims', { ping }), sql(), {
+    authorize: { ping: 'anyone' },
+    handlers: { ping: () => 'pong' },
+  })
+  const variables = {
+    DATABASE_URL: await freshPostgresUrl(),
+    PORT: '0',
+    HOLDFAST_LOG_OUTPUT: 'none',
+  }
+  const mounted = await mount(system('insurance', { services: [claims] }), {
+    environment: variables,
+  })
+  t.after(() => mounted.drain())
+
+  const response = await new Hono().use(honoMiddleware(mounted)).request('/ping')
+
+  assert.equal(await response.json(), 'pong')
 })

@@ -118,7 +118,7 @@ export const cutOverMutants: readonly Mutant[] = [
     description: 'a repeated clean-up deletes a bucket that has returned',
     patches: [patch('delete-rows.ts', '[...moving, ...present]', 'moving')],
     killedBy: {
-      file: 'test/extensions/sharding/regressions/clean-up-leaves-rows.pg.test.ts',
+      file: 'test/extensions/sharding/moves/completeness.pg.test.ts',
       test: 'resuming a finished move deletes leftovers, but no bucket that has returned',
     },
   },

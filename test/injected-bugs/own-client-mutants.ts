@@ -15,7 +15,7 @@ export const ownClientMutants: readonly Mutant[] = [
     description: "the library's report of a commit is believed",
     patches: [patch('client-transaction.ts', 'database.isServer === true &&', 'false &&')],
     killedBy: {
-      file: 'test/conformance/routes/cases/respond-once-acknowledges-rolled-back-order.pg.test.ts',
+      file: 'test/conformance/routes/rules.pg.test.ts',
       test: 'an order is acknowledged only if it is stored, wherever the error falls',
     },
   },

@@ -1,10 +1,12 @@
-/**
- * An external service that responded within the deadline was cut off after 60% of it, and its slow
- * successes opened the circuit breaker.
- */
+/** A call to an external service can use its whole deadline, to connect and to wait for the response. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:net'
 import { test } from 'node:test'
 import { edge } from 'holdfast/services'
+import { createClient } from '../../../src/calls/client/client.ts'
+import { httpNetwork } from '../../../src/calls/http/network.ts'
+import { nodeWorld } from '../../../src/core/base/world/node.ts'
 import { api, apiEdge, recordingClient } from '../../support/external-service.ts'
 import { json } from '../../support/scripted-server.ts'
 
@@ -52,4 +54,31 @@ test('a firstAttemptTimeout that no call can reach is rejected', () => {
 
   assert.throws(() => edge(api, { ...options, only: ['unkeyed'] }), /firstAttemptTimeout/)
   assert.throws(() => edge(api, { ...options, only: 'all', deadline: '1s' }), /firstAttemptTimeout/)
+})
+
+test('only the deadline ends a TLS handshake that does not complete', async (t) => {
+  const server = createServer((socket) =>
+    socket
+      .on('error', () => {})
+      .resume()
+      .unref(),
+  )
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening')
+  const network = httpNetwork()
+  t.after(async () => {
+    await network.close()
+    server.close()
+  })
+  const resolve = (): string => `https://127.0.0.1:${Object(server.address()).port}`
+  const call = createClient({ world: nodeWorld(network), resolve, external: ['api'] })
+  const { read } = edge(api, {
+    only: ['read'],
+    deadline: '2500ms',
+    ops: { read: { retry: { maxAttempts: 1 } } },
+  })
+
+  const outcome = await call.outcome(read, {})
+
+  assert.ok(outcome.kind === 'failed')
+  assert.equal(outcome.error.code, 'HF_CALL_TIMEOUT')
 })

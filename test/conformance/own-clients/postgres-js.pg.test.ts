@@ -1,12 +1,19 @@
 /**
- * Tests `statements-need-their-open-transaction` for the ways in which only postgres.js can end a transaction. Its
- * major versions send queries differently.
+ * What only postgres.js has: its ways to end a transaction (`statements-need-their-open-transaction`), queries that run
+ * only when they are awaited, and a client that Holdfast patches. Its major versions send queries differently.
  */
 import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import { build } from 'esbuild'
+import { event, job, startWorker, subscribe, workflow } from 'holdfast'
+import { contract } from 'holdfast/services'
 import postgres3 from 'postgres'
 import postgres4 from 'postgres-4'
+import { z } from 'zod'
 import { toExecutor } from '../../../src/core/db/sql-clients/executor.ts'
+import { inlineSqlInEsbuild } from '../../../tools/inline-sql.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { transact } from '../../support/own-clients/transact.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
@@ -15,6 +22,7 @@ const OUTSIDE = { code: 'HF_DB_OUTSIDE_TRANSACTION' }
 
 const url = await freshPostgresUrl()
 await queryOnce(url, 'create table orders (id text)')
+const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
 
 const insert = (tx: unknown, id = 'refused') =>
   toExecutor(tx).query('insert into orders values ($1) returning id', [id])
@@ -129,4 +137,97 @@ test("postgres.js 4: callback-cannot-commit: `rollback()` fails Holdfast's trans
     )
 
   assert.deepEqual(await takeOrders(), [])
+})
+
+const transfer = (tx: postgres3.TransactionSql, way: string): never =>
+  // The types expect most of these callbacks to return nothing.
+  [-100, 100].map((cents) => tx`insert into ledger values (${way}, ${cents})`) as never
+
+test('each kind of transaction runs the list of queries that its callback returns', async (t) => {
+  const db = postgres3(url)
+  await db`create table ledger (way text, cents int)`
+  const { moved } = contract('bank', { moved: event({ payload: z.string() }) })
+  const move = job({
+    name: 'move',
+    db,
+    async run({ transaction, complete }) {
+      await transaction(({ tx }) => transfer(tx, 'transaction'))
+      return complete(({ tx }) => transfer(tx, 'complete'))
+    },
+  })
+  const failing = job({
+    name: 'failing',
+    db,
+    run: ({ fail }) => fail('no'),
+    onFailed: ({ tx }) => transfer(tx, 'onFailed'),
+  })
+  const flow = workflow({
+    name: 'flow',
+    db,
+    id: String,
+    run: (w) => w.transaction('move', ({ tx }) => transfer(tx, 'step')),
+  })
+  const listener = subscribe(moved, ({ tx }) => transfer(tx, 'event'), {
+    subscriber: 'listener',
+    db,
+  })
+  const worker = await startWorker({
+    jobs: [move, failing],
+    workflows: [flow],
+    subscriptions: [listener],
+    environment,
+  })
+  t.after(() => worker.drain().then(() => db.end()))
+
+  for (const each of [move, failing]) await worker.jobs.enqueue(each, undefined)
+  await worker.workflows.start(flow, 'a')
+  await worker.emit(moved, 'a')
+  await worker.settle()
+
+  const rows = await db`select way from ledger group by way having count(*) = 2`
+  assert.deepEqual(
+    new Set(rows.map(({ way }) => way)),
+    new Set(['transaction', 'complete', 'onFailed', 'step', 'event']),
+  )
+})
+
+test("two copies of Holdfast in one process can each enqueue in a transaction, and neither commits apart from the other's", async (t) => {
+  const folder = mkdtempSync(join(import.meta.dirname, '../../../node_modules/.second-copy-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const outfile = join(folder, 'copy.mjs')
+  const contents = `export { connect, job } from './index.ts'`
+  const resolveDir = join(import.meta.dirname, '../../../src')
+  await build({
+    stdin: { contents, resolveDir },
+    outfile,
+    bundle: true,
+    plugins: [inlineSqlInEsbuild],
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+  })
+  const copy = await import(outfile)
+  const db = postgres3(url)
+  const [client, mail] = [copy.connect({ environment }), copy.job({ name: 'mail' })]
+  const codes: unknown[] = []
+  const careless = job({
+    name: 'careless',
+    db,
+    run: ({ complete }) =>
+      complete(async ({ tx }) => {
+        await client.jobs
+          .enqueue(mail, 'apart')
+          .catch((error: unknown) => codes.push(Object(error).code))
+        await client.in(tx).jobs.enqueue(mail, 'joined')
+      }),
+  })
+  const worker = await startWorker({ jobs: [careless], environment })
+  t.after(() => Promise.all([worker.drain(), client.close()]).then(() => db.end()))
+
+  await db.begin((tx) => worker.in(tx).jobs.enqueue(careless, undefined))
+  await db.begin((tx) => client.in(tx).jobs.enqueue(mail, 'own'))
+  await worker.settle()
+
+  assert.deepEqual(codes, ['HF_DB_OUTSIDE_TRANSACTION'])
+  assert.equal((await client.jobs.count(mail)).count, 2)
 })

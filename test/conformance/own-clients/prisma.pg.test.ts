@@ -1,8 +1,10 @@
-/** What only Prisma has: lists of queries, and a timeout of its own. */
+/** What only Prisma has: lists of queries, nested writes, and a timeout of its own. */
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { after, test } from 'node:test'
-import type { TransactionFunction } from 'holdfast'
+import { job, startWorker, type TransactionFunction } from 'holdfast'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { eventually } from '../../support/eventually.ts'
 import { clientNamed } from '../../support/own-clients/clients.ts'
 import { ORDERS } from '../../support/own-clients/own-client.ts'
 import { transact } from '../../support/own-clients/transact.ts'
@@ -56,3 +58,60 @@ test('prisma-timeout-interrupts-no-request: the Rust engine gets a timeout soon 
   const { timeout } = Object(mock.calls[0]?.arguments.at(2))
   assert.ok(timeout > 120_000 && timeout < 180_000, `the timeout is ${timeout} ms`)
 })
+
+/** The first insert lasts for most of the timeout, and the second one until after it. */
+const SLOW_ORDERS = `${ORDERS};
+  create sequence inserts;
+  create function slow() returns trigger language plpgsql as
+    $$ begin perform pg_sleep(0.3) where nextval('inserts') <= 2; return new; end $$;
+  create trigger slow before insert on orders for each row execute function slow()`
+
+// The remaining statements of a nested write must not follow the ROLLBACK, where they would autocommit.
+for (const cause of ['a timeout', 'a promise that rejects'])
+  test(`each row of a nested write is stored once after ${cause}`, async (t) => {
+    const slowUrl = await freshPostgresUrl()
+    await queryOnce(slowUrl, SLOW_ORDERS)
+    const client = await clientNamed('Prisma').open(slowUrl)
+    const outside = AsyncLocalStorage.snapshot()
+    const ids = ['a', 'b', 'c', 'd', 'e']
+    let calls = 0
+    const write = (tx: unknown) => {
+      const connectOrCreate = ids.map((id) => ({ where: { id: `${id} ${calls}` }, create: { id } }))
+      return Object(tx).batches.create({ data: { id: 'batch', orders: { connectOrCreate } } })
+    }
+    const hasBegun = async () =>
+      (await queryOnce(slowUrl, 'select from inserts where is_called')).length > 0
+    async function rejectOnce(): Promise<void> {
+      if (calls > 1 || cause === 'a timeout') return
+      await outside(() => eventually(hasBegun, 'the write has begun'))
+      throw new RangeError('not yet')
+    }
+    const credit = job({
+      name: 'credit',
+      db: client.db,
+      retry: ['1ms'],
+      run({ transaction }) {
+        calls += 1
+        const timeout = calls === 1 && cause === 'a timeout' ? '450ms' : '60s'
+        return transaction(async ({ tx }) => void (await Promise.all([write(tx), rejectOnce()])), {
+          timeout,
+        })
+      },
+    })
+    const worker = await startWorker({
+      jobs: [credit],
+      environment: { DATABASE_URL: slowUrl, HOLDFAST_LOG_OUTPUT: 'none' },
+    })
+    t.after(() => worker.drain().then(() => client.close()))
+
+    const { id } = await worker.jobs.enqueue(credit, undefined)
+    await worker.settle()
+
+    assert.deepEqual([(await worker.jobs.get(credit, id))?.status, calls], ['completed', 2])
+    assert.deepEqual(
+      (await queryOnce<{ id: string }>(slowUrl, 'select id from orders order by id')).map(
+        (row) => row.id,
+      ),
+      ids,
+    )
+  })

@@ -10,6 +10,10 @@ import { queryOnce } from '../../support/postgres-cluster.ts'
 
 const url = await freshPostgresUrl()
 await queryOnce(url, 'create table orders (id text)')
+await queryOnce(
+  url,
+  `do $$ begin create role wrong_db_guest login password 'guest'; exception when duplicate_object then end $$`,
+)
 const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
 const holdfast = connect({ environment })
 const insert = (id: string): string => `insert into orders values ('${id}')`
@@ -123,3 +127,26 @@ test('a worker does not start with a `db` that has no pool', async () => {
     await assert.rejects(startWorker({ jobs, environment }), { code: 'HF_CONFIG_INVALID', detail })
   }
 })
+
+const MISTAKES: Readonly<Record<string, readonly [Partial<URL>, RegExp]>> = {
+  'another database': [{ pathname: '/postgres' }, /is connected to the database 'postgres'/],
+  'a role that cannot log in': [{ username: 'misspelled_role' }, /misspelled_role/],
+  'a role without privileges': [
+    { username: 'wrong_db_guest', password: 'guest' },
+    /'wrong_db_guest' may not write hf.job/,
+  ],
+}
+
+for (const [name, [mistake, detail]] of Object.entries(MISTAKES))
+  test(`a worker does not start with ${name}, in any form of \`db\``, async (t) => {
+    const wrong = new Pool({ connectionString: String(Object.assign(new URL(url), mistake)) })
+    t.after(() => wrong.end())
+    const provided = dependency('pool', () => wrong)
+
+    for (const db of [wrong, async () => wrong, provided]) {
+      const jobs = [job({ name: 'welcome', db, run: () => assert.fail('it ran') })]
+      const starting = startWorker({ jobs, dependencies: [provided], environment })
+
+      await assert.rejects(starting, { detail, message: /`db` of 'welcome'/ })
+    }
+  })

@@ -1,6 +1,6 @@
 /** The rules of `respondOnce`, on PostgreSQL with `pg` and with an ORM. */
 import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { connect as connectSocket, createServer } from 'node:net'
 import { after, describe, test } from 'node:test'
@@ -18,6 +18,7 @@ import {
 } from '../../support/idempotent-routes.ts'
 import { CLIENTS } from '../../support/own-clients/clients.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
+import { startRoute } from './single-route.ts'
 
 const receipt = job({ name: 'receipt', input: z.string() })
 
@@ -309,3 +310,94 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
     })
   })
 }
+
+// If a statement that nobody awaits fails just before the COMMIT, the server turns that into a ROLLBACK.
+test('an order is acknowledged only if it is stored, wherever the error falls', async () => {
+  let reads = 0
+  await using app = await startRoute(async (tx) => {
+    const audit = async (count: number): Promise<void> => {
+      for (let read = 0; read < count; read += 1) await tx.query('select 1')
+      await tx.query('select 1 / 0')
+    }
+    await tx.query('insert into orders values ($1)', [reads])
+    audit(reads).catch(() => {})
+    return { status: 201 }
+  })
+  const statuses = new Set<number>()
+
+  for (; reads < 8; reads += 1) {
+    const { status } = await send(app, { key: `key-${reads}` })
+    const { rowCount } = await app.db.query('select from orders where id = $1', [reads])
+    assert.equal(rowCount, status === 201 ? 1 : 0, `after ${reads} reads`)
+    statuses.add(status)
+  }
+
+  assert.deepEqual(statuses, new Set([201, 500]))
+})
+
+test('a response without a status is an error, and rolls back', async () => {
+  const responses: unknown[] = [{ body: { error: 'The credit limit is exceeded.' } }, undefined]
+  await using app = await startRoute(async (tx, res) => {
+    await tx.query(`insert into orders values ('refused')`)
+    res.status(402)
+    // The types refuse both.
+    return responses.shift() as never
+  })
+
+  for (const key of ['object', 'nothing'])
+    assert.match((await send(app, { key })).text, /HF_HANDLER_FAILED/)
+
+  assert.equal((await app.db.query('table orders')).rowCount, 0)
+})
+
+const signUp = { email: 'ada@example.com', password: 'summer48213' }
+const signUpRequest = { key: 'k', path: '/refunds', body: JSON.stringify(signUp) }
+
+/** The fingerprint that version 0.3 has stored. */
+const FAST_FINGERPRINT = hash(
+  'sha256',
+  `once:["route","/refunds","ada"]\0k${JSON.stringify(['POST', '/refunds', '', signUp])}`,
+).slice(0, 32)
+
+test('a password gets the slow hash, and a retry is still compared', async () => {
+  await using app = await startRoute(() => ({ status: 201 }))
+
+  await send(app, signUpRequest)
+
+  const { rows } = await app.db.query(`select encode(fingerprint, 'hex') as digest from hf.inbox`)
+  assert.notEqual(rows[0].digest, FAST_FINGERPRINT)
+  assert.equal((await send(app, signUpRequest)).isReplayed, true)
+  assert.equal(
+    (await send(app, { ...signUpRequest, body: JSON.stringify({ ...signUp, password: 'other' }) }))
+      .status,
+    422,
+  )
+})
+
+test('a key from version 0.3 is replayed, without its cookie', async () => {
+  await using app = await startRoute(() => ({ status: 201 }))
+  await send(app, signUpRequest)
+  const stored = JSON.stringify({ headers: { 'set-cookie': 'sid=s3ss10n' }, body: '' })
+  await app.db.query(`update hf.inbox set fingerprint = decode($1, 'hex'), response = $2`, [
+    FAST_FINGERPRINT,
+    stored,
+  ])
+
+  const { isReplayed, headers } = await send(app, signUpRequest)
+
+  assert.deepEqual([isReplayed, headers.getSetCookie()], [true, []])
+})
+
+test('a returned cookie is refused, and one that is set on the response is not stored', async () => {
+  const headers = [{ 'Set-Cookie': 'sid=s3ss10n' }, new Headers({ 'set-cookie': 'sid=s3ss10n' })]
+  await using app = await startRoute((_, res) => {
+    res.cookie('sid', 's3ss10n')
+    return { status: 200, headers: headers.shift() }
+  })
+
+  const statuses = []
+  for (const key of ['a', 'b', 'c']) statuses.push((await send(app, { key })).status)
+
+  assert.deepEqual(statuses, [500, 500, 200])
+  assert.equal((await app.db.query(`select from hf.inbox where response ~ 's3ss10n'`)).rowCount, 0)
+})

@@ -1,4 +1,4 @@
-/** One route with `respondOnce` on Express, for the cases in this folder. */
+/** One route with `respondOnce` on Express, with a database of its own. */
 import type { Response } from 'express'
 import { connect, type RouteResponse } from 'holdfast'
 import { Pool, type PoolClient } from 'pg'

@@ -1,7 +1,7 @@
 /** What the first page says is wrong, the groups of errors, and their repair. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job, workflow } from 'holdfast'
+import { event, events, job, subscribe, workflow } from 'holdfast'
 import { z } from 'zod'
 import type { EndingContext } from '../../../src/core/model/attempt-ending.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -418,4 +418,85 @@ test('the dismissal of a group leaves out other errors, unfinished work and late
   assert.deepEqual(await rig.sql('select reason, sum(count)::int from hf.audit group by 1'), [
     { reason: 'closed', sum: 510 },
   ])
+})
+
+const NUMBERS = `Invalid rows: ${Array.from({ length: 120 }, (_, index) => index + 1).join(', ')}`
+const TEXTS = [NUMBERS, 'Refused (req_7Hq2)', 'Refused (req_jaykaupq)']
+
+/** From here on, all errors whose patterns are computed again fall into one group. */
+const BREAK_PATTERNS = `
+  create or replace function hf.error_pattern(error text) returns text immutable strict
+  return 'computed again'`
+
+function explode(text: string): never {
+  throw new Error(text)
+}
+
+const failingJob = job({
+  name: 'failing',
+  input: z.string(),
+  run: ({ input: text, fail }) => fail(text),
+})
+
+test('groups are read and repaired by the pattern that each kind of work has stored', async (t) => {
+  const rig = await openRig(t)
+  const jobs = [
+    failingJob,
+    job({
+      name: 'retrying',
+      input: z.string(),
+      retry: ['1h'],
+      run: ({ input: text }) => explode(text),
+    }),
+    job({
+      name: 'handled',
+      input: z.string(),
+      run: ({ input: text, fail }) => fail(text),
+      onFailed() {},
+    }),
+  ]
+  const flow = workflow({
+    name: 'flow',
+    input: z.string(),
+    id: (text) => String(TEXTS.indexOf(text)),
+    run: (w, text) => w.step('ask', () => explode(text), { retry: ['1h'] }),
+  })
+  const { found } = events('rows', { found: event({ payload: z.string() }) })
+  const report = subscribe(found, ({ event: text }) => explode(text), {
+    subscriber: 'report',
+    retry: [],
+  })
+  const worker = await rig.start({ jobs, workflows: [flow], subscriptions: [report] })
+  for (const text of TEXTS) {
+    for (const each of jobs) await worker.jobs.enqueue(each, text)
+    await worker.workflows.start(flow, text)
+    await worker.emit(found, text)
+  }
+  await worker.settle()
+  await worker.drain()
+
+  await rig.sql(BREAK_PATTERNS)
+
+  const groups = await rig.groups()
+  assert.deepEqual(
+    groups.map((each) => `${each.name} ${each.failed + each.retrying}`).toSorted(),
+    ['failing', 'handled', 'report<rows.found', 'retrying', 'workflow:flow'].flatMap((name) => [
+      `${name} 1`,
+      `${name} 2`,
+    ]),
+  )
+  assert.equal((await rig.repair(await rig.groupOf('failing'))).repaired.length, 2)
+})
+
+test('an error that version 0.3 has stored joins the group of newer ones, and is repaired with it', async (t) => {
+  const rig = await openRig(t)
+  const worker = await rig.start({ jobs: [failingJob] })
+  for (const text of TEXTS) await worker.jobs.enqueue(failingJob, text)
+  await worker.settle()
+  await worker.drain()
+
+  await rig.sql(`update hf.job set error_pattern = null where error not like '%jaykaupq%'`)
+
+  assert.partialDeepStrictEqual(await rig.groups(), [{ failed: 2 }, { failed: 1 }])
+  assert.equal((await rig.repair(await rig.groupOf('failing'))).repaired.length, 2)
 })

@@ -1,4 +1,4 @@
-/** The overview and the page of errors read only jobs, so they missed events that failed or had no worker. */
+/** The overview and the page of errors show the events that fail or have no worker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { event, events, subscribe } from 'holdfast'

@@ -1,6 +1,4 @@
-/**
- * Tests programs that work on PostgreSQL, and that the simulator once reported as failing.
- */
+/** A program that works on PostgreSQL passes in the simulator, or its failure is reported as a limit of the engine. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { type Scenario, simulate } from 'holdfast-dev/sim'

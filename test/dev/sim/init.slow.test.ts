@@ -1,8 +1,8 @@
 /**
- * Tests that `holdfast sim init` writes scenarios that run.
+ * Tests that `holdfast sim init` writes scenarios that run, and that the starter in an error message runs too.
  */
 import assert from 'node:assert/strict'
-import { readFile, symlink } from 'node:fs/promises'
+import { readFile, symlink, writeFile } from 'node:fs/promises'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import type { Flow, SweepResult } from 'holdfast-dev/sim'
@@ -285,3 +285,23 @@ test("only the files in Drizzle's journal are applied", async (t) => {
   const { findings, unchecked } = await runScenario(files)
   assert.deepEqual([findings, unchecked], [[], [NOTHING_CHANGED]])
 })
+
+for (const [entry, scenarioFile] of [
+  ['app.js', 'app.sim.js'],
+  ['app.cjs', 'app.sim.mjs'],
+] as const) {
+  test(`the starter for ${entry} runs when it is saved as ${scenarioFile}`, async (t) => {
+    const files = await project(t, {
+      [entry]: `process.getBuiltinModule('node:http').createServer((_, response) => response.end('ok')).listen(3000)`,
+    })
+    const path = fileURLToPath(files.url(entry))
+    const fix = await loadTarget(path).catch((error: { readonly fix: string }) => error.fix)
+    assert.ok(typeof fix === 'string' && fix.includes(`create ${scenarioFile}`))
+    await writeFile(files.url(scenarioFile), fix.slice(fix.indexOf('\n\n')))
+
+    const { findings, unchecked } = await sweepSome(await loadTarget(path), /./)
+
+    // The program responds, but the starter's flow only reads.
+    assert.deepEqual([findings, unchecked], [[], [NOTHING_CHANGED]])
+  })
+}

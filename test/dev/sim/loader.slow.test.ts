@@ -420,3 +420,15 @@ ${respond('Sentry.isInitialized()')}`,
 
   assert.equal(await ask({ entry: files.url('main.js') }), false)
 })
+
+// Bundlers mark their CommonJS output with this tag, which does not make it an ES module.
+test('the default import of CommonJS with the tag `Module` is its module.exports, as in Node.js', async (t) => {
+  const files = await project(t, {
+    'bundle.cjs': `Object.defineProperty(exports, Symbol.toStringTag, { value: 'Module' })\nexports.greeting = 'hello'`,
+    'app.js': `import bundle, { greeting } from './bundle.cjs'
+const late = await import('./bundle.cjs')
+export const fetch = () => Response.json([bundle.greeting, greeting, late.default.greeting])`,
+  })
+
+  assert.deepEqual(await ask({ entry: files.url('app.js') }), ['hello', 'hello', 'hello'])
+})

@@ -1,7 +1,4 @@
-/**
- * The simulated database was never vacuumed. In a run with thousands of jobs, each statement read all dead rows, with
- * a plan that was made for an empty table.
- */
+/** The simulator's PGlite engine stays fast with many rows and in long runs. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { contract, service, sql, system } from 'holdfast/services'
@@ -33,5 +30,19 @@ test('a long run is vacuumed, which neither delays a statement nor changes an op
     assert.deepEqual((await reader).rows, [{ n: 100 }])
     const { rows } = await db.query(`select reltuples from pg_class where relname = 'item'`)
     assert.deepEqual(rows, [{ reltuples: 40 }])
+  })
+})
+
+// The cleanup of a large inbox calls `clock_timestamp()` for each row.
+test('reading the clock for each row is fast, and waiting for it takes its time', async () => {
+  await runScript(idle, {}, async ({ db }) => {
+    const virtualSeconds = async (text: string): Promise<number> => {
+      const startedMs = Date.now()
+      await db.query(text)
+      return Math.round((Date.now() - startedMs) / 1_000)
+    }
+    const perRow = 'select max(clock_timestamp()) from generate_series(1, 20000)'
+    assert.equal(await virtualSeconds(perRow), 0)
+    assert.equal(await virtualSeconds('select pg_sleep(4)'), 4)
   })
 })

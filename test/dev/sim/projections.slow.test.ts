@@ -1,6 +1,4 @@
-/**
- * The simulator used to pass a projection whose rows depend on the order across streams.
- */
+/** The simulator reports a projection whose rows depend on the order across streams. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { event } from 'holdfast'

@@ -1,6 +1,4 @@
-/**
- * `holdfast sim` connected to DATABASE_URL, to read the settings of the pool that `jobs.ts` exports.
- */
+/** `holdfast sim` never connects to DATABASE_URL, whatever the modules that it loads do. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:net'

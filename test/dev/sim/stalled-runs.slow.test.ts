@@ -1,6 +1,4 @@
-/**
- * The simulator does not wait for a callback's promise, and it reports a run that has stopped advancing.
- */
+/** The simulator reports a run that has stopped advancing, and says what it waits for. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { suite, test, type TestContext } from 'node:test'
@@ -11,39 +9,6 @@ import { byLevel, isFull } from '../../support/level.ts'
 import { type Project, project } from '../../support/sim-project.ts'
 
 const plain = system('plain', { services: [] })
-
-for (const call of [
-  'setImmediate(callback)',
-  'timers.setImmediate(callback)',
-  'timers.setTimeout(callback, 1)',
-  'const timer = timers.setInterval(() => (clearInterval(timer), callback()), 1)',
-  'crypto.randomBytes(4, callback)',
-  'crypto.randomInt(4, callback)',
-  'fs.readFile(import.meta.filename, callback)',
-]) {
-  test(`an async callback can wait for a timer in ${call}`, async (t) => {
-    const files = await project(t, {
-      'app.js': `import crypto from 'node:crypto'
-import fs from 'node:fs'
-import timers from 'node:timers'
-import { scheduler } from 'node:timers/promises'
-let isDone = false
-const callback = async () => { await scheduler.wait(5); isDone = true }
-${call}
-export const fetch = () => Response.json(isDone)`,
-    })
-    let isDone: unknown
-
-    await simulate(plain, {
-      programs: { app: { entry: files.url('app.js') } },
-      seeds: 1,
-      faults: [],
-      workload: async (w) => (isDone = (await w.request('app', { path: '/' })).json()),
-    })
-
-    assert.equal(isDone, true)
-  })
-}
 
 function makePipe(files: Project): void {
   execFileSync('mkfifo', [fileURLToPath(files.url('pipe'))])

@@ -1,6 +1,4 @@
-/**
- * A program that called `startWorker` was reported for a real DNS query, and its waits could not be skipped.
- */
+/** An Express application that calls `startWorker` itself runs in the simulator, with faults and a long delay. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { system } from 'holdfast/services'
@@ -14,7 +12,7 @@ test('an application with a worker passes, and its delay of a day is skipped', a
   const result = await simulate(documents, { ...scenario, seeds })
 
   assert.deepEqual(result.violations, [])
-  assert.ok(result.jobs.some(({ job, attempts }) => job === 'worker#index' && attempts > 0))
+  assert.ok(result.jobs.some((each) => each.job === 'worker#index' && each.attempts > 0))
 })
 
 test('the same application loses a job if it enqueues after its commit', async () => {

@@ -1,4 +1,4 @@
-/** The eviction timer of Sequelize's pool kept `advance` from skipping idle time. */
+/** The application's own timers do not keep `advance` from skipping idle time. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'

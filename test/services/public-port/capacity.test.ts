@@ -1,16 +1,16 @@
-/**
- * Slow and idle public connections take no capacity from internal traffic or from other addresses.
- */
+/** Slow and idle public connections, and slow tenants, take no capacity from internal traffic or from other clients. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { connect, type Socket } from 'node:net'
 import { test } from 'node:test'
+import { apiKey } from 'holdfast/auth'
+import { contract, query, service } from 'holdfast/services'
 import { z } from 'zod'
 import { withPrepare } from '../../../src/core/model/handler.ts'
-import { contract, query } from '../../../src/calls/model/contract.ts'
-import { service } from '../../../src/services/model/service.ts'
 import { sleep } from '../../../src/core/base/world/wait.ts'
+import type { Connection } from '../../../src/core/db/connection.ts'
+import { openDatabase } from '../../../src/core/db/create-database.ts'
 import { shareConnections } from '../../../src/core/http/node/server.ts'
 import { noDatabase, startServices, type TestRequest } from '../../support/manual-services.ts'
 import { ManualWorld } from '../../support/manual-world.ts'
@@ -138,4 +138,52 @@ test('at the connection limit a new client replaces the least recently used conn
   const newcomer = await open()
 
   await Promise.all([evicted, use(newcomer), use(active)])
+})
+
+const reports = contract(
+  'reports',
+  { read: query({ input: z.object({}), output: z.int(), http: { route: 'GET /report' } }) },
+  { principal: z.object({ id: z.string(), tenant: z.string() }) },
+)
+
+/** The handlers run no statements. */
+const connection: Connection = {
+  query: () => assert.fail(),
+  script: () => assert.fail(),
+  release: () => {},
+}
+const pool = { exclusive: false, acquire: async () => connection, close: async () => {} }
+
+test('only the requests of a tenant that waits for its own part of the pool are rejected', async () => {
+  const world = new ManualWorld()
+  const declared = service(reports, noDatabase, {
+    authenticate: apiKey({ toPrincipal: ({ credential }) => ({ id: 'ada', tenant: credential }) }),
+    authorize: { read: 'authenticated' },
+    handlers: {
+      async read({ principal }) {
+        if (principal?.tenant === 'evil') await sleep(world.timers, 400)
+        return 1
+      },
+    },
+  })
+  const { sendPublic } = await startServices(world, [declared], {
+    database: openDatabase(pool, world),
+  })
+  const outcomes = new Set<string>()
+  const send = async (tenant: string): Promise<void> => {
+    const { code = 'ok' } = await sendPublic({
+      path: '/report',
+      headers: { authorization: `Bearer ${tenant}` },
+    })
+    outcomes.add(`${tenant} ${code}`)
+  }
+
+  const requests: Promise<void>[] = []
+  for (let n = 0; n < 500; n += 1) {
+    requests.push(send(n % 6 === 0 ? 'acme' : 'evil'))
+    await world.advance(20)
+  }
+  await world.run(Promise.all(requests))
+
+  assert.deepEqual([...outcomes].toSorted(), ['acme ok', 'evil HF_OVERLOADED', 'evil ok'])
 })

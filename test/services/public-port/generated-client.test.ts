@@ -1,8 +1,4 @@
-/**
- * Public routes rejected a list of one item and a boolean from their own generated client, ran a
- * DELETE without its `?dryRun`, and answered HEAD and OPTIONS with 405. The client dropped the path
- * of its `origin`.
- */
+/** Public routes understand the requests of their generated client and of a browser: query strings, HEAD and OPTIONS. */
 import assert from 'node:assert/strict'
 import { stripTypeScriptTypes } from 'node:module'
 import { test } from 'node:test'

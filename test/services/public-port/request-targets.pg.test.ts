@@ -102,14 +102,14 @@ before(async () => {
 })
 after(() => mounted.drain())
 
-test('Express', async () => {
+test('no spelling skips the middleware of Express', async () => {
   const app = express().use(['/api/admin', '/api/teams/:name/report'], deny).set('env', 'test')
   await using server = app.use(expressMiddleware(mounted)).listen(0, '127.0.0.1')
   await once(server, 'listening')
   await assertGuarded(server)
 })
 
-test('Fastify', async () => {
+test('no spelling skips the hook of Fastify', async () => {
   await using app = Fastify()
   app.addHook('onRequest', async ({ url }, reply) => {
     if (/^\/api\/(admin\/|teams\/[^/]+\/report)/.test(url)) await reply.code(403).send()
@@ -119,7 +119,7 @@ test('Fastify', async () => {
   await assertGuarded(app.server)
 })
 
-test('Hono', async () => {
+test('no spelling skips the middleware of Hono', async () => {
   const app = new Hono()
     .use('/api/admin/*', async (c) => c.body(null, 403))
     .use('/api/teams/:name/report', async (c) => c.body(null, 403))
@@ -145,7 +145,7 @@ const ADAPTERS = {
 }
 
 for (const [name, createAdapter] of Object.entries(ADAPTERS)) {
-  test(`NestJS on ${name}`, async (t) => {
+  test(`no spelling skips the middleware of NestJS on ${name}`, async (t) => {
     const root = { module: AppModule, imports: [HoldfastModule.forRootAsync({ useFactory })] }
     const options = { logger: false, abortOnError: false } as const
     const app = await NestFactory.create(root, createAdapter(), options)

@@ -1,7 +1,7 @@
 /** The rules that applications without Holdfast have needed. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Flow } from 'holdfast-dev/sim'
+import { type Flow, sweep } from 'holdfast-dev/sim'
 import { createClub, FLOWS } from './club.ts'
 import { sweepSome } from './sweep-some.ts'
 
@@ -200,4 +200,20 @@ test('a flow reads the state of its vendor', async () => {
   const scenario = { ...createClub(countCharges), vendors: { 'bank.example': createLedger } }
 
   assert.deepEqual((await sweepSome({ scenario }, /restarts/)).findings, [])
+})
+
+test('a request without a key must not charge twice, whichever response was lost', async () => {
+  const { findings } = await sweepSome({ scenario: createClub(FLOWS.donateWithoutKey) }, /is lost/)
+
+  assert.deepEqual(
+    findings.map(({ detail }) => detail),
+    ['the effects at bank.example differ, because bank.example POST /charges is repeated'],
+  )
+  assert.match(findings[0]?.disturbance ?? '', /so it is sent twice/)
+  assert.match(findings[0]?.others.join() ?? '', /response to the call bank.example POST \/charges/)
+  assert.match(findings[0]?.evidence.join() ?? '', /the client has to send one/)
+})
+
+test('a donation passes when the client sends a key', async () => {
+  await sweep(createClub(FLOWS.donate), { strict: true })
 })

@@ -1,3 +1,4 @@
+/** pg-boss and Graphile Worker cause no false alarm, and repeat the job of a crashed worker. `--full` has each version. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { formatSweep } from '../../../../packages/dev/src/sim/index.ts'

@@ -1,10 +1,11 @@
-/** A finding shows the values that differ, however wide their row is. */
+/** A finding shows the values that differ, and the lines of the application that have caused it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { command, contract, service, sql, system } from 'holdfast/services'
 import type { Flow } from 'holdfast-dev/sim'
 import { z } from 'zod'
-import { sweepSome } from '../sweep/sweep-some.ts'
+import { createClub, FLOWS } from './club.ts'
+import { sweepSome } from './sweep-some.ts'
 
 const water = contract('water', {
   use: command({ input: z.object({ amount: z.literal(2) }), idempotencyKey: 'from-caller' }),
@@ -34,4 +35,19 @@ test('a lost update in the last of seven columns shows both of its values', asyn
   )
 
   assert.match(findings[0]?.evidence.join('\n') ?? '', /^- .*"liters":4,…}\n\+ .*"liters":2,…}$/m)
+})
+
+test("a finding has all of the user's frames, and none of a call that was sent with it", async () => {
+  const scenario = createClub(FLOWS.donate, 'ignores-key')
+
+  const [finding] = (await sweepSome({ scenario }, /sent twice/)).findings
+
+  assert.deepEqual(finding?.evidence.slice(0, 4), [
+    'The call bank.example POST /charges:',
+    '  at club/bank.ts:5 in send',
+    '  at club/bank.ts:10 in charge',
+    '  at club/server.ts:14 in donate',
+  ])
+  assert.match(finding.line ?? '', /called from club\/server\.ts:14/)
+  assert.doesNotMatch(finding.evidence.join(), /readRates/)
 })

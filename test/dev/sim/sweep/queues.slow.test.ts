@@ -1,4 +1,4 @@
-/** The case about pg-boss has the tests of false alarms, and `--full` runs them on each version of both libraries. */
+/** The sweep finds the bugs of an application on pg-boss or Graphile Worker, and waits for their timers. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Flow } from 'holdfast-dev/sim'

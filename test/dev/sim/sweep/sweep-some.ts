@@ -26,7 +26,7 @@ export async function sweepSome(
 }
 
 /** Loads a folder as `holdfast sim` does, and sweeps a flow. The variable HAS_BUG plants the folder's bug. */
-export async function sweepCase(
+export async function sweepFolder(
   folder: URL,
   flow: Flow,
   { wanted, hasBug, ...release }: { wanted: RegExp; hasBug: boolean; previousEntry?: URL },
@@ -49,3 +49,7 @@ export async function sweepCase(
     delete process.env['HAS_BUG']
   }
 }
+
+/** The details and the evidence of all findings, with one on each line. */
+export const describeFindings = ({ findings }: SweepResult): string =>
+  findings.flatMap(({ detail, evidence }) => [detail, ...evidence]).join('\n')

@@ -1,3 +1,4 @@
+/** The sweep delivers webhooks again, late and out of order, and finds the handlers that cannot cope with that. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Flow, sweep } from 'holdfast-dev/sim'

@@ -1,5 +1,6 @@
 /**
- * One event that a projection could not apply stopped it for everyone, and queries returned old data with a plain 200.
+ * A projection can park a stream whose event it cannot apply and continue with the others. A response that lacks events
+ * is marked as stale.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -14,7 +15,7 @@ import { newTrace } from '../../../../src/core/telemetry/trace-context.ts'
 import { runInContext } from '../../../../src/core/telemetry/context.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { eventually } from '../../../support/eventually.ts'
-import { ledger, release, totals } from '../projections/ledger/system.ts'
+import { ledger, release, totals } from './ledger/system.ts'
 import { Rig } from '../projections/rig.ts'
 
 const STALE = /^stale;age=\d+$/
@@ -115,7 +116,7 @@ test("a parked stream makes only its tenant's reads stale, unless a table has no
   const principal = z.object({ id: z.string(), tenant: z.string() })
   const tenanted = contract('ledger', { paid }, { principal })
   const own = stream('account', { events: [tenanted.paid], initial: () => 0, evolve: () => 0 })
-  const migrations = new URL('../projections/ledger/migrations/', import.meta.url)
+  const migrations = new URL('./ledger/migrations/', import.meta.url)
   const declared = service(tenanted, sql({ migrations }), {
     handlers: {},
     tenancy: { role: 'parking_tenant' },

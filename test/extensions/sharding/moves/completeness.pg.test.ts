@@ -1,5 +1,6 @@
 /**
- * A move accounts for the data in every schema of its source, at the start and at the cut-over.
+ * A move leaves no data behind. It accounts for every schema and stream of its source, at the start and at the
+ * cut-over. Its clean-up verifies its result, and can be run again.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
@@ -8,11 +9,14 @@ import { CORE_MIGRATIONS } from '../../../../src/core/schema/core-migrations.ts'
 import { createMover } from '../../../../src/extensions/sharding/moves/mover.ts'
 import { FRAMEWORK_TABLES } from '../../../../src/extensions/sharding/routing/bucket-tables.ts'
 import { engines } from '../../../support/databases.ts'
-import { type ExtraTables, MoveRig } from '../moves/rig.ts'
+import { type ExtraTables, MoveRig } from './rig.ts'
 import { ALL_TABLES } from '../../../../src/serve/extensions.ts'
+import { declareEventSourced, PROJECTION_TABLES } from './event-sourced/system.ts'
 
 const REQUEST = { buckets: [1], to: 'b', method: 'held' } as const
 const PAYMENTS = 'create schema billing; create table billing.payment (owner text not null);'
+const DOCS = { tables: ['docs'], sql: 'create table docs (owner text not null)' }
+const COUNT = 'select count(*)::int from docs'
 
 test('every table of Holdfast is classified', () => {
   const sources = globSync(`${import.meta.dirname}/../../../../src/{core,extensions}/**/*.ts`)
@@ -96,5 +100,70 @@ for (const engine of engines) {
         alter table codes alter owner type char(4)`,
       )
     await assert.rejects(rig.start(REQUEST), /codes.owner has the type character,/)
+  })
+
+  for (const release of ['old', 'new'] as const) {
+    test(`${engine.name}: the ${release} release reverts a move that has not copied the streams`, async () => {
+      const extra = { sql: PROJECTION_TABLES, declare: declareEventSourced }
+      await using rig = await open(extra)
+      const service = { ...rig.declared.wallets, streams: [], projections: [] }
+      const old = createMover({ service, world: rig.world, shards: rig.moverShards() })
+      const { id } = await old.start({ buckets: [1], to: 'b', method: 'held', maxPauseMs: 40_000 })
+      const owner = rig.ownerIn(1)
+      let hasDeposited = false
+      const depositBeforeCutOver = async (sent: string): Promise<void> => {
+        if (hasDeposited || !sent.includes('"cut-over"')) return
+        hasDeposited = true
+        await rig.deposit(owner)
+      }
+      const mover = createMover({
+        service: release === 'old' ? service : rig.declared.wallets,
+        world: rig.world,
+        shards: rig.moverShards(depositBeforeCutOver),
+      })
+
+      const { status, error } = await mover.run(id)
+
+      assert.equal(await rig.call('read', { owner, id: `wallet/${owner}` }), 1)
+      assert.equal(status, 'reverted')
+      assert.match(error ?? '', /streams that the move has not copied/)
+    })
+  }
+
+  test(`${engine.name}: a row that appears behind the clean-up is deleted too`, async () => {
+    await using rig = await open(DOCS)
+    const insert = (): Promise<unknown> =>
+      rig.force('a', 'insert into docs values ($1)', [rig.ownerIn(1)])
+    await insert()
+    let hasInserted = false
+    const mover = rig.mover(async (sent) => {
+      if (hasInserted || !sent.includes('delete from public.docs where ctid')) return
+      hasInserted = true
+      await insert()
+    })
+
+    const { status } = await mover.run((await rig.start(REQUEST)).id)
+
+    assert.deepEqual([status, hasInserted], ['completed', true])
+    assert.deepEqual([await rig.column('a', COUNT), await rig.column('b', COUNT)], [[0], [1]])
+  })
+
+  test(`${engine.name}: resuming a finished move deletes leftovers, but no bucket that has returned`, async () => {
+    await using rig = await open(DOCS)
+    const owner = rig.ownerIn(1)
+    await rig.deposit(owner)
+    const { id } = await rig.move(REQUEST)
+    await rig.force('a', 'insert into docs values ($1)', [owner])
+    await assert.rejects(rig.start({ ...REQUEST, to: 'a' }), /has rows of these buckets/)
+
+    await rig.mover().run(id)
+    const back = await rig.start({ ...REQUEST, to: 'a' })
+    await rig.runAndKill(back.id, (sent) => sent.includes('"confirmed"'))
+    await rig.mover().run(id)
+    assert.deepEqual(await rig.column('a', 'select owner from wallets'), [owner])
+    await rig.mover().run(back.id)
+    await rig.mover().run(id)
+
+    await rig.assertIntact()
   })
 }

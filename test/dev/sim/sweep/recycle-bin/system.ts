@@ -1,4 +1,4 @@
-/* oxlint-disable typescript/no-non-null-assertion -- The application is as reported. */
+/* oxlint-disable typescript/no-non-null-assertion -- An insert always returns its row. */
 import { job } from 'holdfast'
 import { command, contract, service, sql, system } from 'holdfast/services'
 import { z } from 'zod'
