@@ -1,6 +1,4 @@
-/**
- * An output schema was applied by the callee and again by the caller, so 5 euros arrived as 50,000 cents.
- */
+/** A schema transforms a value once on its way from one service to another, so 5 euros arrive as 500 cents. */
 import assert from 'node:assert/strict'
 import { createServer } from 'node:http'
 import { text } from 'node:stream/consumers'
@@ -13,6 +11,7 @@ import { nodeWorld } from '../../src/core/base/world/node.ts'
 import { createClient } from '../../src/calls/client/client.ts'
 import { simulate } from 'holdfast-dev/sim'
 import { z } from 'zod'
+import { ManualWorld } from '../support/manual-world.ts'
 import { database, received, startServices, type ValueSystem } from '../support/value-system.ts'
 
 const Money = z.object({
@@ -57,7 +56,7 @@ const provider = service(prices, database, {
   subscriptions: [subscribe(prices.changed, ({ event: payload }) => void events.push(payload))],
 })
 
-describe('output-transformed-twice', () => {
+describe('between running services', () => {
   let running: ValueSystem
   before(async () => {
     running = await startServices(provider)
@@ -127,11 +126,10 @@ test('a fallback is transformed once and loses its undeclared fields', async () 
     deadline: '30s',
     ops: { price: { retry: { maxAttempts: 1 }, fallback: row } },
   })
-  const network = httpNetwork()
-  const call = createClient({ world: nodeWorld(network), resolve: () => 'http://127.0.0.1:1' })
+  const world = new ManualWorld()
+  const call = createClient({ world, resolve: () => 'http://down:1' })
 
-  assert.deepEqual(await call(api.price, { id: 'a' }), { amount: 500 })
-  await network.close()
+  assert.deepEqual(await world.run(call(api.price, { id: 'a' })), { amount: 500 })
 })
 
 test('an external service receives the parsed input, without undeclared fields', async (t) => {

@@ -1,6 +1,4 @@
-/**
- * Calls to external services bypassed the process's proxy.
- */
+/** Calls to external services use the process's proxy, and reveal no credentials. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
@@ -81,15 +79,16 @@ test('a call between services does not use the proxy', async (t) => {
 })
 
 test('HTTPS is tunneled, and a refused tunnel means that nothing was sent', async (t) => {
-  const proxy = await listen(t, 'proxied')
+  const [service, proxy] = [await listen(t, 'direct'), await listen(t, 'proxied')]
 
-  const result = await callWith({ https_proxy: `http://${proxy.host}` }, 'https://127.0.0.1:1')
+  const result = await callWith({ https_proxy: `http://${proxy.host}` }, `https://${service.host}`)
 
   assert.match(result, /^failed: .*was not sent.*403/s)
-  assert.equal(proxy.targets[0], 'CONNECT 127.0.0.1:1')
+  assert.equal(proxy.targets[0], `CONNECT ${service.host}`)
 })
 
 test('a SOCKS proxy is greeted in its own protocol', async (t) => {
+  const { host } = await listen(t, 'direct')
   const versions: unknown[] = []
   const proxy = createTcpServer((socket) =>
     socket.once('data', ([version]) => {
@@ -102,7 +101,7 @@ test('a SOCKS proxy is greeted in its own protocol', async (t) => {
   t.after(() => proxy.close())
   const HTTPS_PROXY = `socks5://127.0.0.1:${Object(proxy.address()).port}`
 
-  assert.match(await callWith({ HTTPS_PROXY }, 'https://127.0.0.1:1'), /^failed: .*was not sent/s)
+  assert.match(await callWith({ HTTPS_PROXY }, `https://${host}`), /^failed: .*was not sent/s)
   assert.equal(versions[0], 5)
 })
 
@@ -130,8 +129,9 @@ test('a tunnel hides the credentials from the proxy, and verifies the certificat
   })
   const HTTPS_PROXY = `http://user:secret@127.0.0.1:${Object(proxy.address()).port}`
   const credentials = { api: { authorization: 'Bearer hunter2' } }
-  // Nothing listens on port 1, so only the proxy can reach the service.
-  const call = async () => callWith({ HTTPS_PROXY }, 'https://localhost:1', { credentials })
+  // The address is that of another server, so only the proxy can reach the service.
+  const url = `https://${(await listen(t, 'direct')).host.replace('127.0.0.1', 'localhost')}`
+  const call = async () => callWith({ HTTPS_PROXY }, url, { credentials })
 
   assert.match(await call(), /^failed: .*self.signed/s)
   setDefaultCACertificates([cert])
@@ -140,15 +140,19 @@ test('a tunnel hides the credentials from the proxy, and verifies the certificat
   assert.doesNotMatch(captured, /hunter2/)
 })
 
-test('a password in an address is rejected, and is not shown', async () => {
-  const result = await callWith({}, 'https://user:hunter2@127.0.0.1:1/v2')
+test('a password in an address is rejected, and is not shown', async (t) => {
+  const { host } = await listen(t, 'direct')
+
+  const result = await callWith({}, `https://user:hunter2@${host}/v2`)
 
   assert.match(result, /^failed: .*user name or password/s)
   assert.doesNotMatch(result, /hunter2/)
 })
 
-test('an invalid proxy variable is named, without its value', async () => {
-  const result = await callWith({ HTTPS_PROXY: 'user:secret@proxy' }, 'https://127.0.0.1:1')
+test('an invalid proxy variable is named, without its value', async (t) => {
+  const { host } = await listen(t, 'direct')
+
+  const result = await callWith({ HTTPS_PROXY: 'user:secret@proxy' }, `https://${host}`)
 
   assert.match(result, /HTTPS_PROXY is not a valid URL/)
   assert.doesNotMatch(result, /secret/)
