@@ -1,10 +1,11 @@
 /**
- * Injected crashes can park a correct projection, schedule or workflow, which was reported as its failure.
+ * Injected crashes can park a correct projection, schedule or workflow, so parked work is a violation only in a run
+ * without a fault.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { schedule, workflow } from 'holdfast'
-import { contract, service, system } from 'holdfast/services'
+import { contract, type Service, service, system } from 'holdfast/services'
 import { simulate, type SimulateOptions } from 'holdfast-dev/sim'
 import { z } from 'zod'
 import { currentExecutionContext } from '../../../packages/dev/src/sim/kernel/current-process.ts'
@@ -46,6 +47,25 @@ class CrashLoop {
 const earlyCrashes = (name: string): readonly string[] =>
   Array.from({ length: 8 }, (_, nth) => `crash:${name} at commit#${nth}`)
 
+/** Runs a service that needs no requests, and whose background work must insert a row into `run`. */
+const simulateUntilRow = (
+  jobs: Service,
+  onTelemetry: CrashLoop['onTelemetry'],
+  hasFault: boolean,
+) =>
+  simulate(system('scheduled', { services: [jobs] }), {
+    seeds: 1,
+    // Without a fault, nothing retries the parked work, so a long recovery would only take time.
+    ...(hasFault ? { plan: earlyCrashes('jobs') } : { plan: [], recoveryTimeout: '10s' }),
+    onTelemetry,
+    allow: { emptyWorkload: true },
+    workload: (world) => world.sleep('2m'),
+    eventually: {
+      'the work commits': async ({ sql }) =>
+        assert.notEqual((await sql('jobs')`select from run`).length, 0),
+    },
+  })
+
 const SCENARIOS = {
   projection: ({ run, onTelemetry }: CrashLoop, hasFault: boolean) =>
     simulate(release([totals(1, { onEvent: run })]), {
@@ -78,17 +98,7 @@ const SCENARIOS = {
         }),
       ],
     })
-    return simulate(system('scheduled', { services: [jobs] }), {
-      seeds: 1,
-      plan: hasFault ? earlyCrashes('jobs') : [],
-      onTelemetry,
-      allow: { emptyWorkload: true },
-      workload: (world) => world.sleep('2m'),
-      eventually: {
-        'a slot commits': async ({ sql }) =>
-          assert.notEqual((await sql('jobs')`select from run`).length, 0),
-      },
-    })
+    return simulateUntilRow(jobs, onTelemetry, hasFault)
   },
   workflow: ({ run, onTelemetry }: CrashLoop, hasFault: boolean) => {
     const api = contract('jobs', {})
@@ -103,17 +113,7 @@ const SCENARIOS = {
     })
     const start = schedule({ name: 'start', cron: '4 0 * * * *', workflow: payout, input: null })
     const jobs = service(api, db, { handlers: {}, workflows: [payout], schedules: [start] })
-    return simulate(system('scheduled', { services: [jobs] }), {
-      seeds: 1,
-      plan: hasFault ? earlyCrashes('jobs') : [],
-      onTelemetry,
-      allow: { emptyWorkload: true },
-      workload: (world) => world.sleep('2m'),
-      eventually: {
-        'the run completes': async ({ sql }) =>
-          assert.notEqual((await sql('jobs')`select from run`).length, 0),
-      },
-    })
+    return simulateUntilRow(jobs, onTelemetry, hasFault)
   },
 }
 
