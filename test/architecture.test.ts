@@ -350,6 +350,15 @@ const ruleTests: Readonly<Record<string, RuleTest>> = {
     ],
     accepts: [runtime('calls/commonality.ts'), file('docs/failures/shared-database.md')],
   },
+  'tests are filed by subject': {
+    rule: style.testsAreFiledBySubject,
+    rejects: [
+      file('test/calls/regressions/a.test.ts'),
+      file('test/console/cases/rig.ts'),
+      runtime('calls/cases/a.test.ts'),
+    ],
+    accepts: [file('test/calls/edge-cases/a.test.ts'), dev('cli/sim/regressions.test.ts')],
+  },
   "no file contains a path of its author's machine": {
     rule: style.pathsArePortable,
     rejects: [

@@ -84,6 +84,11 @@ const REAL_IO_TEST_FOLDERS = ['test/chaos', 'test/citus', 'test/conformance', `$
 
 /** Files in other folders that need a real socket, or whose simulated code calls `fetch` or `setTimeout`. */
 const REAL_IO_TEST_FILES: ReadonlySet<string> = new Set([
+  'test/calls/external-services/proxies.test.ts',
+  'test/calls/external-services/responses.slow.test.ts',
+  'test/calls/external-services/timeouts.test.ts',
+  'test/calls/schema-transforms.pg.test.ts',
+  'test/calls/tenant-fairness.slow.test.ts',
   'test/core/db/connection-settings.pg.test.ts',
   'test/core/db/idle-service.pg.test.ts',
   'test/core/db/restricted-roles.pg.test.ts',
@@ -91,19 +96,27 @@ const REAL_IO_TEST_FILES: ReadonlySet<string> = new Set([
   'test/core/metrics/objectives.pg.test.ts',
   'test/core/telemetry/redaction.pg.test.ts',
   'test/core/transaction/concurrent-duplicates.pg.test.ts',
+  'test/dev/cli/network-in-transaction.pg.test.ts',
+  'test/dev/sim/failing-handlers.slow.test.ts',
+  'test/dev/sim/real-connections.slow.test.ts',
+  'test/dev/testing/timers.slow.test.ts',
+  'test/extensions/event-sourcing/projections/reads-during-rebuild.pg.test.ts',
+  'test/services/public-port/capacity.test.ts',
+  'test/services/public-port/client-headers.test.ts',
+  'test/services/public-port/request-targets.pg.test.ts',
+  'test/services/public-port/validation-memory.pg.test.ts',
 ])
 
 /**
- * Other tests use no real timers or sockets, unless they run real processes as a `.system.test.ts`, or reproduce a bug
- * in a `regressions` folder. `setImmediate` is allowed, because it does not wait for a clock.
+ * Other tests use no real timers or sockets, unless they run real processes as a `.system.test.ts`. `setImmediate` is
+ * allowed, because it does not wait for a clock.
  */
 export const testsUseNoRealTimeOrNetwork: Rule = {
   appliesTo: (source) =>
     isTest(source) &&
     !isInFolder(source, REAL_IO_TEST_FOLDERS) &&
     !source.path.endsWith('.system.test.ts') &&
-    !REAL_IO_TEST_FILES.has(source.path) &&
-    !source.path.includes('/regressions/'),
+    !REAL_IO_TEST_FILES.has(source.path),
   check: allOf(
     eachImport((_, specifier) =>
       /^(node:(net|https?|dgram|tls)|undici)$/.test(specifier)

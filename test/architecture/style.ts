@@ -2,7 +2,7 @@
  * Rules from STYLE.md that the linter and the compiler cannot check.
  */
 import { readFileSync } from 'node:fs'
-import { allOf, forbid, isCode, isPackageSource, type Rule } from './rule.ts'
+import { allOf, forbid, isCode, isInFolder, isPackageSource, isTest, type Rule } from './rule.ts'
 import { codeOf, commentsOf, lineAt } from './source.ts'
 
 /** Words that the project once used in place of standard terms. A few also have an ordinary meaning. */
@@ -93,9 +93,9 @@ export const exportsAreNamed: Rule = {
   check: forbid(codeOf, /\bexport default\b|\bas default\b/g, 'use a named export'),
 }
 
-// "Shared database" and "shared transaction" are the names of failure modes, and one case is about an "HTTP helper".
+// "Shared database" and "shared transaction" are the names of failure modes.
 const GENERIC_NAME =
-  /(^|[/-])(utils?|(?<!the-http-)helpers?|common|misc|managers?|shared(?!-(?:database|transaction)\.))(-|\/|\.)/
+  /(^|[/-])(utils?|helpers?|common|misc|managers?|shared(?!-(?:database|transaction)\.))(-|\/|\.)/
 
 /** A file is named after what it contains. */
 export const fileNamesAreSpecific: Rule = {
@@ -104,6 +104,15 @@ export const fileNamesAreSpecific: Rule = {
     sources
       .filter(({ path }) => GENERIC_NAME.test(path))
       .map(({ path }) => `${path}: name it after what it contains`),
+}
+
+/** A test is filed with the others of its subject, and not by how its bug was found. */
+export const testsAreFiledBySubject: Rule = {
+  appliesTo: (source) => isTest(source) || isInFolder(source, ['test']),
+  check: (sources) =>
+    sources
+      .filter(({ path }) => /\/(regressions|cases)\//.test(path))
+      .map(({ path }) => `${path}: move it to the file or the folder of its subject`),
 }
 
 /** No file contains a path of its author's machine, and the packages do not assume a temporary folder. */

@@ -181,13 +181,26 @@ test('the runner finds every test file, except those that need Citus or the pack
   )
 })
 
-/** A regression of the simulator may leave its variants to `--full`, because each starts a simulator in a new process. */
-const hasFullOnlyTests = (file: string) =>
-  !file.startsWith('test/dev/sim/') && /\bisFull\b/.test(readFileSync(file, 'utf8'))
+/** The tests of the failure modes, the brokers, the runtime and the test kit. */
+const COMPLETE_ON_A_PUSH =
+  /\/(failures\/|conformance\/broker)|^test\/(core|calls|services|extensions|dev\/(cli|testing))\//
 
-test('no test of a failure mode, a regression or a broker is left to `--full`', () => {
+/** These files may leave variants of their tests to `--full`. */
+const WITH_VARIANTS = new Set([
+  'test/core/db/url-schema.system.test.ts',
+  'test/core/events/backlog.sql.test.ts',
+  'test/core/events/bounds.sql.test.ts',
+  'test/core/operate/audit.pg.test.ts',
+  'test/core/workflows/deploy-changes.test.ts',
+  'test/extensions/event-sourcing/projections/sharded-simulation.slow.test.ts',
+])
+
+const hasFullOnlyTests = (file: string) =>
+  !WITH_VARIANTS.has(file) && /\bisFull\b/.test(readFileSync(file, 'utf8'))
+
+test('no test of a failure mode, a broker or the runtime is left to `--full`', () => {
   const files = allTestFiles()
-    .filter((file) => /\/(failures\/|regressions\/|conformance\/broker)/.test(file))
+    .filter((file) => COMPLETE_ON_A_PUSH.test(file))
     .filter((file) => jobsFor(file, 'push').length === 0 || hasFullOnlyTests(file))
 
   assert.deepEqual(files, [])
