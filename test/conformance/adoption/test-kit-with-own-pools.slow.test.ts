@@ -1,5 +1,5 @@
 /**
- * A job that used the application's own pool failed in the test kit, and the test itself reached the real server.
+ * In the test kit, a job can use the application's own pool, and nothing reaches the real server.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

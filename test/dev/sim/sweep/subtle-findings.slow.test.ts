@@ -1,4 +1,4 @@
-/** The rules that outside trials have added to the sweep. */
+/** The sweep reports wrong outcomes that leave no error behind, and does not report harmless differences. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { job } from 'holdfast'
