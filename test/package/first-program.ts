@@ -85,12 +85,12 @@ async function createProject(manager: Manager): Promise<Project> {
 
 /** Returns the URL of a new repository, which also has the changes that are not committed yet. */
 async function commitCheckout(): Promise<string> {
-  const { folder, run } = emptyProject()
-  await run(`
+  const repository = emptyProject()
+  await repository.run(`
     git init --quiet
     git --work-tree='${ROOT}' add --all
     git -c user.name=Test -c user.email=test@example.com commit --quiet --message=Holdfast`)
-  return `git+file://${folder}`
+  return `git+file://${repository.folder}`
 }
 
 /** Translates a command of the README as the reference does. */

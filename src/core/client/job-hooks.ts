@@ -8,6 +8,8 @@ import { createJobReader, createJobWait, createJobWriter, type WithJob } from '.
 import { findJob, type JobEngine, openReadStore } from '../jobs/engine.ts'
 import type { WithStore } from '../jobs/store.ts'
 import { jobValues } from '../jobs/values.ts'
+import type { JobWriter } from '../model/jobs/job-client.ts'
+import type { WriteScope } from '../runtime/handler-hooks.ts'
 import { lazyObject } from '../runtime/lazy.ts'
 import type { HandlerHooks, Runtime } from '../runtime/runtime.ts'
 import { captureContext } from '../telemetry/context.ts'
@@ -15,24 +17,9 @@ import { captureContext } from '../telemetry/context.ts'
 /** Adds `jobs` to handlers. Its functions act for the current operation, wherever they are called. */
 export function createJobHooks(engine: JobEngine): HandlerHooks {
   return {
-    openWriteScope: (context, { tx, bind, track }) => {
-      const jobs = lazyObject(() => {
-        const withJob: WithJob = async (job, work) => work(engine.open(context, tx, job))
-        const withStore: WithStore = async (given, work) => {
-          for (const job of given) findJob(context, job)
-          return work(engine.openStore(context, tx))
-        }
-        const visible: WithStore = bind((given, work) =>
-          track(whenVisible(context.database, withStore(given, work))),
-        )
-        return createJobWriter(
-          bind((job, work) => track(withJob(job, work))),
-          bind((given, work) => track(withStore(given, work))),
-          visible,
-        )
-      })
-      return { members: { jobs } }
-    },
+    openWriteScope: (context, scope) => ({
+      members: { jobs: lazyObject(() => openWriter(engine, context, scope)) },
+    }),
     openReadScope: (context, tx, onIndirectRead) => ({
       jobs: createJobReader(
         captureContext()(toRead(context, frameworkExecutor(tx), onIndirectRead)),
@@ -46,6 +33,26 @@ export function createJobHooks(engine: JobEngine): HandlerHooks {
       }),
     }),
   }
+}
+
+function openWriter(
+  engine: JobEngine,
+  context: Runtime,
+  { tx, bind, track }: WriteScope,
+): JobWriter {
+  const withJob: WithJob = async (job, work) => work(engine.open(context, tx, job))
+  const withStore: WithStore = async (given, work) => {
+    for (const job of given) findJob(context, job)
+    return work(engine.openStore(context, tx))
+  }
+  const visible: WithStore = bind((given, work) =>
+    track(whenVisible(context.database, withStore(given, work))),
+  )
+  return createJobWriter(
+    bind((job, work) => track(withJob(job, work))),
+    bind((given, work) => track(withStore(given, work))),
+    visible,
+  )
 }
 
 function toRead(context: Runtime, executor: Executor, onIndirectRead?: () => void): WithStore {

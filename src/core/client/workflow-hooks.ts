@@ -6,6 +6,8 @@ import { whenVisible } from '../db/distribution.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
 import { openReadStore } from '../jobs/engine.ts'
 import type { WithStore } from '../jobs/store.ts'
+import type { WorkflowWriter } from '../model/workflows/workflow-client.ts'
+import type { WriteScope } from '../runtime/handler-hooks.ts'
 import { lazyObject } from '../runtime/lazy.ts'
 import type { HandlerHooks, Runtime } from '../runtime/runtime.ts'
 import { captureContext } from '../telemetry/context.ts'
@@ -21,25 +23,9 @@ import {
 /** Adds `workflows` to handlers. Its functions act for the current operation, wherever they are called. */
 export function createWorkflowHooks(engine: WorkflowEngine): HandlerHooks {
   return {
-    openWriteScope: (context, { tx, bind, track }) => {
-      const workflows = lazyObject(() => {
-        const withWorkflow: WithWorkflow = async (workflow, work) =>
-          work(engine.open(context, tx, workflow))
-        const withStore: WithStore = async (jobs, work) => {
-          assertDeclared(context, jobs)
-          return work(engine.jobs.openStore(context, tx, workflowValues))
-        }
-        const visible: WithStore = bind((jobs, work) =>
-          track(whenVisible(context.database, withStore(jobs, work))),
-        )
-        return createWorkflowWriter(
-          bind((workflow, work) => track(withWorkflow(workflow, work))),
-          bind((jobs, work) => track(withStore(jobs, work))),
-          visible,
-        )
-      })
-      return { members: { workflows } }
-    },
+    openWriteScope: (context, scope) => ({
+      members: { workflows: lazyObject(() => openWriter(engine, context, scope)) },
+    }),
     openReadScope: (context, tx, onIndirectRead) => ({
       workflows: createWorkflowReader(
         captureContext()(toRead(context, frameworkExecutor(tx), onIndirectRead)),
@@ -61,6 +47,27 @@ export function createWorkflowHooks(engine: WorkflowEngine): HandlerHooks {
         if (each.subscription.isAwaitedByWorkflow === true) await engine.deliver(context, tx, each)
     },
   }
+}
+
+function openWriter(
+  engine: WorkflowEngine,
+  context: Runtime,
+  { tx, bind, track }: WriteScope,
+): WorkflowWriter {
+  const withWorkflow: WithWorkflow = async (workflow, work) =>
+    work(engine.open(context, tx, workflow))
+  const withStore: WithStore = async (jobs, work) => {
+    assertDeclared(context, jobs)
+    return work(engine.jobs.openStore(context, tx, workflowValues))
+  }
+  const visible: WithStore = bind((jobs, work) =>
+    track(whenVisible(context.database, withStore(jobs, work))),
+  )
+  return createWorkflowWriter(
+    bind((workflow, work) => track(withWorkflow(workflow, work))),
+    bind((jobs, work) => track(withStore(jobs, work))),
+    visible,
+  )
 }
 
 function toRead(context: Runtime, executor: Executor, onIndirectRead?: () => void): WithStore {
