@@ -86,9 +86,7 @@ for (const name of ['HOLDFAST_NATS_URL', 'HOLDFAST_NATS_URL_ORDERS'])
   test(`${name} from version 0.3 is refused, so that no events are stranded in NATS`, () => {
     assert.throws(() => readConfig({ [name]: 'nats://me:hunter2@n0' }, shop), {
       code: 'HF_CONFIG_INVALID',
-      detail: new RegExp(
-        `^${name} is set, but NATS is no longer supported. With Holdfast 0.3(?!.*hunter2)`,
-      ),
+      detail: new RegExp(`^${name} is unknown(?!.*hunter2)`),
     })
   })
 
@@ -177,7 +175,7 @@ test('the OAuth variables of version 0.3 are refused, so that no request lacks i
 
   assert.throws(() => readConfig(environment, shop), {
     code: 'HF_CONFIG_INVALID',
-    detail: /^HOLDFAST_OAUTH_URL_CARD_PROVIDER is set, .*`externalCredentials`/,
+    detail: /^HOLDFAST_OAUTH_URL_CARD_PROVIDER is unknown/,
   })
 })
 

@@ -170,7 +170,6 @@ export function readConfig(environment: Environment, system: System): Config {
     admin: readAdminConfig(environment, problems),
     etcd: readEtcd(environment, problems),
   }
-  rejectNats(environment, problems)
   if (problems.length > 0)
     throw new HoldfastError('HF_CONFIG_INVALID', { detail: problems.join('; '), data: problems })
   assertKnownVariables(environment)
@@ -312,18 +311,6 @@ function readShards(
 function readPasswordFile(environment: Environment, service: string): string | undefined {
   const own = environment[`DATABASE_PASSWORD_FILE_${toEnvName(service)}`]
   return own || environment['DATABASE_PASSWORD_FILE'] || undefined
-}
-
-/** Version 0.3 supported NATS. Ignoring its variables would switch to HTTP, and strand the events in its streams. */
-function rejectNats(environment: Environment, problems: string[]): void {
-  for (const [name, value] of Object.entries(environment)) {
-    if (value && name.startsWith('HOLDFAST_NATS_URL'))
-      problems.push(
-        `${name} is set, but NATS is no longer supported. ` +
-          `With Holdfast 0.3, stop emitting events and wait until all have been consumed. ` +
-          `Then unset the variable to use HTTP, or configure Kafka or Redis instead`,
-      )
-  }
 }
 
 function readKafka(

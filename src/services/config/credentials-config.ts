@@ -14,12 +14,6 @@ export function readCredentials(
   suffix: string,
   problems: string[],
 ): ExternalCredentials | undefined {
-  // Version 0.3 had an OAuth client. Ignoring its variable would send requests without credentials.
-  if (environment[`HOLDFAST_OAUTH_URL_${suffix}`])
-    problems.push(
-      `HOLDFAST_OAUTH_URL_${suffix} is set, but Holdfast no longer has an OAuth client. ` +
-        `Unset it, and pass \`serve\` a function that obtains the token, in \`externalCredentials\``,
-    )
   const name = `HOLDFAST_CREDENTIALS_${suffix}`
   const text = environment[name]
   if (text === undefined || text === '') return undefined

@@ -56,9 +56,7 @@ test('the variables that Kubernetes and Docker generate are accepted', () => {
 test('every variable of the public surface is accepted', () => {
   const names =
     readFileSync('tools/surface/surface.txt', 'utf8').match(/^HOLDFAST_[A-Z]\S*$/gm) ?? []
-  // A service refuses these with its own explanation.
-  const supported = names.filter((name) => !/NATS|OAUTH/.test(name))
 
-  assert.ok(supported.length > 0)
-  assertKnownVariables(Object.fromEntries(supported.map((name) => [name.replace('*', 'A'), 'a'])))
+  assert.ok(names.length > 0)
+  assertKnownVariables(Object.fromEntries(names.map((name) => [name.replace('*', 'A'), 'a'])))
 })
