@@ -85,6 +85,7 @@ export async function migrateAll(folder: string, options: Options): Promise<void
           baseline,
           audit,
           features,
+          maySkipVersions: true,
           checkSchema: schemaCheckOf(service),
           onReinitialized: () =>
             void process.stderr.write(`${service.name}: ${REINITIALIZED_MESSAGE}\n`),

@@ -278,15 +278,3 @@ if (engines.includes(postgres)) {
     assert.equal((await migrationStatus(database, [first, second])).pending.length, 0)
   })
 }
-
-testOnEachEngine(
-  'a database of version 0.2 is refused unchanged, and the error says to upgrade to 0.3',
-  async (database) => {
-    await migrate(database, [])
-    await database.query(`delete from hf.migration where scope = 'hf' and number > 2`)
-    const isExplained = failsWith('HF_MIGRATION_INCOMPATIBLE', /upgraded to 0\.3 first/)
-    await assert.rejects(migrate(database, []), isExplained)
-    await assert.rejects(migrationStatus(database, []), isExplained)
-    assert.equal((await database.query('select from hf.migration')).rows.length, 2)
-  },
-)

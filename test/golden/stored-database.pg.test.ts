@@ -5,7 +5,7 @@
  * effects, with their idempotency keys and values, when that same version finishes the work. Never edit either file.
  * When the API changes, adapt the TypeScript files beside them.
  *
- * `0.3-upgraded.sql` is a database that 0.3 has migrated from 0.2. That converts no rows, so they have older formats.
+ * `0.3-upgraded.sql` is `0.2.sql` after 0.3 has migrated it. That converts no rows, so they have older formats.
  * `0.4-quota.sql` is a second database of 0.4, and the first with a run that waits for a quota.
  *
  * `RECORD_VERSION=X.Y` records a new version. Also set `TEST_POSTGRES_VERSION` to the oldest one, whose dumps
@@ -16,16 +16,22 @@ import { execFile } from 'node:child_process'
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { connect, startWorker } from 'holdfast'
+import { serve } from 'holdfast/services'
 import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { migrate } from '../../src/core/schema/migrate.ts'
 import { readFacts } from '../core/db/upgrades/migration-policy.ts'
 import { ALL_FEATURES } from '../support/all-features.ts'
+import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { open } from '../support/migrating.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
 import { dumpDatabase } from '../support/pg-dump.ts'
 import { queryOnce } from '../support/postgres-cluster.ts'
+import { payload } from './stored-database/effects.ts'
 import { finishWork } from './stored-database/scenario.ts'
+import { shop } from './stored-database/services/system.ts'
+import { mail } from './stored-database/worker/jobs.ts'
 
 const FOLDER = 'test/golden/stored-database'
 const HOUR_MS = 3_600_000
@@ -72,23 +78,71 @@ async function load(file: string): Promise<string> {
   return url
 }
 
+/** Runs `holdfast migrate` in a folder of the recorded application. */
+async function runMigrate(url: string, folder: string): Promise<void> {
+  const { code, out, errors } = await runCli(
+    ['migrate'],
+    { DATABASE_URL: url },
+    `${FOLDER}/${folder}`,
+  )
+  assert.equal(code, 0, out + errors)
+}
+
 const version = process.env['RECORD_VERSION']
 if (version !== undefined) await record(`${FOLDER}/${version}`)
 
 for (const file of globSync(`${FOLDER}/*.sql`)) {
   test(`${file}: all work finishes once, with the keys and values of the recorded version`, async () => {
-    const effects = await finishWork(await load(file))
+    const url = await load(file)
+    // The tables of later versions are upgraded by the first process that starts.
+    if (file.endsWith('/0.2.sql'))
+      for (const folder of ['worker', 'services']) await runMigrate(url, folder)
+
+    const effects = await finishWork(url)
 
     assert.deepEqual(effects, readFileSync(file.replace(/sql$/, 'txt'), 'utf8').trim().split('\n'))
   })
 }
 
-for (const from of ['0.3', '0.4']) {
+test('only-operators-skip-versions: a worker, a service and a client leave the tables of 0.2 as they are', async () => {
+  const url = await load(`${FOLDER}/0.2.sql`)
+  const environment = { DATABASE_URL: url, PORT: '0', HOLDFAST_LOG_OUTPUT: 'none' }
+  const state = `select (select count(*) from hf.job) as jobs, (select count(*) from hf.migration) as worker,
+    (select count(*) from hf_orders.migration) as orders, (select count(*) from hf_ledger.migration) as ledger`
+  const before = await queryOnce(url, state)
+  const client = connect({ environment })
+  await using _ = { [Symbol.asyncDispose]: () => client.close() }
+  const refusal = { code: 'HF_MIGRATION_INCOMPATIBLE', fix: /^Stop every.*`holdfast migrate`/ }
+
+  await assert.rejects(startWorker({ jobs: [mail], environment }), refusal)
+  await assert.rejects(serve(shop, { environment }), refusal)
+  await assert.rejects(client.jobs.enqueue(mail, payload('new')), refusal)
+  assert.deepEqual(await queryOnce(url, state), before)
+
+  await runMigrate(url, 'worker')
+  assert.equal((await client.jobs.enqueue(mail, payload('new'))).isNew, true)
+})
+
+test('`holdfast migrate` does not leave the work of 0.2 behind, although that ignored `?schema=`', async () => {
+  const url = await load(`${FOLDER}/0.2.sql`)
+  await queryOnce(url, 'create schema app')
+  const environment = { DATABASE_URL: `${url}?schema=app` }
+
+  const { errors } = await runCli(['migrate'], environment, `${FOLDER}/worker`)
+  await queryOnce(url, /update hf\.owner .*?\)/.exec(errors)?.[0] ?? assert.fail(errors))
+  await runMigrate(environment.DATABASE_URL, 'worker')
+
+  const upgraded = `select from hf.migration where name = 'old_rows' and to_regnamespace('hf_app') is null`
+  assert.equal((await queryOnce(url, upgraded)).length, 2)
+})
+
+for (const from of ['0.2', '0.3', '0.4']) {
   test(`a schema upgraded from ${from} is like a new one, although migrations were shortened`, async () => {
     await using upgraded = open(connectPostgres({ url: await load(`${FOLDER}/${from}.sql`) }))
     await using created = open(connectPostgres({ url: await freshPostgresUrl() }))
 
-    for (const each of [upgraded, created]) await migrate(each, [], ALL_FEATURES)
+    for (const each of [upgraded, created])
+      await migrate(each, [], { ...ALL_FEATURES, maySkipVersions: true })
 
     // The table of the owner belongs to no migration.
     const facts = (await readFacts(upgraded)).filter(({ relation }) => relation !== 'hf.owner')

@@ -31,8 +31,7 @@ export const REINITIALIZED_MESSAGE =
 /** A SQL condition: the records of the core's migrations are missing. */
 export const IS_UNRECORDED_SQL = `not exists (select from hf.migration where scope = 'hf')`
 
-const NO_MANIFEST =
-  'hf.manifest() is missing. If this is an empty schema of Holdfast 0.2, upgrade it to 0.3 first'
+const NO_MANIFEST = 'hf.manifest() is missing. If this is an empty schema of Holdfast 0.2, drop it'
 
 const HAS_TABLES = `
   select 1 as found

@@ -62,11 +62,13 @@ export function qualify(text: string, schema: string = DEFAULT_SCHEMA): string {
   return text.replaceAll(/\bhf\./g, `${schema}.`)
 }
 
-/** Creates the error for tables that version 0.3 has not migrated. */
-export function outdatedSchemaError(): HoldfastError {
+/** Creates the error of `only-operators-skip-versions`. */
+export function manualUpgradeError(): HoldfastError {
   return new HoldfastError('HF_MIGRATION_INCOMPATIBLE', {
-    detail: 'the tables are from Holdfast 0.2 or earlier, and must be upgraded to 0.3 first',
-    fix: 'Run `holdfast migrate` with version 0.3, and deploy 0.3 to all instances. Then deploy this version (docs/library/upgrades.md).',
+    detail: 'the tables are from a version of Holdfast that must not run during their upgrade',
+    fix:
+      'Stop every process of that version, back up the database, ' +
+      'and run `holdfast migrate` from this release (docs/library/upgrades.md).',
   })
 }
 

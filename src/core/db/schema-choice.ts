@@ -23,7 +23,7 @@ import {
   FIRST_SCHEMA_SQL,
   firstOnPathSql,
   frameworkSchemaSql,
-  outdatedSchemaError,
+  manualUpgradeError,
   toPathElement,
 } from './framework-schema.ts'
 import {
@@ -76,7 +76,7 @@ export interface Candidate {
   readonly hasOwner: boolean
   /** True if its table `restore`, which normally has one row, is new or truncated. */
   readonly mayBeEmptied: boolean
-  /** True if it lacks a function that version 0.3 has added. */
+  /** True if version 0.2 has migrated it last. Unlike `hf.migration`, the catalog needs no privilege. */
   readonly isOutdated: boolean
 }
 
@@ -205,7 +205,7 @@ export async function chooseSchema(
     owners.find((each) => each.schema === schema)
   const chosen = needsService ? chooseForService(request, service, own, declared, ownerOf) : own
   if (service?.isImplied === true) assertNotOtherService(service, ownerOf(chosen))
-  if (chosen.isOutdated) throw outdatedSchemaError()
+  if (chosen.isOutdated) throw manualUpgradeError()
   const owner = chosen.schema === DEFAULT_SCHEMA ? ownerOf(chosen) : undefined
   if (owner !== undefined && !isSameEnvironment(owner, own.name))
     throw otherUrlSchemaError(owner, request.config.urlSchema)

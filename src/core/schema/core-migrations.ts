@@ -43,9 +43,6 @@ const QUEUE = queueSql('waiting_event', {
 })
 const ERROR_PATTERN = readSql(new URL('../queue/error-pattern.sql', import.meta.url))
 
-/** The number of core migrations in version 0.3. A database with fewer must be upgraded by that version. */
-export const CORE_MIGRATIONS_MIN = 5
-
 /**
  * The core's migrations. `docs/contributing/changes.md` has the rules for changing them.
  */

@@ -15,16 +15,15 @@
  *     A version that lacks migration N of that scope refuses the database.
  *   breaking-migration-awaits-its-minimum: Such a migration is refused while N is pending too, because a version
  *     without N may be running. If N is its own number, the running version stops safely instead.
- *   outdated-schema-is-refused: A database of version 0.2 is refused, because this version cannot run beside that one.
- *     A new database never looks like one, because the core's migrations commit together
- *     (first-tables-commit-together).
+ *   only-operators-skip-versions: That holds only for the version just before the migration. If earlier migrations are
+ *     pending too, an older version may be running. Then only `holdfast migrate` upgrades the tables, and a worker or a
+ *     client refuses them.
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import type { Executor } from '../db/connection.ts'
 import type { Transaction } from '../db/database.ts'
-import { outdatedSchemaError } from '../db/framework-schema.ts'
 import { incompleteRestoreError } from '../db/restore.ts'
-import { CORE_MIGRATIONS, CORE_MIGRATIONS_MIN } from './core-migrations.ts'
+import { CORE_MIGRATIONS } from './core-migrations.ts'
 import {
   compareHistory,
   fileNameOfRecord,
@@ -80,6 +79,16 @@ export function neededNumberOf({ name }: Pick<Migration, 'name'>): number {
   return Number(/_needs_(\d+)$/.exec(name)?.[1] ?? 0)
 }
 
+/** True if the migrations would stop a version that is too old to stop safely (only-operators-skip-versions). */
+export function skipsVersion(pending: readonly PendingMigration[]): boolean {
+  return pending.some(
+    ({ scope, migration, hasTables }, index) =>
+      hasTables &&
+      neededNumberOf(migration) === migration.number &&
+      pending[index - 1]?.scope === scope,
+  )
+}
+
 /**
  * Compares the records with this release.
  *
@@ -89,8 +98,6 @@ export function compareFramework(
   records: AppliedMigrations,
   features: readonly FeatureTables[],
 ): FrameworkStatus {
-  const core = records.get(CORE_SCOPE)
-  if (core !== undefined && core.length < CORE_MIGRATIONS_MIN) throw outdatedSchemaError()
   const wanted = new Map([[CORE_SCOPE, CORE_MIGRATIONS]])
   for (const each of features) {
     const scope = featureScope(each)

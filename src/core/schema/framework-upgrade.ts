@@ -16,8 +16,8 @@
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import type { Database, Transaction } from '../db/database.ts'
-import { qualify } from '../db/framework-schema.ts'
-import { type PendingMigration, readStatus } from './framework-migrations.ts'
+import { manualUpgradeError, qualify } from '../db/framework-schema.ts'
+import { type PendingMigration, readStatus, skipsVersion } from './framework-migrations.ts'
 import { sqlStateOf } from '../db/migrations/migration-errors.ts'
 import { atomicScriptOf } from '../db/migrations/migration-plan.ts'
 import { limitLockWait, runScript } from '../db/migrations/migration-script.ts'
@@ -70,10 +70,12 @@ export class FrameworkUpgrade {
   /** Returns the file names of the migrations that it applied, and of those of a newer version. */
   async run(
     features: readonly FeatureTables[],
+    maySkipVersions: boolean,
   ): Promise<Record<'applied' | 'newer', readonly string[]>> {
     for (;;) {
       const { followUp, newer } = await this.#withLock(async (tx) => {
         const status = await readStatus(tx, features)
+        if (!maySkipVersions && skipsVersion(status.pending)) throw manualUpgradeError()
         return { followUp: await this.#advance(tx, status.pending), newer: status.newer }
       })
       if (followUp === undefined) return { applied: this.#applied, newer }

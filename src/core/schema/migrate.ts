@@ -113,6 +113,8 @@ export interface MigrateOptions {
   readonly checkSchema?: SchemaCheck | undefined
   /** True if nobody has chosen the service's schema, so that its tables must not hide others. */
   readonly isSchemaDefault?: boolean
+  /** True if an operator has asked for the upgrade (only-operators-skip-versions). @defaultValue false */
+  readonly maySkipVersions?: boolean
   /** Called if the schema was emptied, and this call has reinitialized it. */
   readonly onReinitialized?: () => void
 }
@@ -155,7 +157,10 @@ export async function migrate(
   const existing = filesUpTo(available, baseline)
   if (await reinitializeIfEmptied(database, timeoutMs).catch(explainMissingPrivilege))
     options.onReinitialized?.()
-  const framework = await new FrameworkUpgrade(database, withLock, timeoutMs).run(features)
+  // No other process can have an exclusive database open.
+  const maySkipVersions = options.maySkipVersions === true || database.exclusive
+  const upgrade = new FrameworkUpgrade(database, withLock, timeoutMs)
+  const framework = await upgrade.run(features, maySkipVersions)
   if (database.prepareCluster !== undefined) await database.prepareCluster(withLock, available)
   const result: Record<keyof MigrateResult, MigrationStep[]> = {
     applied: toSteps('hf', framework.applied),

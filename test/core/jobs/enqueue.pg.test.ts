@@ -80,11 +80,11 @@ test('before the migration of the tables of jobs, an enqueue says what to do', a
   await assert.rejects(drizzle(client).transaction(enqueue), { fix: /holdfast migrate/ })
 })
 
-test('tables of version 0.2 get no work, and the error says to upgrade to 0.3', async () => {
+test('tables of version 0.2 get no work, and the error says to run `holdfast migrate`', async () => {
   await using rig = await openProducers()
   const client = await rig.connect()
   await client.query('drop function hf.enqueue_jobs, hf.notify_at_commit, hf.is_only_schema')
-  const refusal = { code: 'HF_MIGRATION_INCOMPATIBLE', message: /upgraded to 0\.3 first/ }
+  const refusal = { code: 'HF_MIGRATION_INCOMPATIBLE', fix: /^Stop every.*`holdfast migrate`/ }
   await assert.rejects(holdfast.in(autocommit(client)).workflows.start(trial, 'a'), refusal)
   await assert.rejects(enqueue(autocommit(client)), refusal)
 })
