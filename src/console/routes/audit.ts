@@ -73,7 +73,7 @@ export function describeChange(entry: AuditEntry, canReadPayloads = true): strin
   if (kind === 'override') return `Override of ${subject}: ${action}. ${reason}`.trimEnd()
   const what = `${counted[kind] ?? `the ${kind}`} ${subject}`
   const end = reason === '' ? '.' : `: ${reason}`
-  // After its verb, an action of version 0.3 can quote an error.
+  // After its verb, an action can quote the arguments of the operator.
   const shown = canReadPayloads ? action : action.replace(/[^\w-].*/s, '')
   const { step, outcome } = ASSUMPTIONS[kind]?.exec(action)?.groups ?? {}
   if (outcome === undefined) return `Requested '${shown}' for ${what}${end}`

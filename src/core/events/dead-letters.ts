@@ -82,8 +82,8 @@ const MATCHES_FILTER = `error is not null and ${isOwnedSql()} and ($1::text is n
   and ($5::text is null or headers ->> 'event' = $5) and ($6::text is null or ${CAUSE} = $6)
   and ($7::text is null or headers ->> 'account' = $7)`
 
-/** The code of the last error. Version 0.2 has stored it only at the start of the error's text. */
-const CODE = `coalesce(error_code, split_part(error, ':', 1))`
+/** The code of the last error, which is empty if there is none. */
+const CODE = `coalesce(error_code, '')`
 
 /** True for a waiting event that is a dead letter. */
 export const HAS_ENDED = `status in ('parked', 'failed')`
@@ -101,8 +101,7 @@ const IS_FAILING = `${MATCHES_FILTER} and (${IS_RETRYING} or not ${HAS_ENDED} an
 
 /** Removes the advice to read the log from an error, for a page that shows the stack and the trace itself. */
 export function withoutLogHint(error: string): string {
-  // Version 0.3 has stored "service log".
-  return error.replace(/[:;] see the (?:server |service )?log\b.*/s, '')
+  return error.replace(/[:;] see the (?:server )?log\b.*/s, '')
 }
 
 const LETTER_COLUMNS = `name as edge, headers ->> 'event' as event, ordering_key as key, event_id as id,

@@ -1,4 +1,4 @@
--- What `db/queue/claim.sql` needs to know about jobs and runs.
+-- What `queue/claim.sql` needs to know about jobs and runs.
 
 drop function if exists hf.job_line;
 

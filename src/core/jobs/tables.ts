@@ -15,6 +15,7 @@ import { readSql } from '../db/read-sql.ts'
 import { isHeldVersionSql } from '../db/tables/copies.ts'
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { NOT_HELD_SQLSTATE } from '../queue/classify-error.ts'
+import { OLD_JOB_ROWS } from './old-rows.ts'
 
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
@@ -371,4 +372,5 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
   { number: 18, name: 'triggers', sql: QUEUE.triggers + QUOTA_LINES },
   { number: 19, name: 'lost_turns', sql: QUEUE.backfill },
   { number: 20, name: 'enqueue', sql: ENQUEUE },
+  { number: 21, name: 'old_rows', sql: OLD_JOB_ROWS },
 ]

@@ -10,8 +10,11 @@
 export const setErrorSql = (error: string): string =>
   `error = ${error}, error_pattern = hf.error_pattern(${error})`
 
-/** The pattern of a row's error. Version 0.3 has stored none, and a statement that clears an error may leave it. */
+/**
+ * The pattern of a row's error. A statement that clears an error may leave it. An erased error has none, and is its own
+ * pattern.
+ */
 export const PATTERN_SQL = `(case
   when error is null then ''
-  else coalesce(error_pattern, hf.error_pattern(error))
+  else coalesce(error_pattern, error)
 end collate "C")`

@@ -29,11 +29,7 @@ export class KeyCleanup {
     transact: (work: (tx: Executor) => Promise<void>) => Promise<void>,
   ): Promise<void> {
     if (!this.#takeTurn()) return
-    await transact(async (tx) => {
-      const executor = inFrameworkSchema(tx)
-      const { removeOldCookies } = await import('../events/relay/old-personal-data.ts')
-      await removeOldCookies(executor, await scan(executor))
-    }).catch((error: unknown) =>
+    await transact((tx) => scan(inFrameworkSchema(tx))).catch((error: unknown) =>
       process.emitWarning(`Holdfast could not delete expired idempotency keys: ${String(error)}`),
     )
   }
@@ -57,10 +53,7 @@ export class KeyCleanup {
   }
 }
 
-/** Returns the range that it has scanned. */
-async function scan(executor: Executor): Promise<number> {
+async function scan(executor: Executor): Promise<void> {
   const count = Math.max(1, await countInboxRanges(executor))
-  const range = randomInteger(nodeRandom, count)
-  await purgeUnlockedInboxRange(executor, range)
-  return range
+  await purgeUnlockedInboxRange(executor, randomInteger(nodeRandom, count))
 }

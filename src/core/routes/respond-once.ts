@@ -219,10 +219,8 @@ class IdempotentRoutes {
       }),
     )
     const { headers, body }: Omit<SerializedResponse, 'status'> = JSON.parse(stored.body)
-    // Version 0.3 has stored cookies.
-    const { 'set-cookie': _cookies, ...others } = headers
     const mark = stored.isReplayed ? { [header.replayed]: 'true' } : {}
-    return { status: stored.status, headers: { ...others, ...mark }, body }
+    return { status: stored.status, headers: { ...headers, ...mark }, body }
   }
 
   #transact<T>(db: object, work: (client: ClientHandle) => Promise<T>): Promise<T> {

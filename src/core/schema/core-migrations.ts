@@ -22,6 +22,7 @@ import { PRODUCER_TABLES } from '../db/tables/producers.ts'
 import { RECOVERY_TABLES } from '../db/tables/recovery.ts'
 import { OVERRIDE_TABLES } from '../db/tables/overrides.ts'
 import { attemptColumnsSql, patternColumnSql } from '../queue/tables.ts'
+import { OLD_ROWS } from './old-rows.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -95,4 +96,5 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
   { number: 11, name: 'turn_triggers', sql: QUEUE.triggers },
   { number: 12, name: 'lost_turns', sql: QUEUE.backfill },
   { number: 13, name: 'erasure', sql: ERASURE_FENCE },
+  { number: 14, name: 'old_rows', sql: OLD_ROWS },
 ]

@@ -38,7 +38,6 @@ import { claimSchema } from '../db/schema-owner.ts'
 import { createLogger } from '../telemetry/logger.ts'
 import { markIfTruncated, REINITIALIZED_MESSAGE } from '../db/emptied-schema.ts'
 import { listInstalledFeatures } from '../schema/framework-migrations.ts'
-import { verifyNoCancelableEvents } from '../events/outbox/cancelable-check.ts'
 import { JOB_TABLES } from '../jobs/table-set.ts'
 import { createJobRunner, declareJobs } from './job-runner.ts'
 import { measureJobs } from '../metrics/measure-jobs.ts'
@@ -171,7 +170,6 @@ export class Worker<R extends Runtime = Runtime> {
       })
       this.#installed = await listInstalledFeatures(database)
       await this.#restoreCheck?.run()
-      await verifyNoCancelableEvents(database)
       if (this.#has(JOB_TABLES)) await declareJobs(this.runtime)
       for (const each of this.#installedExtensions()) await each.afterMigrations?.(migrated)
       // No other process can have this database open, so any previous lease holder is dead.

@@ -4,7 +4,6 @@
 import type { Runtime } from '../runtime/runtime.ts'
 import { findTarget } from '../jobs/slot-target.ts'
 import { declareStatement } from '../jobs/declarations.ts'
-import { RELEASE_PARKED_KEYS } from '../jobs/unique-keys.ts'
 import type { Job } from '../model/jobs/job.ts'
 import { JobEngine } from '../jobs/engine.ts'
 import type { Calls } from '../runtime/calls.ts'
@@ -20,11 +19,7 @@ export async function declareJobs({ work, database }: Runtime): Promise<void> {
   if (work.jobs.length === 0) return
   // An invalid input of a declared schedule fails the start instead of the first slot.
   for (const job of work.jobs) if (job.schedule?.starts !== undefined) await findTarget(work, job)
-  const names = work.jobs.map(({ name }) => name)
-  await database.queryAll([
-    declareStatement(work.jobs, 'replace'),
-    { text: RELEASE_PARKED_KEYS, params: [names] },
-  ])
+  await database.queryAll([declareStatement(work.jobs, 'replace')])
 }
 
 /** Creates the queue's worker, the scheduler and the heartbeat for `jobs`. `loop` starts and stops them all. */

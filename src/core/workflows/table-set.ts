@@ -12,7 +12,7 @@ export const WORKFLOW_TABLES: TableSet = {
   requires: [JOB_TABLES],
   migrations: WORKFLOW_MIGRATIONS,
   bucketTables: ['workflow_event', 'workflow_event_key', 'workflow_output', 'workflow_step'],
-  shardTables: ['workflow_release', 'workflow_start'],
+  shardTables: ['workflow_start'],
 }
 
 /** The tables that a worker can have without any extension. */

@@ -64,7 +64,7 @@ begin
 end $$;
 `
 
-// This replaces `hf.workflow_release`, which is no longer used. Version 0.3 still needs that table to exist.
+// This replaces `hf.workflow_release`, which nothing reads or writes.
 const STARTS = `
 create table hf.workflow_start (
   name       text not null,

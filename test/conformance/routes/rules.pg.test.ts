@@ -18,6 +18,7 @@ import {
 } from '../../support/idempotent-routes.ts'
 import { CLIENTS } from '../../support/own-clients/clients.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
+import { convertOldRows } from '../../support/old-rows.ts'
 import { startRoute } from './single-route.ts'
 
 const receipt = job({ name: 'receipt', input: z.string() })
@@ -382,6 +383,7 @@ test('a key from version 0.3 is replayed, without its cookie', async () => {
     FAST_FINGERPRINT,
     stored,
   ])
+  await convertOldRows(app.db.options.connectionString ?? assert.fail())
 
   const { isReplayed, headers } = await send(app, signUpRequest)
 

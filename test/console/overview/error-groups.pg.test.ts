@@ -5,6 +5,7 @@ import { event, events, job, subscribe, workflow } from 'holdfast'
 import { z } from 'zod'
 import type { EndingContext } from '../../../src/core/model/attempt-ending.ts'
 import { eventually } from '../../support/eventually.ts'
+import { convertOldRows } from '../../support/old-rows.ts'
 import { callConsole, openRig } from './rig.ts'
 
 const ONCE = { maxAttempts: 1 }
@@ -496,6 +497,7 @@ test('an error that version 0.3 has stored joins the group of newer ones, and is
   await worker.drain()
 
   await rig.sql(`update hf.job set error_pattern = null where error not like '%jaykaupq%'`)
+  await convertOldRows(rig.url)
 
   assert.partialDeepStrictEqual(await rig.groups(), [{ failed: 2 }, { failed: 1 }])
   assert.equal((await rig.repair(await rig.groupOf('failing'))).repaired.length, 2)

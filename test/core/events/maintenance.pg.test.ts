@@ -115,63 +115,6 @@ test('cleanup-keeps-up-with-writes: a round continues past its limit while the r
   assert.deepEqual([await purgeRanges(10), await purgeRanges(5_000)], [1_000, 3_000])
 })
 
-const route = (headers: object): string => JSON.stringify({ headers, body: '"set-cookie":"\0"' })
-
-test('a round removes the personal data and the cookies that version 0.3 has stored', async (t) => {
-  const old = await eventDatabase(await postgres.fresh('workflows'))
-  t.after(() => old.close())
-  const responses = [
-    route({ 'set-cookie': 'secret', etag: '"1"' }),
-    route({ link: ['a', 'b'], 'set-cookie': ['a="secret]"', 'b=secret'] }),
-  ]
-  await old.query(
-    `insert into hf.inbox (id, kind, status, response)
-     select gen_random_uuid(), hf.inbox_kind('once'), 200, unnest($1::text[])`,
-    [responses],
-  )
-  for (const text of [
-    `update hf.migration set applied_at = now() - interval '1 day' where scope = 'hf' and number <= 5`,
-    `insert into hf.inbox (id, kind, state, response)
-     values (gen_random_uuid(), hf.inbox_kind('dead'), 'dead', '{"by": "ada", "key": "secret", "payload": "secret"}')`,
-    `insert into hf.audit (kind, name, action, actor, reason) values ('job', 'mail', 'retry error="secret"', 'ada', '')`,
-    `insert into hf.job (name, tenant, id, status, context, unique_key, run_id)
-     values ('mail', '', gen_random_uuid(), 'completed', '{"isErased": true}', 'secret', null),
-       ('workflow:signup', '', gen_random_uuid(), 'completed', '{"isErased": true}', null, 'u1')`,
-    `insert into hf.workflow_event (run, number, type, version, payload)
-     select id, 1, 'note', 1, 'secret' from hf.job where run_id = 'u1'`,
-  ])
-    await old.query(text)
-  const findSecrets = ['inbox', 'audit', 'job', 'workflow_event']
-    .map((table) => `select from hf.${table} as each where each::text like '%secret%'`)
-    .join(' union all ')
-  const world = manualWorld()
-  const { system, orders: service } = eventSystem()
-  const maintenance = new Maintenance(
-    createTestContext({ system, service }, { world, database: old }),
-    {
-      onError: (error) => assert.ifError(error),
-      onIncomingEvents: () => {},
-    },
-  )
-
-  maintenance.start()
-  world.advance(1_200_000)
-  await until(world, async () => (await old.query(findSecrets)).rowCount === 0)
-  await maintenance.stop()
-
-  const { rows } = await old.query<{ response: string }>(
-    'select response from hf.inbox order by length(response)',
-  )
-  assert.deepEqual(
-    rows.map(({ response }) => response),
-    [
-      '{"by": "ada"}',
-      route({ 'set-cookie': [], etag: '"1"' }),
-      route({ link: ['a', 'b'], 'set-cookie': [] }),
-    ],
-  )
-})
-
 test('due events are orphaned unless this release or a live instance declares their subscription', async () => {
   await database.query(
     `insert into hf.subscription (edge, event, declared_at) values ('orders>canary', 'orders.placed', 'infinity'),

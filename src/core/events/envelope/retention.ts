@@ -56,10 +56,7 @@ export const DELIVERABLE_MS: number = EVENT_RETENTION_MS - CLOCK_SKEW_MS_MAX
 /** The number of blocks in one cleanup range. That is 1 MB, or about 10,000 rows. */
 const BLOCKS_PER_RANGE = 128
 
-const blocksSql = (table: string): string =>
-  `(pg_relation_size(${table}) / current_setting('block_size')::int)::int`
-
-const BLOCKS_SQL = blocksSql(`'hf.inbox'`)
+const BLOCKS_SQL = `(pg_relation_size('hf.inbox') / current_setting('block_size')::int)::int`
 
 /** A row's retention, given `retentionsByKind` as $1. It is null for an unknown kind (unknown-kinds-are-retained). */
 const RETENTION_SQL = `($1::jsonb -> kind::text)::float8 * interval '1 millisecond'`
@@ -87,14 +84,8 @@ export function checkEventAge(
 }
 
 /** Returns the number of block ranges in the inbox table. */
-export function countInboxRanges(database: Executor): Promise<number> {
-  return countRanges(database, 'hf.inbox')
-}
-
-/** Returns the number of block ranges in a table, which is 0 if it does not exist. */
-export async function countRanges(database: Executor, table: string): Promise<number> {
-  const text = `select ${blocksSql(`to_regclass('${table}')`)} as blocks`
-  const { rows } = await database.query<{ blocks: number | null }>(text, [])
+export async function countInboxRanges(database: Executor): Promise<number> {
+  const { rows } = await database.query<{ blocks: number }>(`select ${BLOCKS_SQL} as blocks`, [])
   return Math.ceil((rows[0]?.blocks ?? 0) / BLOCKS_PER_RANGE)
 }
 
@@ -135,7 +126,7 @@ export async function purgeUnlockedInboxRange(executor: Executor, range: number)
 }
 
 /** Returns the first row ID of a range, and that of the next one. */
-export function boundsOf(range: number): readonly string[] {
+function boundsOf(range: number): readonly string[] {
   return [range, range + 1].map((each) => `(${each * BLOCKS_PER_RANGE},0)`)
 }
 

@@ -13,7 +13,6 @@
 import { randomInteger } from '../../base/world/random.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
-import { removeOldPersonalData } from './old-personal-data.ts'
 import { BackgroundLoop } from '../../runtime/background/background-loop.ts'
 
 /**
@@ -45,7 +44,6 @@ export class Maintenance {
   readonly #loop: BackgroundLoop
   /** The inbox range that was scanned last. */
   #lastRange: number | undefined
-  #hasRemovedOldData = false
 
   constructor(runtime: Runtime, { onError, onIncomingEvents }: MaintenanceOptions) {
     this.#runtime = runtime
@@ -70,14 +68,7 @@ export class Maintenance {
   async #runRound(): Promise<number> {
     await this.#checkLeftoverRows().catch(this.#onError)
     await this.#purgeExpiredRows().catch(this.#onError)
-    await this.#removeOldData().catch(this.#onError)
     return this.#nextDelayMs()
-  }
-
-  async #removeOldData(): Promise<void> {
-    if (this.#hasRemovedOldData) return
-    await removeOldPersonalData(this.#runtime.database, () => this.#loop.isStopping)
-    this.#hasRemovedOldData = true
   }
 
   #nextDelayMs(): number {

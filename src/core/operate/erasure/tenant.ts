@@ -147,11 +147,7 @@ const DELETE_OUTBOX = `
       and ${isHeldSql()}
     returning edge, id as event_id, bucket
   ),
-  marked as (${markConsumedSql('select * from deleted')}),
-  uncancelable as (
-    delete from hf.cancelable_event
-    where id in (select event_id from deleted)
-  )
+  marked as (${markConsumedSql('select * from deleted')})
   select count(*)::text as count from deleted`
 
 const HAS_EVENTS_LEFT = `exists (

@@ -5,7 +5,7 @@
  * each selector and `part`, the latest change wins. Overrides therefore work while any one shard is up.
  * Instances copy a change to a shard that missed it. `plan.ts` chooses the parts.
  *
- * A change's `part` is stored in the column `limits`, so that an instance of version 0.3 copies it too.
+ * A change's `part` is stored in the column `limits`, where version 0.4 reads it too.
  *
  * Source: the last-writer-wins register (Shapiro et al., "A comprehensive study of Convergent and
  * Commutative Replicated Data Types", 2011).

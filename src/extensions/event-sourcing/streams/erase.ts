@@ -65,7 +65,6 @@ async function redactPage(
     { text: UPDATE_EVENTS, params: [...keyParams(key), ...columns, after, last] },
     { text: UPDATE_OUTBOX, params: [...columns, partition] },
     { text: UPDATE_WAITING, params: columns },
-    { text: UPDATE_SKIPPED, params: [changed.map((row) => row.id)] },
   ])
   return { changed, last }
 }
@@ -106,9 +105,3 @@ const UPDATE_WAITING = `
   update hf.waiting_event as o set ${SET_PAYLOAD}, attempt_history = null,
     ${setErrorSql(`substring(o.error, '^HF_[A-Z_]+|^') || ': the message was erased'`)}
   from ${REDACTED} where o.event_id = r.id`
-
-// Version 0.3 has stored the payload in the record of a skipped dead letter. The responses of other
-// rows need not be JSON, and only CASE guarantees that they are not parsed.
-const UPDATE_SKIPPED = `
-  update hf.inbox set response = (response::jsonb || '{"payload": null}')::text
-  where state = 'dead' and case state when 'dead' then response::jsonb ->> 'id' end = any($1::text[])`

@@ -10,8 +10,6 @@
  *     emit in their bucket. Delayed events and dead letters remain so, and an overdue event becomes due now.
  *   new-owner-repeats-deliveries: A delivery that is in flight at the seal is repeated by the new owner. Both relays
  *     send an event only after its predecessor was acknowledged, so the consumer's inbox keeps the order.
- *   cancelable-events-are-still-moved: `hf.cancelable_event` is no longer written. It is still carried, because version
- *     0.3 may start or finish the same move.
  *   moved-rows-keep-unknown-columns: The rows keep the columns that a newer version of Holdfast has added.
  *   moves-recompute-the-first-event: An ordering key can span buckets, so both sides decide again which of its waiting
  *     events is first.
@@ -26,7 +24,6 @@ import type { MoveScope } from './move-store.ts'
 
 const HOLDING_TABLES: Readonly<Record<string, string>> = {
   'hf.outbox': 'hf.move_outbox',
-  'hf.cancelable_event': 'hf.move_cancelable_event',
   'hf.waiting_event': 'hf.move_waiting_event',
 }
 
@@ -61,12 +58,7 @@ export function copiedTablesOf(
 /** Builds the statements that take the events of sealed buckets out of the outbox. */
 export function holdEvents(buckets: readonly number[]): readonly Statement[] {
   // A relay that is moving rows to the queue has committed once those of the outbox are taken.
-  const texts = [
-    hold('hf.outbox'),
-    hold('hf.cancelable_event'),
-    lockEdgesIn('hf.waiting_event'),
-    hold('hf.waiting_event'),
-  ]
+  const texts = [hold('hf.outbox'), lockEdgesIn('hf.waiting_event'), hold('hf.waiting_event')]
   return [
     ...texts.map((text) => ({ text, params: [buckets] })),
     ...readyFirstEvents(HELD_KEYS, [buckets]),
@@ -89,8 +81,6 @@ const RELEASED_STATUS = `case
 export function releaseEvents(buckets: readonly number[]): readonly Statement[] {
   const withBuckets = (text: string): Statement => ({ text, params: [buckets] })
   const released = [
-    `with held as (delete from hf.move_cancelable_event where ${IN_BUCKETS} returning *)
-     insert into hf.cancelable_event select * from held`,
     `with held as (delete from hf.move_outbox as whole_row where ${IN_BUCKETS} returning whole_row, seq, ${DUE_AT} as due_at),
      numbered as (select whole_row, due_at, hf.next_seq() as new_seq from held order by seq)
      insert into hf.outbox select released.* from numbered, jsonb_populate_record(whole_row,

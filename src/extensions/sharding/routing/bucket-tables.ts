@@ -23,7 +23,6 @@ export const STREAM_BUCKET_TABLES: readonly string[] = [
 const FRAMEWORK_BUCKET_TABLES: readonly string[] = [
   'inbox',
   'outbox',
-  'cancelable_event',
   'waiting_event',
   'audit',
   ...OTHER_TABLES.flatMap((each) => each.bucketTables ?? []),
@@ -36,7 +35,6 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   // The cut-over carries these to the target.
   'accepted_token',
   'idempotency_scope',
-  'move_cancelable_event',
   'move_key_binding',
   'move_outbox',
   'move_waiting_event',
@@ -63,6 +61,10 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'shard_route',
   // It is always empty, and remains if the service was once distributed with Citus.
   'two_phase',
+  // Nothing writes these, so a move leaves no work behind in them.
+  'cancelable_event',
+  'move_cancelable_event',
+  'workflow_release',
 ]
 
 /** A table whose rows belong to buckets. */

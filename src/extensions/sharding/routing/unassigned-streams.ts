@@ -46,14 +46,7 @@ export async function assignStreams(
       }
     }
   }
-  if (mode === 'assign') await database.query(ASSIGN_SKIPPED, [], TIMEOUT)
 }
-
-// The record of a dead letter that version 0.3 has skipped has its payload, so it must be where the stream is erased.
-const ASSIGN_SKIPPED = `
-  update hf.inbox set bucket = event.bucket from hf.stream_event as event
-  where state = 'dead' and inbox.bucket = ${UNASSIGNED_BUCKET}
-    and case state when 'dead' then response::jsonb ->> 'id' end = event.id`
 
 const SELECT_SAMPLE = `
   select sample.* from unnest($1::text[]) as declared(name), lateral (

@@ -8,6 +8,7 @@ import { job, type Risk, startWorker } from 'holdfast'
 import { z } from 'zod'
 import { eventually } from '../../../support/eventually.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
+import { convertOldRows } from '../../../support/old-rows.ts'
 import { startRepairs } from '../repairs/rig.ts'
 
 test('a job with one attempt', async (t) => {
@@ -206,6 +207,7 @@ for (const onDuplicate of ['ignore', 'ignore-until-finished', 'replace'] as cons
     // Version 0.3 has left the key in place.
     if (onDuplicate === 'ignore')
       await queryOnce(old.url, `update hf.job set unique_key = split_part(unique_key, '!', 1)`)
+    await convertOldRows(old.url)
     const worker = await startWorker({
       jobs: [sync],
       environment: { DATABASE_URL: old.url, HOLDFAST_LOG_OUTPUT: 'none' },

@@ -241,11 +241,6 @@ for (const engine of engines) {
     await rig.run(({ streams }) => streams.append(account, 'b', open('b', 'Ben'), ANY))
     const skipped = `(select * from hf.outbox where payload ->> 'name' = 'Ada') as letter`
     await rig.column('bank', buildAuditInsert(skipped, ["'skip'", "'operator'", "''"]))
-    // Version 0.3 has also stored the payload.
-    await rig.column(
-      'bank',
-      `update hf.inbox set response = (response::jsonb || '{"payload": "Ada"}')::text where state = 'dead'`,
-    )
     await rig.column(
       'bank',
       `insert into hf.waiting_event (
@@ -264,7 +259,12 @@ for (const engine of engines) {
           )
           .join(' union all '),
       )
-    assert.equal((await tablesWith('Ada')).length, 5)
+    assert.deepEqual(await tablesWith('Ada'), [
+      'stream_event',
+      'stream_snapshot',
+      'outbox',
+      'waiting_event',
+    ])
 
     const result = await rig.run(async ({ streams }) => {
       await streams.append(account, 'a', open('a', 'Ada Lovelace'), ANY)

@@ -3,7 +3,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { buildAuditInsert } from '../../../../src/core/events/dead-letters.ts'
 import { serviceContextOf } from '../../../../src/services/host/host.ts'
 import {
   forgetProjection,
@@ -187,27 +186,6 @@ test('streams from before sharding get their bucket, and move', async () => {
   await deposit(rig, [1, 2])
   assert.equal(await rig.call('projected', { owner: rig.ownerIn(1) }), 6)
   await assertExact(rig)
-})
-
-test('a skipped dead letter from before sharding moves with its stream, where an erasure finds it', async () => {
-  await using rig = await open()
-  await deposit(rig, [1, 2])
-  const letters = `(select -1 as bucket, 'wallets>audit' as edge, id, '{}'::jsonb as headers
-    from hf.stream_event) as letter`
-  await rig.column('a', buildAuditInsert(letters, ["'skip'", "'operator'", "''"]))
-  // Version 0.3 has also stored the payload.
-  await rig.column(
-    'a',
-    `update hf.inbox set response = (response::jsonb || jsonb_build_object('payload', event.payload))::text
-     from hf.stream_event as event
-     where case state when 'dead' then response::jsonb ->> 'id' end = event.id`,
-  )
-
-  await rig.move({ buckets: [1], to: 'b', method: 'held' })
-
-  const owners = `select response::jsonb #>> '{payload,owner}' from hf.inbox where state = 'dead'`
-  assert.deepEqual(await rig.column('a', owners), [rig.ownerIn(2)])
-  assert.deepEqual(await rig.column('b', owners), [rig.ownerIn(1)])
 })
 
 test('verification-never-waits-for-projections: the verification holds a lagging projection back instead of waiting for it', async () => {

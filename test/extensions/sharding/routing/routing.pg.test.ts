@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { serviceContextOf } from '../../../../src/services/host/host.ts'
 import { eventually } from '../../../support/eventually.ts'
+import { convertOldRows } from '../../../support/old-rows.ts'
 import { runOnHost } from '../../../support/operations.ts'
 import { excludeMigrations } from '../../../../src/core/schema/migrate.ts'
 import { cartsEdge as carts, cartsService } from './carts/system.ts'
@@ -233,7 +234,7 @@ describe('a sharded service', () => {
     await assert.rejects(rig.start({ a: 'a' }, unsharded), /is not declared as sharded/)
   })
 
-  test('an event that version 0.3 could still cancel prevents a start on any shard, and is not lost', async () => {
+  test('an event that version 0.3 could still cancel is delivered from its shard', async () => {
     await using rig = await Rig.create()
     const before = await rig.start()
     await before.call(carts.announce, { customer: onB, note: 'reminder', delayMs: HOUR_MS })
@@ -247,13 +248,8 @@ describe('a sharded service', () => {
        select id, 'announced', 'c', due_at, bucket from hf.outbox`,
     )
 
-    await assert.rejects(rig.start(), {
-      code: 'HF_MIGRATION_INCOMPATIBLE',
-      detail: /'announced' has a `cancelId`/,
-      fix: /`delete from hf\w*\.cancelable_event`/,
-    })
+    await convertOldRows(shard)
 
-    await shard.query('delete from hf.cancelable_event')
     await rig.start()
     await rig.waitForNotes('b', onB, ['reminder'])
   })
