@@ -65,7 +65,7 @@ export const SUBJECTS: readonly Subject[] = [
       Emitting an event inserts a row into hf.outbox for each subscriber. An edge is the line from a producer to one
       subscriber. hf.subscription lists the subscribers, and the writer reads them through the view
       hf.active_subscription. The sequence hf.seq orders the events of a key. A relay delivers the rows and deletes
-      them. A delayed event that can still be canceled also has a row in hf.cancelable_event.
+      them. Nothing uses hf.cancelable_event any more, but version 0.4 needs it to exist.
 
       An event that needs another attempt, or is behind such an event, moves to hf.waiting_event, which also keeps the
       dead letters. That is a second work queue, with the same columns and code as that of jobs. It therefore has
@@ -128,8 +128,8 @@ export const SUBJECTS: readonly Subject[] = [
 
       The first shard records each move of buckets in hf.move, and the source and the target record their own phases in
       hf.move_part. hf.move_marker shows that replication has caught up. The cut-over is the pause in which the owner
-      changes. During it, undelivered events are kept from the relays in hf.move_outbox, hf.move_waiting_event and
-      hf.move_cancelable_event, and new bindings of idempotency keys wait in hf.move_key_binding.`,
+      changes. During it, undelivered events are kept from the relays in hf.move_outbox and hf.move_waiting_event, and
+      new bindings of idempotency keys wait in hf.move_key_binding. Nothing uses hf.move_cancelable_event any more.`,
   },
   {
     title: 'Other extensions',
