@@ -170,7 +170,7 @@ test('holdfast console with two instances', async (t) => {
       const hidden = 'HF_HANDLER_FAILED: see the server log for details'
       await runSql(
         environment.DATABASE_URL_SHOP,
-        `update hf.waiting_event set error = '${hidden}', error_pattern = null where status = 'parked'`,
+        `update hf.waiting_event set error = '${hidden}', error_pattern = '${hidden}' where status = 'parked'`,
       )
       await eventually(async () => {
         const { groups } = await attached.call('GET /api/dead-letters')

@@ -35,8 +35,8 @@ function createVendor() {
 }
 
 const insertFailed = (name: string, count: number, error: string, age = '1 minute') => `
-  insert into hf.job (name, tenant, id, status, input, error, retention_ms, expires_at)
-  select '${name}', '', gen_random_uuid(), 'failed', to_json(n::text), ${error}, 86400000,
+  insert into hf.job (name, tenant, id, status, input, error, error_pattern, retention_ms, expires_at)
+  select '${name}', '', gen_random_uuid(), 'failed', to_json(n::text), ${error}, hf.error_pattern(${error}), 86400000,
     now() + interval '24 hours' - interval '${age}'
   from generate_series(1, ${count}) as n;`
 

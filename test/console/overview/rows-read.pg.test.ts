@@ -78,9 +78,11 @@ const FILL_EVENTS = `
   select 'orders>billing', n % 4, n, '{}', '{"event": "orders.placed"}', case when n % 3 = 0 then now() end
   from generate_series(1, ${EVENTS / 3}) as n;
   insert into hf.waiting_event (
-    name, tenant, id, event_id, ordering_key, payload, headers, status, wake_at, error, failures)
+    name, tenant, id, event_id, ordering_key, payload, headers, status, wake_at, error, failures,
+    error_code, error_pattern)
   select 'orders>billing', '', gen_random_uuid(), n, '', '{}', '{"event": "orders.placed"}',
-    (array['parked', 'scheduled'])[1 + n % 2], now(), 'HF_HANDLER_FAILED: no order o' || n, 1
+    (array['parked', 'scheduled'])[1 + n % 2], now(), 'HF_HANDLER_FAILED: no order o' || n, 1,
+    'HF_HANDLER_FAILED', 'HF_HANDLER_FAILED: no order #'
   from generate_series(1, ${(2 * EVENTS) / 3}) as n`
 
 /** A connection reports its counters at the latest when it ends. */

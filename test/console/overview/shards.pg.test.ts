@@ -11,7 +11,9 @@ test('the shards of a service add up, and the repair of a group is refused', asy
   for (const key of 'abcd') await office.open(key, key)
 
   const group = await eventually(async () => {
-    await databases.onEachShard(`update hf.job set error = 'jam ' || id where name = '${queue}'`)
+    await databases.onEachShard(
+      `update hf.job set error = 'jam ' || id, error_pattern = 'jam #' where name = '${queue}'`,
+    )
     const groups = await office.admin('jobs.errorGroups', { queue })
     const { points } = await office.admin('jobs.charts', { queue })
     assert.deepEqual(

@@ -134,14 +134,14 @@ for (const engine of engines) {
     })
 
     test('expired-redrive-needs-no-effect: a key that was blocked for ten days resumes after a redrive or a skip', async () => {
-      for (const [decide, error, expected] of [
-        [redrive, 'HF_HANDLER_FAILED: TypeError', 3],
-        [skip, 'HF_HANDLER_FAILED: TypeError', 2],
+      for (const [decide, code, expected] of [
+        [redrive, 'HF_HANDLER_FAILED', 3],
+        [skip, 'HF_HANDLER_FAILED', 2],
         // An expired event may have been consumed by an earlier attempt whose response was lost.
-        [redrive, 'HF_EVENT_EXPIRED: 10 days old', 0],
+        [redrive, 'HF_EVENT_EXPIRED', 0],
       ] as const) {
         await clear(database)
-        const id = await createDeadLetter({ ...DEAD, error })
+        const id = await createDeadLetter({ ...DEAD, code, error: `${code}: no order` })
         await database.query(
           `update hf.waiting_event set enqueued_at = enqueued_at - interval '10 days'`,
         )
@@ -151,7 +151,7 @@ for (const engine of engines) {
         const { rows } = await database.query(
           `select 1 from hf.waiting_event where headers ? 'since'`,
         )
-        assert.equal(rows.length, expected, error)
+        assert.equal(rows.length, expected, code)
       }
     })
 

@@ -51,9 +51,11 @@ const handlerError = (trace: string): string =>
  * Inserts three dead letters with one cause, one with another cause, and a healthy event that the
  * first one blocks.
  */
-const INSERT_DEAD_LETTERS = `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, status, failures, error)
+const INSERT_DEAD_LETTERS = `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, status, failures, error,
+    error_code, error_pattern)
   select $1, '', hf.inbox_id($1, 'id-' || n), 'id-' || n, key, jsonb_build_object('n', n), '{"event":"orders.paid"}',
-    case when error is null then 'blocked' when n = 2 then 'failed' else 'parked' end, 12, error
+    case when error is null then 'blocked' when n = 2 then 'failed' else 'parked' end, 12, error,
+    split_part(error, ':', 1), hf.error_pattern(error)
   from (values (1, 'a', '${handlerError('4bf92f3577b34da6a3ce929d0e0e4736')}'),
     (2, 'b', '${handlerError('ebdeabbc314671e6e646d2dcab9b3962')}'),
     (3, 'b', '${handlerError('0e05aed14062d23abae1f3b907508fe7')}'),
@@ -189,7 +191,10 @@ describe('holdfast dead-letters', () => {
 
   test('--code also matches the code of the cause, and an HTTP status is not masked', async () => {
     const error = 'HF_HANDLER_FAILED: HF_CALL_FAILED: attempt 3 responded with status 422'
-    await orders().query(`update hf.waiting_event set error = $1 where event_id = 'id-4'`, [error])
+    await orders().query(
+      `update hf.waiting_event set error = $1, error_pattern = hf.error_pattern($1) where event_id = 'id-4'`,
+      [error],
+    )
 
     const { out } = await holdfast('list', '--code', 'HF_CALL_FAILED')
 

@@ -23,9 +23,11 @@ const FETCH_OPTIONS = { limit: 10, delivered: [] }
 /** Inserts `KEYS` waiting events, each with its own key. */
 async function fill(database: Database, id: string, error: string | null): Promise<void> {
   await database.query(
-    `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, error, status, enqueued_at)
+    `insert into hf.waiting_event (name, tenant, id, event_id, ordering_key, payload, headers, error, status, enqueued_at,
+       error_code)
      select $1, '', hf.inbox_id($1, $2 || n), $2 || n, 'order-' || n, '1', '{"event":"orders.placed"}', $3::text,
-       case when $3::text is null then 'blocked' else 'parked' end, clock_timestamp() - interval '2 days'
+       case when $3::text is null then 'blocked' else 'parked' end, clock_timestamp() - interval '2 days',
+       split_part($3::text, ':', 1)
      from generate_series(1, ${KEYS}) as n`,
     [EDGE, id, error],
     { timeoutMs: 60_000 },
