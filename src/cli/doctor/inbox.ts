@@ -2,7 +2,7 @@
  * The check of `holdfast doctor` for the size and the cleanup of the inbox.
  */
 import type { Database } from '../../core/db/database.ts'
-import { type InboxUsage, measureInbox } from '../../core/events/envelope/retention.ts'
+import { type InboxUsage, measureInbox } from '../../core/transaction/inbox-retention.ts'
 import type { Service } from '../../services/model/service.ts'
 import { fail, pass, REQUEST_MS_MAX, type Verdict } from './check.ts'
 import { readRows } from './read-rows.ts'

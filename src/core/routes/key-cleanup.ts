@@ -10,7 +10,7 @@ import { nodeClock, nodeRandom } from '../base/world/node.ts'
 import { randomInteger } from '../base/world/random.ts'
 import type { Executor } from '../db/connection.ts'
 import { inFrameworkSchema } from '../db/schema-lookup.ts'
-import { countInboxRanges, purgeUnlockedInboxRange } from '../events/envelope/retention.ts'
+import { countInboxRanges, purgeUnlockedInboxRange } from '../transaction/inbox-retention.ts'
 
 /** A range holds at least 500 rows, so cleanup keeps up once a fifth of them have expired. */
 const REQUESTS_PER_SCAN = 100

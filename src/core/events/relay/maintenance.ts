@@ -12,7 +12,7 @@
  */
 import { randomInteger } from '../../base/world/random.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
-import { purgeInboxRange, countInboxRanges } from '../envelope/retention.ts'
+import { countInboxRanges, purgeInboxRange } from '../../transaction/inbox-retention.ts'
 import { BackgroundLoop } from '../../runtime/background/background-loop.ts'
 
 /**
