@@ -37,12 +37,14 @@ export async function checkGitUrl(manager: Manager): Promise<void> {
 
   await project.run(inManager(INSTALL, manager).replace('<git URL>', url))
   await checkRuntime(project)
-  await project.run(inManager(ADD_DEV, manager))
+  await project.run(`NODE_ENV=production ${inManager(ADD_DEV, manager)}`)
 
   await using embedded = project.start('node_modules/.bin/holdfast db run main.mts', {})
   await embedded.waitFor(/paid payout-1/)
   await project.run(`node -e "import('holdfast-dev/testing')"`)
   assert.match(await project.run('node_modules/.bin/holdfast sim --help'), /--seeds/)
+  await project.run('git init --quiet && echo vendor >> .gitignore')
+  await assert.rejects(project.run(inManager(ADD_DEV, manager)), /git ignores their tarballs/)
   await checkOtherBuildIsRefused(project)
 }
 

@@ -35,6 +35,22 @@ test("adding another build replaces the tarball, and keeps the project's own set
   assert.equal(read(path, '.gitignore'), '.env\n.holdfast/\n')
 })
 
+test('a manifest from Windows keeps its line ends, and a second run changes nothing', () => {
+  using scratch = mkdtempDisposableSync(join(tmpdir(), 'holdfast-add-'))
+  const { path } = scratch
+  for (const name of VENDORED) writeFileSync(join(path, tarballOf(name)), 'build')
+  writeFileSync(join(path, 'package.json'), '\uFEFF{\r\n  "name": "shop"\r\n}\r\n')
+  listDependencies(path, dependenciesFrom(path))
+  const first = read(path, 'package.json')
+
+  assert.deepEqual(listDependencies(path, dependenciesFrom(path)), [])
+
+  assert.equal(read(path, 'package.json'), first)
+  assert.match(first, /^\{\r\n {2}"name": "shop",\r\n/)
+  writeFileSync(join(path, 'package.json'), '{ "name": "shop", }')
+  assert.throws(() => listDependencies(path, []), /package\.json is not valid JSON/)
+})
+
 test('a project uses the package manager of its workspace, unless it declares one', () => {
   using scratch = mkdtempDisposableSync(join(tmpdir(), 'holdfast-add-'))
   const app = join(scratch.path, 'app')
