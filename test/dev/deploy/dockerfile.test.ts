@@ -35,6 +35,15 @@ test('npm gets the tarballs of development dependencies only for a build', () =>
   assert.deepEqual(copiedFor(npm(packages, BUILD)), ['a.tgz', 'b.tgz', 'package-lock.json'])
 })
 
+test('a dependency from git is installed in an image that has git, and runs in a small one', () => {
+  const imagesFor = (files: Files) => generate(files).match(/(?<=^FROM )node:\S+/gm)
+  const withGit = ['node:26', 'node:26-slim', 'node:26-slim']
+
+  assert.deepEqual(imagesFor(npm({ a: { resolved: 'git+https://git.example/a.git#1' } })), withGit)
+  assert.deepEqual(imagesFor(pnpm({ packages: { a: { resolution: { type: 'git' } } } })), withGit)
+  assert.ok(imagesFor(npm())?.every((image) => image === 'node:26-slim'))
+})
+
 test('npm omits optional dependencies unless one has native code', () => {
   assert.match(generate(npm()), /--omit=dev --omit=optional$/m)
   assert.match(generate(npm({ native: { optional: true, os: ['linux'] } })), /--omit=dev$/m)

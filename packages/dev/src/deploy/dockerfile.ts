@@ -12,6 +12,9 @@ import { PORTS, USER_ID } from './workloads.ts'
 
 const BASE_IMAGE = 'node:26-slim'
 
+/** The same system as `BASE_IMAGE`, so what is installed in it also runs there. */
+const IMAGE_WITH_GIT = 'node:26'
+
 const RUN_WITH_NPMRC = 'RUN --mount=type=secret,id=npmrc'
 
 const IGNORED = [
@@ -76,7 +79,7 @@ export function generateDockerfile(
   entry: string,
   include: readonly string[] = [],
 ): GeneratedFiles {
-  const { files, setup, installProduction, build } = planInstallation(read)
+  const { files, setup, installProduction, build, needsGit } = planInstallation(read)
   const mayBeBuilt = build !== undefined && /\.[cm]?js$/.test(entry)
   if (!mayBeBuilt && read(entry) === undefined) {
     throw new HoldfastError('HF_USAGE', {
@@ -97,7 +100,7 @@ export function generateDockerfile(
   // An exception in .dockerignore also asks for a file.
   const exceptions = ownPatterns.match(/(?<=^!\/?)[^/\s].*/gm) ?? []
   const lines = [
-    `FROM ${BASE_IMAGE} AS manifests`,
+    `FROM ${needsGit ? IMAGE_WITH_GIT : BASE_IMAGE} AS manifests`,
     // The link leads nowhere unless the secret is mounted, which npm and pnpm accept.
     'RUN ln -s /run/secrets/npmrc ~/.npmrc',
     ...(setup === undefined ? [] : [`${RUN_WITH_NPMRC} ${setup}`]),

@@ -16,6 +16,8 @@ export interface Installation {
   /** Installs the package manager, if the base image does not have it. */
   readonly setup?: string
   readonly installProduction: string
+  /** True if a package comes from a git repository, as Holdfast itself can. */
+  readonly needsGit: boolean
   /** Only for a project with a `build` script. */
   readonly build?: { readonly install: string; readonly run: string }
 }
@@ -103,6 +105,7 @@ function planNpm(read: ReadFile, manifest: Manifest, hasBuild: boolean): Install
   const needsOptional = manifest.optionalDependencies !== undefined || packages.some(isNative)
   return {
     files: [LOCK_FILES.npm, ...tarballs],
+    needsGit: packages.some(({ resolved = '' }) => /^git[+:]/.test(resolved)),
     installProduction: `npm ci --omit=dev${needsOptional ? '' : ' --omit=optional'}`,
     ...(hasBuild && { build: { install: 'npm ci', run: 'npm run build' } }),
   }
@@ -138,6 +141,7 @@ function planPnpm(read: ReadFile, manifest: Manifest, hasBuild: boolean): Instal
   return {
     files: [LOCK_FILES.pnpm, ...settings, ...local.map(toProjectPath)],
     setup: `npm install --global ${pinned}`,
+    needsGit: resolutions.some(({ type }) => type === 'git'),
     installProduction: `${install} --prod`,
     ...(hasBuild && { build: { install, run: 'pnpm run build' } }),
   }
