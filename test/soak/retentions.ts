@@ -3,9 +3,9 @@ import type { Patch } from '../injected-bugs/bug.ts'
 
 export const SHORT_RETENTIONS: readonly Patch[] = [
   {
-    file: 'src/core/events/envelope/retention.ts',
-    original: 'EVENT_RETENTION_MS = EVENT_AGE_MS_MAX',
-    replacement: 'EVENT_RETENTION_MS = 300_000',
+    file: 'src/core/transaction/inbox-retention.ts',
+    original: 'EVENT_RETENTION_MS: number = EVENT_AGE_MS_MAX',
+    replacement: 'EVENT_RETENTION_MS: number = 300_000',
   },
   {
     file: 'src/core/events/relay/maintenance.ts',
