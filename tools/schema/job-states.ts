@@ -80,7 +80,7 @@ export const TRANSITIONS: Readonly<Record<string, readonly Transition[]>> = {
     [['running'], 'scheduled', 'It will be retried, or a run waits'],
     [['running'], 'ready', 'Handed over, or the lease expires'],
     [['running'], 'failed', 'Out of attempts, or a permanent error'],
-    [['running'], 'parked', 'Unknown outcome, crashes or unfit code'],
+    [['running'], 'parked', 'It cannot go on, as listed below'],
   ],
   'Unique keys': [
     [['ready'], 'blocked', 'An earlier job has not finished'],

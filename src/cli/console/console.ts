@@ -31,7 +31,7 @@ export async function runDatabaseConsole({
   if (!process.env['DATABASE_URL'])
     throw new HoldfastError('HF_USAGE', {
       detail: 'the console has no database',
-      fix: 'Set DATABASE_URL. With holdfast-dev, you can instead pass an admin port with --instance.',
+      fix: 'Set DATABASE_URL. With holdfast-dev, `holdfast db url` prints that of the embedded database, or you can pass an admin port with --instance.',
     })
   const backend = new DatabaseBackend({})
   const user = {
