@@ -1,17 +1,19 @@
 /** Repeats the migrations that convert old rows, for a test that has written such rows into current tables. */
 import type { Database } from '../../src/core/db/database.ts'
-import { qualify } from '../../src/core/db/framework-schema.ts'
-import { splitScript } from '../../src/core/db/migrations/sql-script.ts'
 import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
-import { JOB_MIGRATIONS } from '../../src/core/jobs/tables.ts'
-import { CORE_MIGRATIONS } from '../../src/core/schema/core-migrations.ts'
+import { migrate } from '../../src/core/schema/migrate.ts'
+import { ALL_FEATURES } from './all-features.ts'
 import { open } from './migrating.ts'
 
-const OPTIONS = { timeoutMs: 60_000 }
+const INSTALLED = { features: ALL_FEATURES.features.map((each) => ({ ...each, isUsed: false })) }
 
-const STATEMENTS = [...CORE_MIGRATIONS, ...JOB_MIGRATIONS]
-  .filter(({ name }) => name === 'old_rows')
-  .flatMap(({ sql }) => splitScript(sql))
+/** Makes the conversions pending, in a database that 0.4 has upgraded. */
+export async function forgetConversions(database: Database): Promise<void> {
+  await database.query(`delete from hf.migration where name = 'old_rows'`)
+  await database.query(
+    `update hf.migration set applied_at = applied_at - interval '1 day' where scope = 'hf' and number <= 5`,
+  )
+}
 
 /** Takes a database or its URL. */
 export async function convertOldRows(database: Database | string): Promise<void> {
@@ -19,6 +21,6 @@ export async function convertOldRows(database: Database | string): Promise<void>
     await using opened = open(connectPostgres({ url: database }))
     return await convertOldRows(opened)
   }
-  const schema = await database.transaction(OPTIONS, async (tx) => tx.schema)
-  for (const { text } of STATEMENTS) await database.runStandalone?.(qualify(text, schema), OPTIONS)
+  await forgetConversions(database)
+  await migrate(database, [], INSTALLED)
 }

@@ -115,6 +115,11 @@ const OPERATORS = [
   ...ofTable('job_process', { ...PROCESS, name: 'The host name and the process ID' }),
   ...ofTable('job_deploy', PROCESS),
   ...ofTable('restore', ONLY_ROW),
+  ...ofTable('migration_progress', {
+    statement:
+      'With a claim, the statement that was started outside a transaction and whose result is not recorded. ' +
+      'Without one, the row after which a conversion resumes',
+  }),
 ]
 
 const EXTENSIONS = [

@@ -19,7 +19,7 @@ import { exponentialBackoffMs } from '../base/async/exponential-backoff.ts'
 import { attemptTransaction, type AttemptResult, attemptStatements } from './transaction.ts'
 import type { Connection, ConnectionPool, Statement } from './connection.ts'
 import { ConnectionShare } from './connection-share.ts'
-import type { Database, Transaction, TransactionOptions } from './database.ts'
+import type { Database, Transaction, TransactionOptions, StandaloneOptions } from './database.ts'
 import { DEFAULT_SCHEMA } from './framework-schema.ts'
 import { PooledConnection } from './pooled-connection.ts'
 import { recoverFromRestore } from './restore.ts'
@@ -92,11 +92,18 @@ class PooledDatabase implements Database {
     )
   }
 
-  async runStandalone(text: string, { timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
+  async runStandalone(
+    text: string,
+    { timeoutMs, isQualified = false }: StandaloneOptions,
+  ): Promise<void> {
     assertOutsideTransaction('the database')
     const deadline = Deadline.in(this.#world.clock, timeoutMs)
     const connection = await this.#acquire(deadline)
-    await runStandalone(new PooledConnection(connection, deadline, this.#world.timers), text)
+    await runStandalone(
+      new PooledConnection(connection, deadline, this.#world.timers),
+      text,
+      isQualified,
+    )
   }
 
   transaction<T>(options: TransactionOptions, work: (tx: Transaction) => Promise<T>): Promise<T> {

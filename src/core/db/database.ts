@@ -123,6 +123,13 @@ export interface StatementOptions {
   readonly isLosable?: boolean
 }
 
+/** The options of `runStandalone`. */
+export interface StandaloneOptions {
+  readonly timeoutMs: number
+  /** True if it names the schema of each table, and so works with any search path. @defaultValue false */
+  readonly isQualified?: boolean
+}
+
 /** Provides access to the database that one service owns. */
 export interface Database {
   readonly exclusive: boolean
@@ -154,7 +161,7 @@ export interface Database {
    * It is never retried, because a failure can leave a part of its work behind. Only
    * migrations need it.
    */
-  runStandalone?(text: string, options: { readonly timeoutMs: number }): Promise<void>
+  runStandalone?(text: string, options: StandaloneOptions): Promise<void>
   /**
    * Runs `work` in a transaction, which commits if `work` returns and rolls back if it throws.
    * After a conflict, `work` is retried from the start if the deadline allows.

@@ -3,12 +3,12 @@
  *
  * This file is a migration, so its SQL must not change once it is released.
  */
-import { convertRowsSql } from '../db/migrations/convert-rows.ts'
+import { convertRowsSql, FIRST_MIGRATION_OF_0_4 } from '../db/migrations/convert-rows.ts'
 
 const IS_ERASED = `context->'isErased' is not null`
 
 /** The SQL of the migration. */
-export const OLD_JOB_ROWS: string = convertRowsSql([
+export const OLD_JOB_ROWS: string = convertRowsSql(FIRST_MIGRATION_OF_0_4, [
   {
     table: 'hf.job',
     primaryKey: ['name', 'tenant', 'id'],

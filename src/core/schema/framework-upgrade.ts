@@ -19,7 +19,7 @@ import type { Database, Transaction } from '../db/database.ts'
 import { manualUpgradeError, qualify } from '../db/framework-schema.ts'
 import { type PendingMigration, readStatus, skipsVersion } from './framework-migrations.ts'
 import { sqlStateOf } from '../db/migrations/migration-errors.ts'
-import { atomicScriptOf } from '../db/migrations/migration-plan.ts'
+import { atomicScriptOf, RESUME_SETTING } from '../db/migrations/migration-plan.ts'
 import { limitLockWait, runScript } from '../db/migrations/migration-script.ts'
 import { type FollowUp, StepRunner, type WithLock } from '../db/migrations/migration-steps.ts'
 import { recordApplied } from '../db/migrations/migration-table.ts'
@@ -59,12 +59,17 @@ export class FrameworkUpgrade {
   readonly #withLock: WithLock
   readonly #steps: StepRunner
   readonly #applied: string[] = []
-  #attemptsLeft: number
+  readonly #attemptsMax: number
+  /** The attempts at the current step that have found its tables or rows locked. */
+  #failedAttempts = 0
 
   constructor(database: Database, withLock: WithLock, timeoutMs: number) {
     this.#withLock = withLock
-    this.#steps = new StepRunner(database, withLock, yieldToTraffic)
-    this.#attemptsLeft = Math.min(ATTEMPTS_MAX, timeoutMs / PAUSE_MS)
+    this.#steps = new StepRunner(database, withLock, {
+      lockPolicy: yieldToTraffic,
+      isQualified: true,
+    })
+    this.#attemptsMax = Math.min(ATTEMPTS_MAX, timeoutMs / PAUSE_MS)
   }
 
   /** Returns the file names of the migrations that it applied, and of those of a newer version. */
@@ -105,13 +110,14 @@ export class FrameworkUpgrade {
         keep: true,
         value: await this.#runNextStep(tx, pending),
       }))
+      this.#failedAttempts = 0
       if (followUp !== undefined) return followUp
       await this.#record(tx, pending)
       await tx.script(qualify(FIX_SEARCH_PATHS, tx.schema))
     } catch (error) {
       if (sqlStateOf(error) !== LOCK_NOT_AVAILABLE) throw error
-      this.#attemptsLeft -= 1
-      if (this.#attemptsLeft <= 0) throw tablesBusyError(pending, error)
+      this.#failedAttempts += 1
+      if (this.#failedAttempts >= this.#attemptsMax) throw tablesBusyError(pending, error)
       await tx.query(`select pg_sleep(${PAUSE_MS / 1_000})::text`)
     }
     return async () => {}
@@ -139,6 +145,8 @@ export class FrameworkUpgrade {
  * than `LOCK_WAIT_MS`. So this first takes the lock that excludes autovacuum, but no read or write.
  */
 function yieldToTraffic(sql: string): string {
+  // A conversion locks only rows, and its many batches would keep canceling autovacuum.
+  if (sql.includes(RESUME_SETTING)) return `set local lock_timeout = ${LOCK_WAIT_MS}`
   const names = [...new Set(sql.match(/\bhf\w*\.\w+/g))].join()
   return `${limitLockWait()};
     do $$ declare named regclass; begin

@@ -3,7 +3,11 @@
  *
  * This file is a migration, so its SQL must not change once it is released.
  */
-import { convertRowsSql, type TableConversions } from '../db/migrations/convert-rows.ts'
+import {
+  convertRowsSql,
+  FIRST_MIGRATION_OF_0_4,
+  type TableConversions,
+} from '../db/migrations/convert-rows.ts'
 
 const STRING = String.raw`"(?:[^"\\]|\\.)*"`
 const COOKIE_MEMBER = String.raw`"set-cookie":(?:${STRING}|\[(?:${STRING}|[^]"])*\]|[^,}]*)`
@@ -76,7 +80,7 @@ const cancelIdsIn = (table: string, primaryKey: readonly string[]): TableConvers
 })
 
 /** The holding table of a shard move comes first, because the end of a cut-over moves its rows to the other. */
-export const OLD_ROWS: string = convertRowsSql([
+export const OLD_ROWS: string = convertRowsSql(FIRST_MIGRATION_OF_0_4, [
   INBOX,
   AUDIT,
   waitingEventsIn('hf.move_waiting_event', ['bucket', 'name', 'id']),

@@ -803,8 +803,9 @@ create table hf.migration_progress (
   checksum  text not null,                        -- Checksum of the completed statements
   claim     text,                                 -- Random ID of the attempt to run statement. It appears in
                                                   -- pg_stat_activity
-  statement text,                                 -- Statement that was started outside a transaction and whose result
-                                                  -- is not recorded
+  statement text,                                 -- With a claim, the statement that was started outside a transaction
+                                                  -- and whose result is not recorded. Without one, the row after which
+                                                  -- a conversion resumes
   indexes   text[] not null default '{}'::text[], -- Similar indexes that existed before statement started
   primary key (file)
 );

@@ -9,6 +9,12 @@ import { type ScriptStatement, splitScript } from './sql-script.ts'
 /** The line that makes every statement of a file a step of its own. */
 export const NO_TRANSACTION = '-- holdfast:no-transaction'
 
+/**
+ * A step in a transaction that leaves a position in this setting is not complete. It commits, and then runs again with
+ * that position.
+ */
+export const RESUME_SETTING = 'holdfast.resume_after'
+
 /** Consecutive statements of a file that succeed or fail together. */
 export interface Step {
   readonly sql: string

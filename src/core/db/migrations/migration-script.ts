@@ -6,7 +6,7 @@ import { HoldfastError } from '../../base/errors/error.ts'
 import type { Transaction } from '../database.ts'
 import { fileNameOf, type Migration } from './migration.ts'
 import { migrationFailedError } from './migration-errors.ts'
-import type { Step } from './migration-plan.ts'
+import { RESUME_SETTING, type Step } from './migration-plan.ts'
 
 /**
  * Returns the script that limits how long `sql` waits for a table lock. Other queries on the table
@@ -22,8 +22,10 @@ export function limitLockWait(): string {
 /** `reset all` does not reset the session user or the role. */
 const RESET = 'reset session authorization; reset role; reset all'
 
+const SELECT_STATE = `select pg_current_xact_id()::text as id, current_setting('${RESUME_SETTING}', true) as position`
+
 /**
- * Runs the script of a whole file, or one step.
+ * Runs the script of a whole file, or one step. Returns the position that it has left in `RESUME_SETTING`, if any.
  *
  * @throws HF_MIGRATION_FAILED
  */
@@ -32,10 +34,9 @@ export async function runScript(
   migration: Migration,
   part: string | Step,
   lockPolicy: LockPolicy = limitLockWait,
-): Promise<void> {
+): Promise<string | undefined> {
   const [sql, step] = typeof part === 'string' ? [part, undefined] : [part.sql, part]
-  const transactionId = 'select pg_current_xact_id()::text as id'
-  const before = await tx.query<{ id: string }>(transactionId)
+  const before = await tx.query<{ id: string; position: string | null }>(SELECT_STATE)
   await tx.script(lockPolicy(sql))
   try {
     const { distribution } = migration
@@ -43,9 +44,10 @@ export async function runScript(
   } catch (error) {
     throw migrationFailedError(migration, error, step)
   }
-  const after = await tx.query<{ id: string }>(transactionId)
+  const after = await tx.query<{ id: string; position: string | null }>(SELECT_STATE)
   if (before.rows[0]?.id !== after.rows[0]?.id) throw transactionEndedError(migration)
   await tx.script(RESET)
+  return after.rows[0]?.position || undefined
 }
 
 function transactionEndedError(migration: Migration): HoldfastError {

@@ -24,7 +24,7 @@ import type { Database, Transaction } from '../database.ts'
 import { listIndexes, settleIndexBuild } from './index-builds.ts'
 import { checksumOf, fileNameOf, type Migration } from './migration.ts'
 import { isRefusedInTransaction, migrationFailedError, sqlStateOf } from './migration-errors.ts'
-import { firstStatements, nextStep, type Step } from './migration-plan.ts'
+import { firstStatements, nextStep, RESUME_SETTING, type Step } from './migration-plan.ts'
 import { limitLockWait, type LockPolicy, runScript } from './migration-script.ts'
 
 /** Runs `work` in a transaction that holds the migration lock. */
@@ -33,10 +33,17 @@ export type WithLock = <T>(work: (tx: Transaction) => Promise<T>) => Promise<T>
 /** What to do after the transaction of `advance` has committed. */
 export type FollowUp = () => Promise<void>
 
+interface StepOptions {
+  readonly lockPolicy?: LockPolicy
+  /** True if the migrations name the schema of each table, as Holdfast's own do. */
+  readonly isQualified?: boolean
+}
+
 interface Progress {
   readonly done: number
   readonly checksum: string
   readonly claim: string | null
+  /** With a claim, the standalone statement. Without one, the position at which the next step resumes. */
   readonly statement: string | null
   readonly indexes: readonly string[]
 }
@@ -71,12 +78,18 @@ export class StepRunner {
   readonly #database: Database
   readonly #withLock: WithLock
   readonly #lockPolicy: LockPolicy
+  readonly #isQualified: boolean
   #abandonedClaim: string | undefined
 
-  constructor(database: Database, withLock: WithLock, lockPolicy: LockPolicy = limitLockWait) {
+  constructor(
+    database: Database,
+    withLock: WithLock,
+    { lockPolicy = limitLockWait, isQualified = false }: StepOptions = {},
+  ) {
     this.#database = database
     this.#withLock = withLock
     this.#lockPolicy = lockPolicy
+    this.#isQualified = isQualified
   }
 
   /**
@@ -90,16 +103,22 @@ export class StepRunner {
       throw editedError(migration, done)
     if (claim !== null && claim !== this.#abandonedClaim && !this.#database.exclusive)
       return async () => this.#waitFor(claim, migration)
+    if (claim === null && statement !== null) await tx.query(RESUME, [statement])
     const isBuilt =
-      statement !== null && (await settleIndexBuild(tx, statement, indexes, this.#lockPolicy))
+      claim !== null &&
+      statement !== null &&
+      (await settleIndexBuild(tx, statement, indexes, this.#lockPolicy))
     const step = nextStep(migration, done)
     if (step === undefined) {
       await forgetProgress(tx, migration)
       return undefined
     }
     const isRetry = statement === step.sql
-    if ((isRetry && isBuilt) || (await runInTransaction(tx, migration, step, this.#lockPolicy))) {
-      await saveProgress(tx, migration, step.doneAfter)
+    const ran =
+      isRetry && isBuilt ? {} : await runInTransaction(tx, migration, step, this.#lockPolicy)
+    if (ran !== undefined) {
+      const { position } = ran
+      await saveProgress(tx, migration, position === undefined ? step.doneAfter : done, position)
       return async () => {}
     }
     const before = await listIndexes(tx, step.sql)
@@ -117,7 +136,10 @@ export class StepRunner {
     assert(this.#database.runStandalone !== undefined, 'the database runs standalone statements')
     let failure: HoldfastError | undefined
     try {
-      await this.#database.runStandalone(tagged.sql, { timeoutMs: STANDALONE_MS_MAX })
+      await this.#database.runStandalone(tagged.sql, {
+        timeoutMs: STANDALONE_MS_MAX,
+        isQualified: this.#isQualified,
+      })
     } catch (error) {
       const isDropped =
         isRetry && sqlStateOf(error) === UNDEFINED_OBJECT && /^drop\s/i.test(step.sql)
@@ -160,21 +182,21 @@ export class StepRunner {
   }
 }
 
-/** Returns false, without any effect, if the step has to run outside a transaction. */
+/** Returns `undefined`, without any effect, if the step has to run outside a transaction. */
 async function runInTransaction(
   tx: Transaction,
   migration: Migration,
   step: Step,
   lockPolicy: LockPolicy,
-): Promise<boolean> {
-  if (step.mode === 'standalone') return false
+): Promise<{ readonly position?: string | undefined } | undefined> {
+  if (step.mode === 'standalone') return undefined
   try {
     return await tx.savepoint(async () => {
-      await runScript(tx, migration, step, lockPolicy)
-      return { keep: true, value: true }
+      const position = await runScript(tx, migration, step, lockPolicy)
+      return { keep: true, value: { position } }
     })
   } catch (error) {
-    if (step.mode === 'either' && isRefusedInTransaction(error)) return false
+    if (step.mode === 'either' && isRefusedInTransaction(error)) return undefined
     throw error
   }
 }
@@ -196,11 +218,16 @@ async function readProgress(tx: Transaction, migration: Migration): Promise<Prog
 }
 
 /** Also ends the claim. */
-async function saveProgress(tx: Transaction, migration: Migration, done: number): Promise<void> {
+async function saveProgress(
+  tx: Transaction,
+  migration: Migration,
+  done: number,
+  position?: string,
+): Promise<void> {
   await tx.query(
-    `insert into hf.migration_progress (file, done, checksum) values ($1, $2, $3)
-     on conflict (file) do update set done = $2, checksum = $3, claim = null, statement = null`,
-    [fileNameOf(migration), done, checksumOfFirst(migration, done)],
+    `insert into hf.migration_progress (file, done, checksum, statement) values ($1, $2, $3, $4)
+     on conflict (file) do update set done = $2, checksum = $3, claim = null, statement = $4`,
+    [fileNameOf(migration), done, checksumOfFirst(migration, done), position ?? null],
   )
 }
 
@@ -215,6 +242,8 @@ function editedError(migration: Migration, done: number): HoldfastError {
     fix: 'Restore those statements. Only the statements after them can still be edited.',
   })
 }
+
+const RESUME = `select set_config('${RESUME_SETTING}', $1, true) as position`
 
 const CLAIM = `
   update hf.migration_progress set claim = gen_random_uuid()::text, statement = $2, indexes = $3

@@ -16,10 +16,14 @@ const LIFT_OWN_TIMEOUT = `
 const SEARCH_PATH = `select current_schemas(false)::text as path`
 
 /** Runs the statement without the connection's default timeout, and releases the connection. */
-export async function runStandalone(pooled: PooledConnection, text: string): Promise<void> {
+export async function runStandalone(
+  pooled: PooledConnection,
+  text: string,
+  isQualified: boolean,
+): Promise<void> {
   let isLifted = false
   try {
-    await assertSameSearchPath(pooled)
+    if (!isQualified) await assertSameSearchPath(pooled)
     const [lifted] = await pooled.runAll([{ text: LIFT_OWN_TIMEOUT, params: [] }])
     isLifted = lifted?.rows.length === 1
     await pooled.runAll([{ text, isStandalone: true }])

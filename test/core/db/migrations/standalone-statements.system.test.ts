@@ -12,7 +12,9 @@ import { engines, freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { connect } from '../../../support/leaders/rig.ts'
 import { column, numbered, open, script } from '../../../support/migrating.ts'
+import { jobsWith } from '../upgrades/next-version.ts'
 import { startPgBouncer } from '../../../support/pgbouncer.ts'
+import { queryOnce } from '../../../support/postgres-cluster.ts'
 
 const TABLE = `create table orders (id text); insert into orders values ('a'), ('A');
   create table log (line text)`
@@ -229,4 +231,19 @@ test('a service with its own schema keeps its progress there', async () => {
   await migrate(direct, files)
 
   await assertAppliedOnce(direct)
+})
+
+test("through PgBouncer, Holdfast builds its own indexes whatever the URL's search path is", async () => {
+  const url = await freshPostgresUrl()
+  await queryOnce(url, 'create schema shop')
+  await using pooler = await startPgBouncer([url], 'transaction')
+  const own = pooler.through(`${url}?options=-csearch_path%3Dshop`)
+  await using pooled = open(connectPostgres({ url: own }))
+  await migrate(pooled, [], { features: jobsWith({}) })
+  const features = jobsWith({ index: 'create index concurrently job_later on hf.job (failures)' })
+
+  await migrate(pooled, [], { features })
+
+  const built = `select indisvalid from pg_index where indexrelid::regclass::text like '%job_later'`
+  assert.deepEqual(await queryOnce(url, built), [{ indisvalid: true }])
 })

@@ -7,7 +7,7 @@ import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { eventually } from '../../../support/eventually.ts'
 import { column, open, script } from '../../../support/migrating.ts'
-import { convertOldRows } from '../../../support/old-rows.ts'
+import { convertOldRows, forgetConversions } from '../../../support/old-rows.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { holdOpen } from './next-version.ts'
 
@@ -149,7 +149,8 @@ test('conversion-misses-no-row, conversion-blocks-no-writes: a locked row holds 
        execute format('alter database %I set default_transaction_isolation = serializable', current_database());
      end $$`,
   )
-  const blocked = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
+  // The conversion has met the lock, and pauses before it tries again.
+  const blocked = `select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'`
   let converting: Promise<void>
   {
     await using _ = await holdOpen(url, 'select from hf.job where priority = 250 for update')
@@ -175,6 +176,58 @@ test('conversion-blocks-no-writes: a transaction changes at most 100 rows', asyn
 
   await convertOldRows(database)
 
-  const sizes = 'select count(*)::int from hf.job group by xmin::text order by 1'
-  assert.deepEqual(await column(database, sizes), [50, 100, 100])
+  const sizes = 'select count(*) <= 100 from hf.job group by xmin::text'
+  assert.deepEqual(new Set(await column(database, sizes)), new Set([true]))
+  assert.deepEqual(await column(database, 'select distinct error_pattern from hf.job'), ['down'])
+})
+
+test('conversion-keeps-its-progress: after a failure, another process reads only the remaining rows', async () => {
+  await using database = await openTables()
+  await script(
+    database,
+    `insert into hf.job (name, tenant, id, status, error)
+     select 'mail', to_char(n, '000'), gen_random_uuid(), 'failed', 'down' from generate_series(1, 250) as n;
+     alter table hf.job add constraint stop check (tenant <> ' 250' or error_pattern is null)`,
+  )
+  await assert.rejects(convertOldRows(database), { code: 'HF_MIGRATION_FAILED' })
+  // A conversion that started over would convert this row again.
+  await script(
+    database,
+    `alter table hf.job drop constraint stop;
+     update hf.job set error_pattern = null where tenant = ' 001'`,
+  )
+
+  await migrate(database, [], ALL_FEATURES)
+
+  const left = 'select tenant from hf.job where error_pattern is null'
+  assert.deepEqual(await column(database, left), [' 001'])
+  assert.deepEqual(await column(database, 'select file from hf.migration_progress'), [])
+})
+
+test('a conversion runs no statement outside a transaction, which a pooler or a timeout could stop', async () => {
+  await using database = await openTables()
+  await database.query(
+    `insert into hf.inbox (id, kind, state, response)
+     select gen_random_uuid(), hf.inbox_kind('dead'), 'dead', case when n % 5000 = 0 then '{"key": 1}' else '{}' end
+     from generate_series(1, 25000) as n`,
+  )
+  await forgetConversions(database)
+  const runStandalone = () => assert.fail('A statement ran outside a transaction.')
+
+  await migrate(Object.assign(database, { runStandalone }), [], ALL_FEATURES)
+
+  assert.deepEqual(await column(database, 'select distinct response from hf.inbox'), ['{}'])
+})
+
+test('the tables of a database that 0.4 has created are not read', async () => {
+  await using database = await openTables()
+  await database.query(`delete from hf.migration where name = 'old_rows'`)
+  await database.query(
+    `update hf.migration set applied_at = now() where scope = 'hf' and number in (5, 6)`,
+  )
+  await using _ = await holdOpen(database.url, 'lock table hf.inbox, hf.audit')
+
+  const { applied } = await migrate(database, [], ALL_FEATURES)
+
+  assert.equal(applied.length, 2)
 })
