@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test, type TestContext } from 'node:test'
+import lock from '../../../package-lock.json' with { type: 'json' }
 import workspace from '../../../package.json' with { type: 'json' }
 import build from '../../../tools/packages/build/package.json' with { type: 'json' }
 import libraries from '../../../tools/packages/libraries/package.json' with { type: 'json' }
@@ -129,7 +130,13 @@ test('services with Drizzle have only generated migrations', () => {
 
 test('a project uses the versions that Holdfast is tested with', () => {
   const { 'drizzle-kit': _, ...shared } = VERSIONS
-  const tested = { ...workspace.devDependencies, ...build.dependencies, ...libraries.dependencies }
+  const tested = {
+    // The manifest has a range for it, because the runtime depends on it.
+    pg: lock.packages['node_modules/pg'].version,
+    ...workspace.devDependencies,
+    ...build.dependencies,
+    ...libraries.dependencies,
+  }
 
   assert.partialDeepStrictEqual(tested, shared)
 })

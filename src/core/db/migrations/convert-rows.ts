@@ -85,6 +85,9 @@ begin
     return;
   end if;
   previous := jsonb_populate_record(null::${table}, coalesce(resumed, '{}'));
+  -- A sort would read all remaining rows for each batch.
+  set local enable_sort = off;
+  set local jit = off;
 
   for listed in
     select ${keyOf('')}, ${conversions.map(({ where }) => `(${where})`).join(' or ')} as is_old

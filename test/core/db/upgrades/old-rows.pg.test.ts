@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connectPostgres } from '../../../../src/core/db/postgres/pool.ts'
+import { OLD_JOB_ROWS } from '../../../../src/core/jobs/old-rows.ts'
 import { migrate } from '../../../../src/core/schema/migrate.ts'
 import { ALL_FEATURES } from '../../../support/all-features.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
@@ -179,6 +180,27 @@ test('conversion-blocks-no-writes: a transaction changes at most 100 rows', asyn
   const sizes = 'select count(*) <= 100 from hf.job group by xmin::text'
   assert.deepEqual(new Set(await column(database, sizes)), new Set([true]))
   assert.deepEqual(await column(database, 'select distinct error_pattern from hf.job'), ['down'])
+})
+
+test('a batch reads only the beginning of the rows that remain', async () => {
+  await using database = await openTables()
+  await forgetConversions(database)
+  await script(
+    database,
+    `insert into hf.job (name, tenant, id, status, error)
+     select 'mail', '', gen_random_uuid(), 'failed', 'down' from generate_series(1, 3000);
+     analyze hf.job`,
+  )
+  const count = `select (seq_tup_read + idx_tup_fetch)::int as rows from pg_stat_xact_user_tables where relname = 'job'`
+
+  const read = await database.transaction({ timeoutMs: 60_000 }, async (tx) => {
+    const [before] = (await tx.query<{ rows: number }>(count)).rows
+    await tx.script(OLD_JOB_ROWS)
+    const [after] = (await tx.query<{ rows: number }>(count)).rows
+    return (after?.rows ?? 0) - (before?.rows ?? 0)
+  })
+
+  assert.ok(read > 0 && read < 1_000, `It has read ${read} rows.`)
 })
 
 test('conversion-keeps-its-progress: after a failure, another process reads only the remaining rows', async () => {
