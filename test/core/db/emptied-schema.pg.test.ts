@@ -171,7 +171,7 @@ describe('an emptied schema', { concurrency: 4 }, () => {
       [/hf.job_rate is missing/, ...rename('table hf.', 'job_rate')],
       [/hf.job_unique is missing/, ...rename('index hf.', 'job_unique')],
       [/hf.fence\(\) is missing/, ...rename('function hf.', 'fence')],
-      [/hf.manifest\(\) is missing.*upgrade it to 0\.3/, ...rename('function hf.', 'manifest')],
+      [/hf.manifest\(\) is missing.*0\.2, drop it/, ...rename('function hf.', 'manifest')],
       [/hf.job.job_ended is missing/, ...rename('trigger ', 'job_ended', 'on hf.job')],
       [
         /primary key of hf.inbox/,

@@ -8,7 +8,7 @@ import type { EmitOptions } from '../../model/handler.ts'
 import { assertNoSurplus } from '../../model/surplus-arguments.ts'
 import { lazyFunction } from '../../runtime/lazy.ts'
 import type { EmitAny, EventScope, HandlerEmit } from '../../runtime/outbox.ts'
-import type { PendingEvent } from '../../runtime/pending-event.ts'
+import type { BufferedEvent, PendingEvent } from '../../runtime/pending-event.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import type { BindToContext } from '../../telemetry/context.ts'
 import { ApplicationOutbox, type CapturedEvent, captureEvent } from './application-outbox.ts'
@@ -17,40 +17,62 @@ import { EventList } from './event-list.ts'
 import { prepareOutboxWrite } from './writer.ts'
 
 /** The `outbox` of every `Runtime`. */
-export const HANDLER_OUTBOX: Runtime['outbox'] = { openScope, writeWithCommit }
+export const HANDLER_OUTBOX: Runtime['outbox'] = {
+  openScope: (runtime, tx, bind) => new HandlerEvents(runtime, tx, bind),
+  writeWithCommit,
+}
 
-function openScope(runtime: Runtime, tx: Transaction, bind: BindToContext): EventScope {
-  const { work } = runtime
-  const emitter = createEmitter(work.events, work.assertMayEmit)
-  // The events of other contracts, until the scope is closed.
-  let shared: EventList<CapturedEvent> | undefined = new EventList()
-  const emitAny: EmitAny = (...args) => {
+/** Every transaction of a handler has one, and most emit nothing. As a class, it allocates no functions for them. */
+class HandlerEvents implements EventScope {
+  readonly emit: HandlerEmit
+  readonly #runtime: Runtime
+  readonly #tx: Transaction
+  readonly #emitter: Emitter
+  /** The events of other contracts, until the scope is closed. */
+  #shared: EventList<CapturedEvent> | undefined = new EventList()
+
+  constructor(runtime: Runtime, tx: Transaction, bind: BindToContext) {
+    this.#runtime = runtime
+    this.#tx = tx
+    this.#emitter = createEmitter(runtime.work.events, runtime.work.assertMayEmit)
+    this.emit = lazyFunction(() =>
+      bindEmit(bind, this.#emitter.emit, (...args) => this.#emitAny(...args)),
+    )
+  }
+
+  addAll(events: readonly BufferedEvent[]): void {
+    this.#emitter.addAll(events)
+  }
+
+  mark(): () => void {
+    const marks = [this.#shared?.mark(), this.#emitter.mark()]
+    return () => marks.forEach((restore) => restore?.())
+  }
+
+  close(isDiscarded: boolean): Promise<readonly PendingEvent[]> {
+    const captured = isDiscarded ? [] : (this.#shared?.events ?? [])
+    this.#shared = undefined
+    return captured.length === 0 ? this.#emitter.collect() : this.#writeAndCollect(captured)
+  }
+
+  async #writeAndCollect(captured: readonly CapturedEvent[]): Promise<readonly PendingEvent[]> {
+    const outbox = applicationOutboxOf(this.#runtime)
+    for (const write of await outbox.write(frameworkExecutor(this.#tx), captured))
+      this.#tx.afterCommit(() => write.afterCommit())
+    return this.#emitter.collect()
+  }
+
+  #emitAny(...args: Parameters<EmitAny>): void {
     assertNoSurplus('emit', args.length, 3)
     const [event, payload, options] = args
-    assert(shared !== undefined, 'an event must be emitted before its handler returns')
-    const own = event?.contract === work.name ? emitter.emit[event.name] : undefined
+    assert(this.#shared !== undefined, 'an event must be emitted before its handler returns')
+    const { work } = this.#runtime
+    const own = event?.contract === work.name ? this.#emitter.emit[event.name] : undefined
     // The emitter checks the options.
     if (own !== undefined) return own(payload, options as EmitOptions | undefined)
     const captured = captureEvent(event, payload, options)
     work.assertMayEmit?.(event)
-    shared.addAll([captured])
-  }
-  return {
-    emit: lazyFunction(() => bindEmit(bind, emitter.emit, emitAny)),
-    addAll: (events) => emitter.addAll(events),
-    mark() {
-      const marks = [shared?.mark(), emitter.mark()]
-      return () => marks.forEach((restore) => restore?.())
-    },
-    async close(isDiscarded) {
-      const captured = isDiscarded ? [] : (shared?.events ?? [])
-      shared = undefined
-      if (captured.length > 0) {
-        const writes = await applicationOutboxOf(runtime).write(frameworkExecutor(tx), captured)
-        for (const write of writes) tx.afterCommit(() => write.afterCommit())
-      }
-      return emitter.collect()
-    },
+    this.#shared.addAll([captured])
   }
 }
 
