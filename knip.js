@@ -39,13 +39,15 @@ export default {
       ],
       ignoreDependencies: [
         '@electric-sql/pglite-pgvector',
+        // It is a workspace, which npm links without an entry in the runtime's manifest.
+        'holdfast-dev',
         'pglite-0.5',
         'reflect-metadata',
         ...linked,
       ],
     },
     'packages/console': {
-      entry: ['src/main.tsx'],
+      entry: ['build.ts', 'src/main.tsx'],
       project: ['src/**/*.{ts,tsx}'],
       ignoreDependencies: ['@fontsource-variable/inter', '@fontsource-variable/jetbrains-mono'],
     },
