@@ -32,7 +32,7 @@ export async function checkGitUrl(manager: Manager): Promise<void> {
   const project = await createProject(manager)
   if (manager === 'pnpm') {
     writeDocumentedFile(project, 'pnpm-workspace.yaml')
-    await project.run(`sed -i 's#<git URL>#${url}#' pnpm-workspace.yaml`)
+    await project.run(`echo '  holdfast@${url}: true' >> pnpm-workspace.yaml`)
   }
 
   await project.run(inManager(INSTALL, manager).replace('<git URL>', url))

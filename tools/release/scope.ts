@@ -41,7 +41,6 @@ const NAME_IN_MANIFEST =
 
 /** The commands for git or a clone, each with the command for the registry. They are applied in this order. */
 const COMMANDS: readonly (readonly [RegExp, string])[] = [
-  [/^ +holdfast@<git URL>: true\n/gm, ''],
   [/^npm install <git URL>/gm, 'npm install @SCOPE/holdfast'],
   [
     /^npx --no-install holdfast add-dev/gm,
