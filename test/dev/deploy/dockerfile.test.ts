@@ -19,6 +19,8 @@ function generate(files: Files, entry = 'main.ts'): string {
 
 const copiedFor = (files: Files) => generate(files).match(/(?<=^COPY \[")[^"]+/gm)
 
+const imagesFor = (files: Files) => generate(files).match(/(?<=^FROM )node:\S+/gm)
+
 const npm = (packages = {}, manifest = {}): Files => ({
   'package.json': manifest,
   'package-lock.json': { packages },
@@ -36,7 +38,6 @@ test('npm gets the tarballs of development dependencies only for a build', () =>
 })
 
 test('a dependency from git is installed in an image that has git, and runs in a small one', () => {
-  const imagesFor = (files: Files) => generate(files).match(/(?<=^FROM )node:\S+/gm)
   const withGit = ['node:26', 'node:26-slim', 'node:26-slim']
 
   assert.deepEqual(imagesFor(npm({ a: { resolved: 'git+https://git.example/a.git#1' } })), withGit)

@@ -234,9 +234,9 @@ test('a conversion runs no statement outside a transaction, which a pooler or a 
      from generate_series(1, 25000) as n`,
   )
   await forgetConversions(database)
-  const runStandalone = () => assert.fail('A statement ran outside a transaction.')
+  database.runStandalone = () => assert.fail('A statement ran outside a transaction.')
 
-  await migrate(Object.assign(database, { runStandalone }), [], ALL_FEATURES)
+  await migrate(database, [], ALL_FEATURES)
 
   assert.deepEqual(await column(database, 'select distinct response from hf.inbox'), ['{}'])
 })
