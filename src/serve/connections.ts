@@ -13,6 +13,7 @@ import { connectPglite } from '../core/db/pglite/pglite.ts'
 import { passwordFromFile } from '../core/db/postgres/credentials.ts'
 import { databaseExists, ensureDatabase } from '../core/db/postgres/ensure-database.ts'
 import { connectPostgres, type PostgresOptions } from '../core/db/postgres/pool.ts'
+import { PG_VARIABLES_FIX } from '../core/client/application-pool.ts'
 import { fitPoolSize } from '../core/db/postgres/pool-size.ts'
 import { addressOf, describeDatabase, parseUrl, withDatabase } from '../core/db/postgres/url.ts'
 import { WORKER } from '../core/model/worker-name.ts'
@@ -193,7 +194,7 @@ function missingUrlError({ name }: Service): HoldfastError {
   const tool = isWorker ? 'holdfast db run main.ts' : 'holdfast dev main.ts'
   return new HoldfastError('HF_CONFIG_INVALID', {
     detail: `${isWorker ? 'the worker' : `the service '${name}'`} has no database`,
-    fix: `Set ${variables}. For an embedded database, start the program with \`${tool}\`, or use the test kit.`,
+    fix: `Set ${variables}. For an embedded database, start the program with \`${tool}\`, or use the test kit. ${PG_VARIABLES_FIX}`,
   })
 }
 

@@ -19,6 +19,7 @@ import { Client } from 'pg'
 import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import type { ConnectionPool } from '../../src/core/db/connection.ts'
 import { createRoles } from './documented-roles.ts'
+import { type HostedProxy, startNeonProxy, startSupavisor } from './hosted-proxies.ts'
 import type { Template } from './migrated-templates.ts'
 import { type PgBouncer, startPgBouncer } from './pgbouncer.ts'
 import { borrowPglite, closePgliteInstances } from './pglite-instances.ts'
@@ -56,7 +57,10 @@ export const postgres: DatabaseEngine = {
   },
 }
 
-/** How `postgres.fresh` connects: `pgbouncer`, `restricted` or, by default, directly as a superuser. */
+/**
+ * How `postgres.fresh` connects: `pgbouncer`, `restricted` or, by default, directly as a superuser. With `supavisor` or
+ * `neon`, every URL of `freshPostgresUrl` leads through the imitation of that proxy.
+ */
 export const access: string | undefined = process.env['TEST_DATABASE_ACCESS']
 
 async function applyAccess(url: string): Promise<string> {
@@ -77,7 +81,10 @@ export const engines: readonly DatabaseEngine[] = [pglite, postgres].filter(({ n
 /** Creates a database on this process's PostgreSQL server and returns its URL. */
 export async function freshPostgresUrl(template?: Template): Promise<string> {
   server ??= startSharedServer()
-  return (await server).createDatabase(`test_${(databases += 1)}`, template)
+  const url = await (await server).createDatabase(`test_${(databases += 1)}`, template)
+  if (access !== 'supavisor' && access !== 'neon') return url
+  proxy ??= access === 'neon' ? startNeonProxy(url) : startSupavisor(url)
+  return (await proxy).through(url)
 }
 
 /** Registers cleanup for a helper module whose state is shared by all test files of a process. */
@@ -100,6 +107,7 @@ const fileCleanups: (() => Promise<unknown>)[] = []
 const cleanups: (() => Promise<unknown>)[] = []
 let server: Promise<SharedServer> | undefined
 let pooler: Promise<PgBouncer> | undefined
+let proxy: Promise<HostedProxy> | undefined
 let databases = 0
 
 // Registered at module level, because a hook registered when the server starts would belong to the
@@ -108,6 +116,7 @@ after(async () => {
   await Promise.all(cleanups.map((cleanup) => cleanup()))
   await closePgliteInstances()
   await (await pooler?.catch(() => undefined))?.[Symbol.asyncDispose]()
+  await (await proxy?.catch(() => undefined))?.[Symbol.asyncDispose]()
   // If the server did not start, the test that asked for it has already failed.
   await (await server?.catch(() => undefined))?.stop()
 })

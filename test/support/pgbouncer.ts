@@ -22,7 +22,7 @@ const START_TIMEOUT_MS = 60_000
  */
 export async function startPgBouncer(
   urls: readonly [string, ...string[]],
-  mode: 'session' | 'transaction',
+  mode: 'session' | 'transaction' | 'statement',
   settings: readonly string[] = [],
   program: string = process.env['TEST_PGBOUNCER'] ?? requireServer('pgbouncer'),
 ): Promise<PgBouncer> {

@@ -8,6 +8,8 @@
  *   .matrix.test.ts   The integration suite, on PGlite, each version, PgBouncer and a restricted role.
  *   .system.test.ts   The integration suite, with real processes or other servers, and the newest PostgreSQL.
  *   .full.test.ts     Like `.system.test.ts`, but only with `--full`.
+ *
+ * The files of `BEHIND_PROXIES` also run behind imitations of the proxies of Supabase and Neon.
  */
 import { globSync } from 'node:fs'
 import type { Job } from './pool.ts'
@@ -24,6 +26,18 @@ const TEST_GLOBS = [
 
 /** These folders have commands of their own, because their tests need Citus or the packed packages. */
 const OWN_COMMANDS = ['test/citus', 'test/package']
+
+/** The conformance tests of the queue and of the application's transaction. A push runs only the first two. */
+const BEHIND_PROXIES = [
+  'test/conformance/work-queue/rules.pg.test.ts',
+  'test/conformance/own-clients/situations.pg.test.ts',
+  'test/conformance/work-queue/races.pg.test.ts',
+  'test/conformance/work-queue/model.pg.test.ts',
+  'test/conformance/work-queue/events.pg.test.ts',
+  'test/conformance/own-clients/faults.pg.test.ts',
+  'test/conformance/own-clients/rollback.pg.test.ts',
+  'test/conformance/own-clients/worker.pg.test.ts',
+]
 
 /** The suites, in the order in which they run. */
 export const SUITES = ['fast', 'slow', 'integration'] as const
@@ -66,8 +80,8 @@ export function jobsFor(file: string, level: Level): readonly SuiteJob[] {
     case 'slow':
       return [withoutServers(file, 'slow')]
     case 'pg':
-      if (level === 'push') return [onPostgres(file, NEWEST)]
-      return [onBothEngines(file), onPostgres(file, OLDEST)]
+      if (level === 'push') return [onPostgres(file, NEWEST), ...behindProxies(file, level)]
+      return [onBothEngines(file), onPostgres(file, OLDEST), ...behindProxies(file, level)]
     case 'matrix':
       return [
         onBothEngines(file),
@@ -104,9 +118,18 @@ function onBothEngines(file: string): SuiteJob {
   return { ...job, label: file, env: { ...job.env, TEST_ENGINES: 'pglite,postgres' } }
 }
 
-function withOtherAccess(file: string, version: PostgresVersion): readonly SuiteJob[] {
+function behindProxies(file: string, level: Level): readonly SuiteJob[] {
+  const files = level === 'full' ? BEHIND_PROXIES : BEHIND_PROXIES.slice(0, 2)
+  return files.includes(file) ? withOtherAccess(file, NEWEST, ['supavisor', 'neon']) : []
+}
+
+function withOtherAccess(
+  file: string,
+  version: PostgresVersion,
+  ways: readonly string[] = ['pgbouncer', 'restricted'],
+): readonly SuiteJob[] {
   const job = onPostgres(file, version)
-  return ['pgbouncer', 'restricted'].map((access) => ({
+  return ways.map((access) => ({
     ...job,
     label: `${file} (PostgreSQL ${version}, ${access})`,
     env: { ...job.env, TEST_DATABASE_ACCESS: access },

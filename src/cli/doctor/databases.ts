@@ -211,7 +211,9 @@ async function checkServer(
 
 async function checkListenUrl(postgres: Postgres, url: string): Promise<Verdict> {
   const problem = await findListenProblem(postgres, url)
-  return problem ? fromError(problem, 'fail') : pass('a direct connection to the same database')
+  return problem
+    ? fromError(problem, 'fail')
+    : pass('it receives notifications from the same database')
 }
 
 /** A worker has no migrations, events or commands, so its code would add nothing to these checks. */

@@ -7,6 +7,8 @@ import { nodeClock, nodeRandom, nodeTimers } from '../../core/base/world/node.ts
 import { openDatabase } from '../../core/db/create-database.ts'
 import type { System } from '../../services/model/system.ts'
 import { lacksSystemFile, loadSystem, projectConfig } from './load-system.ts'
+import { HoldfastError } from '../../core/base/errors/error.ts'
+import { PG_VARIABLES_FIX } from '../../core/client/application-pool.ts'
 import { workerSystem } from '../../services/model/worker-system.ts'
 import { readStoredWork } from '../../console/stored-work.ts'
 
@@ -17,7 +19,13 @@ import { readStoredWork } from '../../console/stored-work.ts'
  * @throws the errors of `loadSystem`, and HF_DB_*. HF_USAGE (effect none) if that database is a shard.
  */
 export async function loadOrReadSystem(path: string): Promise<System> {
-  if (!process.env['DATABASE_URL'] || !lacksSystemFile(path)) return loadSystem(path)
+  const { DATABASE_URL, PGHOST, PGDATABASE } = process.env
+  if (!(DATABASE_URL || PGHOST || PGDATABASE) || !lacksSystemFile(path)) return loadSystem(path)
+  if (!DATABASE_URL)
+    throw new HoldfastError('HF_CONFIG_INVALID', {
+      detail: 'DATABASE_URL is not set, and the PG* variables do not replace it',
+      fix: PG_VARIABLES_FIX,
+    })
   const template = workerSystem({})
   const [worker] = template.services
   assert(worker !== undefined, 'a worker has a service')

@@ -2,7 +2,7 @@
  * Finds the application's database, from its `pg.Pool` or from `DATABASE_URL`. Holdfast opens connections of its own
  * with those settings.
  */
-import type { Pool, PoolConfig } from 'pg'
+import type { ClientConfig, Pool, PoolConfig } from 'pg'
 import { HoldfastError } from '../base/errors/error.ts'
 import { type CredentialsProvider, passwordFromFile } from '../db/postgres/credentials.ts'
 import type { Environment } from '../model/dependency.ts'
@@ -17,12 +17,44 @@ export function isPool(value: unknown): value is Pool {
   return 'totalCount' in Object(value) && typeof Object(value).options === 'object'
 }
 
+/**
+ * The options of a pool that also apply to Holdfast's connections, besides its address and its `options`. The others
+ * govern the pool itself, or are timeouts of the client, for which Holdfast has its deadlines.
+ */
+const CLIENT_OPTIONS = new Set([
+  'ssl',
+  'sslnegotiation',
+  'enableChannelBinding',
+  'scramMaxIterations',
+  'stream',
+  'types',
+  'application_name',
+  'fallback_application_name',
+  'statement_timeout',
+  'lock_timeout',
+  'idle_in_transaction_session_timeout',
+])
+
+/** The mistakes with which a URL is often pasted, each with what to say about it. */
+const PASTED_FORMS: readonly (readonly [form: RegExp, problem: string])[] = [
+  [/^psql\s/, 'is a whole `psql` command. Keep only its URL'],
+  [/^["'`]/, 'includes its quotation marks'],
+  [/^\s/, 'begins with a space'],
+  [/^jdbc:/i, 'is a JDBC URL. Remove `jdbc:`'],
+  [/^prisma[+:]/i, "leads to Prisma's HTTP service. Use the direct TCP URL of the database"],
+  [/^https?:/i, "leads to an HTTP API. Use the provider's connection string for PostgreSQL"],
+  [/^(?:mysql|mariadb|mongodb|redis|sqlserver|sqlite|libsql|file)/i, 'is not a PostgreSQL URL'],
+]
+
+/** The advice for a process that has only the variables of `psql`. An empty URL makes `pg` read them. */
+export const PG_VARIABLES_FIX = 'To use the PG* variables, set DATABASE_URL=postgres://'
+
 /** How Holdfast's own connections reach the application's database. */
 export interface DatabaseAddress {
   readonly url: string
   readonly credentials: CredentialsProvider
   /** The settings of `pg` that a URL cannot express. */
-  readonly driver: Pick<PoolConfig, 'ssl' | 'options' | 'stream'>
+  readonly driver: ClientConfig
   /** The most connections that the application's own pool opens. */
   readonly applicationConnections: number
 }
@@ -57,7 +89,7 @@ function readUrl(owner: string, environment: Environment): DatabaseAddress {
     return { url, credentials: () => undefined, driver: {}, applicationConnections: 0 }
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems[0] ?? `${owner} has no database`,
-    fix: "Pass the application's `pg.Pool` as `pool`, or set DATABASE_URL.",
+    fix: `Pass the application's \`pg.Pool\` as \`pool\`, or set DATABASE_URL. ${PG_VARIABLES_FIX}`,
   })
 }
 
@@ -70,9 +102,11 @@ export function readDatabaseUrl(
   const text = environment[name]
   if (text === undefined || text === '') return undefined
   // `pg` accepts forms that are not valid URLs, so the adapter checks the rest.
-  if (/^(?:(?:postgres|pg|tcp)[\w+]*:\/\/|socket:|\/)/i.test(text)) return text
+  const [, problem] = PASTED_FORMS.find(([form]) => form.test(text)) ?? []
+  if (problem === undefined && /^(?:[a-z][\w+.-]*:\/\/|socket:|\/)/i.test(text)) return text
+  const subject = problem === undefined ? name : `${name} ${problem}. It`
   problems.push(
-    `${name} must look like postgres://user:password@host:5432/name (its value is not shown)`,
+    `${subject} must look like postgres://user:password@host:5432/name (its value is not shown)`,
   )
   return undefined
 }
@@ -87,24 +121,25 @@ export async function readPool(pool: PoolSettings): Promise<DatabaseAddress> {
   const config: PoolConfig = pool.options
   const { connectionString, host = '', port = '', user = '', database = '', password } = config
   const address = new URLSearchParams({ host, port: String(port), user })
-  const { ssl, stream, max = 0 } = config
   const options = await readOptions(pool)
-  const driver = {
-    ...(ssl !== undefined && { ssl }),
-    ...(options && { options }),
-    ...(stream && { stream }),
-  }
+  const shared = Object.entries(config).filter(
+    ([name, value]) => CLIENT_OPTIONS.has(name) && value !== undefined,
+  )
+  const driver = { ...Object.fromEntries(shared), ...(options && { options }) }
   return {
     url:
       withoutOptions(connectionString) ||
       `postgres:///${encodeURI(database)}?${address.toString()}`,
     // As in `pg`, a connection string replaces the other settings.
-    credentials: async () =>
-      connectionString || !password
-        ? undefined
-        : { password: typeof password === 'string' ? password : await password() },
+    async credentials() {
+      if (connectionString || !password) return undefined
+      if (typeof password === 'string') return { password }
+      // `pg` passes the settings of the connection, from which a token for RDS can be made.
+      const settings = Object(Reflect.construct(Object(pool).Client, [config])).connectionParameters
+      return { password: await Reflect.apply(password, undefined, [settings]) }
+    },
     driver,
-    applicationConnections: max,
+    applicationConnections: config.max ?? 0,
   }
 }
 

@@ -250,9 +250,11 @@ export async function connectIdle(
   const driver: { stream?: () => Partial<Socket> } = Object(address.driver)
   const simulated = findSimulatedProcess()
   if (simulated !== undefined) return simulated.connect(driver)
-  return (await loadDriver()).connectPostgres({
+  const { capPoolSize, connectPostgres } = await loadDriver()
+  return connectPostgres({
     url,
     ...shape,
+    poolSize: capPoolSize(url, shape.poolSize),
     credentials,
     driver: {
       ...driver,

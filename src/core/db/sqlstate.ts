@@ -1,5 +1,5 @@
 /**
- * Maps database errors to Holdfast error codes, based on the error's code and never on its message.
+ * Maps database errors to Holdfast error codes, based on the error's code and severity, and never on its message.
  *
  * `pg`, PGlite and the operating system all set `error.code` to either a five-character SQLSTATE or
  * an errno name such as ECONNREFUSED. These codes mean the same for every driver.
@@ -27,6 +27,7 @@ import { UNFINISHED_SQLSTATE } from './distribution.ts'
 interface DriverError {
   readonly code: string
   readonly message: string
+  readonly severity: string | undefined
   readonly constraint: string | undefined
   readonly table: string | undefined
   readonly column: string | undefined
@@ -126,9 +127,15 @@ export function findDatabaseError(thrown: unknown): HoldfastError | undefined {
   return new HoldfastError(code, { detail, fix, effect, data, cause: thrown })
 }
 
+/** Returns true if the description of `databaseError` says what has caused the error. */
+export function isKnownError(error: unknown): boolean {
+  return isHoldfastError(error) || parseDriverError(error).code in KNOWN_ERRORS
+}
+
 /** Returns true if the error means that the connection is lost and cannot run more statements. */
 export function isConnectionLost(error: unknown): boolean {
-  const { code, routine } = parseDriverError(error)
+  const { code, severity, routine } = parseDriverError(error)
+  if (severity === 'FATAL' || severity === 'PANIC') return true
   // A wrong number of parameters is reported as a protocol violation (08P01), but the connection
   // stays usable.
   return CONNECTION_LOST_CODES.test(code) && routine !== 'exec_bind_message'
@@ -172,10 +179,20 @@ function classifyDriverError(driver: DriverError): KnownError {
   // Only the server sets `routine`, and these codes are then about a connection that it has made itself.
   if (/^0800[16]$/.test(driver.code) && driver.routine !== undefined)
     return ['HF_DB_UNREACHABLE', `the database could not reach a foreign server: ${driver.message}`]
-  if (isConnectionLost(driver)) return ['HF_DB_UNREACHABLE', 'the connection was lost']
+  if (isConnectionLost(driver)) return describeLostConnection(driver)
   if (driver.code === '')
     return ['HF_DB_STATEMENT_FAILED', 'the driver could not send the statement; see the cause']
   return ['HF_DB_STATEMENT_FAILED', redactServerMessage(driver)]
+}
+
+function describeLostConnection({ severity, routine, message }: DriverError): KnownError {
+  // Only a pooler reports a severity without a routine. Its message names the cause, and has no row values.
+  if (severity === undefined || routine !== undefined)
+    return ['HF_DB_UNREACHABLE', 'the connection was lost']
+  const description = `the connection was lost: ${message}`
+  if (!message.includes('statement pooling')) return ['HF_DB_UNREACHABLE', description]
+  const fix = 'Holdfast needs transactions. Put the pooler into transaction mode or session mode.'
+  return ['HF_DB_UNREACHABLE', description, fix]
 }
 
 function buildErrorData({ code, constraint, table, column }: DriverError): unknown {
@@ -195,6 +212,7 @@ function parseDriverError(error: unknown): DriverError {
   return {
     code: field('code') ?? '',
     message: field('message') ?? String(error),
+    severity: field('severity'),
     constraint: field('constraint'),
     table: field('table'),
     column: field('column'),

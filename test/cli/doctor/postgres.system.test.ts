@@ -133,7 +133,7 @@ test('the URL for LISTEN must lead directly to the same database', async () => {
 
   assert.match(await check('pooler', url), /^pass: .*Set DATABASE_LISTEN_URL/)
   assert.match(await checkListen(appUrl), /^pass: /)
-  assert.match(await checkListen(url), /^fail: .*is a pooler/)
+  assert.match(await checkListen(url), /^fail: .*pooler in transaction mode/)
   assert.match(await checkListen(standby.url), /^fail: DATABASE_LISTEN_URL cannot be used/)
   const unreachable = Object.assign(new URL(appUrl), { port: 1 }).href
   assert.match(await checkListen(unreachable), /^fail: .*the connection was refused/)

@@ -1,8 +1,10 @@
-/** When the server refuses one more connection, callers wait for those that the pool already has. */
+/** A pool shares the connections that the server allows, and gives back those that it does not use. */
 import assert from 'node:assert/strict'
 import { test, type TestContext } from 'node:test'
 import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import { eventually } from '../../support/eventually.ts'
+import { startSupavisor } from '../../support/hosted-proxies.ts'
 import { startPgBouncer } from '../../support/pgbouncer.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
 
@@ -40,14 +42,49 @@ test('full-server-makes-callers-wait: callers share the connections that the ser
   assert.equal(await runTogether(pool, 30), 30)
 })
 
-test('full-server-makes-callers-wait: callers share the connections that a pooler allows', async (t) => {
-  const url = await freshPostgresUrl()
-  await using pooler = await startPgBouncer([url], 'transaction', ['max_client_conn = 3'])
-  const pool = connectPostgres({ url: pooler.through(url) })
-  t.after(() => pool.close())
-  await runTogether(pool, 1)
+const FULL_POOLERS = {
+  'PgBouncer refuses': (url: string) =>
+    startPgBouncer([url], 'transaction', ['max_client_conn = 3']),
+  'PgBouncer queues': (url: string) => startPgBouncer([url], 'session', ['default_pool_size = 3']),
+  'Supavisor refuses': (url: string) => startSupavisor(url, { mode: 'session', clientsMax: 3 }),
+}
 
-  assert.equal(await runTogether(pool, 30), 30)
+for (const [name, start] of Object.entries(FULL_POOLERS)) {
+  test(`full-server-makes-callers-wait: each caller is served if ${name} further connections`, async () => {
+    const url = await freshPostgresUrl()
+    await using pooler = await start(url)
+    await using stack = new AsyncDisposableStack()
+    const pool = connectPostgres({ url: pooler.through(url) })
+    const dedicated = pool.openDedicated?.() ?? assert.fail()
+    for (const each of [pool, dedicated]) stack.defer(() => each.close())
+
+    assert.equal(await runTogether(pool, 30), 30)
+    assert.equal(await runTogether(dedicated, 1), 1)
+  })
+}
+
+test('refusal-pauses-opening: a full server does not get an attempt from every caller', async (t) => {
+  const url = await freshPostgresUrl()
+  await using proxy = await startSupavisor(url, { mode: 'session', clientsMax: 1 })
+  let attempts = 0
+  const credentials = () => void (attempts += 1)
+  const pool = connectPostgres({ url: proxy.through(url), poolSize: 2, credentials })
+  t.after(() => pool.close())
+  const startMs = performance.now()
+
+  assert.equal(await runTogether(pool, 20), 20)
+
+  // Each pause lasts a second.
+  assert.ok(attempts <= 3 + (performance.now() - startMs) / 1_000, `${attempts} attempts`)
+})
+
+test('unused-connections-are-closed: a pool that nobody closes keeps no connection', async () => {
+  const url = await freshPostgresUrl()
+  const count = `select from pg_stat_activity where datname = current_database() and application_name = 'holdfast'`
+
+  await runTogether(connectPostgres({ url }), 1)
+
+  await eventually(async () => (await queryOnce(url, count)).length === 0)
 })
 
 test('a caller that gets none learns of the limit, and the pool grows once it is lifted', async (t) => {

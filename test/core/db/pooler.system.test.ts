@@ -162,7 +162,7 @@ test('a worker listens on DATABASE_LISTEN_URL, or reports why it cannot and keep
   await using stack = new AsyncDisposableStack()
   const { url, direct } = await openPooler(stack)
   for (const [listenUrl, reason] of [
-    [url, /is a pooler/],
+    [url, /has not passed on a test notification/],
     [await freshPostgresUrl(), /is not the same database/],
     ['postgres://ada:secret@127.0.0.1:1/shop', /127.0.0.1:1\/shop: the connection was refused/],
   ] as const) {

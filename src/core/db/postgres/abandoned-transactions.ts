@@ -17,7 +17,6 @@
  */
 import type { Statement } from '../connection.ts'
 
-// $1 is the process ID that the client was given. Behind a pooler it is not the server's, so nothing is set.
 const KEEPALIVES_SQL = `
   select set_config(name, wanted.value, false)
   from (values
@@ -28,16 +27,13 @@ const KEEPALIVES_SQL = `
     ('tcp_user_timeout', '15s')
   ) as wanted(name, value)
   join pg_settings using (name)
-  where pg_backend_pid()::text = $1
-    -- Keep a value that was chosen for this URL, role or database.
-    and source not in ('client', 'user', 'database', 'database user')`
+  -- Keep a value that was chosen for this URL, role or database.
+  where source not in ('client', 'user', 'database', 'database user')`
 
-/** Returns the statement after which the server closes a direct connection that is unreachable for 15 seconds. */
-export function keepalivesStatement(processId: unknown): Statement {
-  return { text: KEEPALIVES_SQL, params: [String(processId)] }
-}
+/** The statement after which the server closes a direct connection that is unreachable for 15 seconds. */
+export const SET_KEEPALIVES: Statement = { text: KEEPALIVES_SQL, params: [] }
 
-/** True for a script that undoes `keepalivesStatement`, as the one that follows each migration does. */
+/** True for a script that undoes `SET_KEEPALIVES`, as the one that follows each migration does. */
 export function resetsKeepalives({ text, params }: Statement): boolean {
   return params === undefined && /\breset all\b/i.test(text)
 }

@@ -1,12 +1,9 @@
 /**
  * Says why a connection could not be opened, and how to fix that.
  */
-import { databaseError } from '../sqlstate.ts'
+import { databaseError, isKnownError } from '../sqlstate.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
-
-/** The server, the database, the role or the pooler has reached its limit of connections. */
-export class ConnectionLimitError extends HoldfastError {}
 
 const REQUIRES_TLS = /no encryption|SSL off|SSL.* required|is insecure/i
 
@@ -32,10 +29,14 @@ const FIXES: readonly (readonly [cause: RegExp, fix: string])[] = [
     /certificate/i,
     "Add `sslmode=verify-full&sslrootcert=FILE` to the URL, with the provider's CA certificate. If it publishes none, use `sslmode=no-verify`.",
   ],
+  [
+    /tenant or user not found|endpoint ID|no tenant identifier/i,
+    "The provider's proxy cannot tell which database is meant. Copy the user and the host from its dashboard again.",
+  ],
   [/^3D000/, 'Correct the name of the database in the URL, or create it.'],
   [/^42501/, 'Grant the role `connect` on the database.'],
   [
-    /^53300|max_\w*client_conn/,
+    /^53300|max\w*[ _]client|too many/i,
     'Lower HOLDFAST_DB_POOL_SIZE, or raise the limit. `holdfast doctor` counts the connections.',
   ],
   [
@@ -58,13 +59,13 @@ export function toUnreachableError(
   const { code, detail, data, fix } = databaseError(error)
   const text = `${codeOf(error) ?? ''} ${isError(error) ? error.message : ''}`
   const message = isError(error) && !isHidden ? `: ${error.message}` : ''
-  // A pooler reports every refusal as a protocol violation, 28000 has many causes, and a failure
-  // before the server responds may have no code at all. Only their messages say what happened.
-  const isExplained = code === 'HF_DB_UNREACHABLE' && !/^(?:08P01|28000|ENETUNREACH)/.test(text)
-  const isAtLimit = /^53300|max_\w*client_conn/.test(text)
+  // A pooler has one code for every refusal, 28000 has many causes, and a failure before the
+  // server responds may have no code at all. Only their messages say what happened.
+  const isExplained =
+    code === 'HF_DB_UNREACHABLE' && isKnownError(error) && codeOf(error) !== '28000'
   const known =
     error instanceof HoldfastError ? fix : FIXES.find(([cause]) => cause.test(text))?.[1]
-  return new (isAtLimit ? ConnectionLimitError : HoldfastError)('HF_DB_UNREACHABLE', {
+  return new HoldfastError('HF_DB_UNREACHABLE', {
     detail: `${server}: ${isExplained ? detail : `could not open a connection${message}`}`,
     ...(known !== undefined && { fix: known }),
     data,

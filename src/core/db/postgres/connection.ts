@@ -8,8 +8,8 @@
  * Invariants:
  *   clients-always-have-error-listeners: A client always has an error listener, so losing an idle connection does not
  *     crash the process.
- *   dead-client-errors-have-codes: Every error from a dead client carries either a SQLSTATE of class 08 or the server's
- *     own code.
+ *   dead-client-errors-are-lost-connections: If the connection has not survived a statement, `isConnectionLost` is
+ *     true for its error, whatever code and severity the server or a pooler has given it.
  *   pooler-tracks-whatever-stays-prepared: Behind a known pooler, nothing stays prepared unless the pooler tracks it.
  *   unconfirmed-commit-is-no-success: A commit does not count as a success if its wait for a synchronous standby was
  *     canceled, or if a Citus worker did not confirm it.
@@ -18,20 +18,21 @@
  *   failure-waits-for-ready-server: A failure is reported only when the server is ready again or the connection is
  *     lost, so that the transaction's status is current.
  *
- * Only the public API of `pg` is used (ADR 0083), and the client's `processID`.
+ * Only the public API of `pg` is used (ADR 0083), and the client's `processID` and `connectionParameters`.
  */
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
-import { type Client, type ClientConfig, DatabaseError } from 'pg'
-import { isError } from '../../base/errors/is-error.ts'
+import { type Client, DatabaseError } from 'pg'
 import type { RowMode, Rows } from '../../model/executor.ts'
 import type { Connection, Statement } from '../connection.ts'
 import { addressOf } from '../pg-address.ts'
-import { isStalePreparedStatement } from '../sqlstate.ts'
+import { isConnectionLost, isStalePreparedStatement } from '../sqlstate.ts'
 import { afterUnref } from '../../base/world/node.ts'
 import { getArrayRowParser } from './array-row-parsers.ts'
-import { keepalivesStatement, resetsKeepalives } from './abandoned-transactions.ts'
+import { resetsKeepalives, SET_KEEPALIVES } from './abandoned-transactions.ts'
 import { Batch, type Execution, toWireValues } from './batch.ts'
+import { requireChannelBinding } from './channel-binding.ts'
+import type { OwnClientConfig } from './client-config.ts'
 import { createClient, DEFAULT_TYPES } from './driver-isolation.ts'
 import type { WireValue } from './messages.ts'
 import { type PreparedStatements, newStatement } from './prepared-statements.ts'
@@ -126,12 +127,13 @@ export class PgConnection {
    * returns.
    */
   static async open(
-    config: ClientConfig,
+    config: OwnClientConfig,
     makeStream: () => Socket | Duplex,
   ): Promise<PgConnection> {
     const stream = makeStream()
     const client = createClient({ ...config, stream: () => stream })
     const connection = new PgConnection(client, stream)
+    if (config.requiresChannelBinding === true) requireChannelBinding(client)
     try {
       await connection.#client.connect()
       return connection
@@ -194,7 +196,7 @@ export class PgConnection {
     const commands = toCommands(statements, isInTransaction, this.session)
     if (this.session?.isPooled !== false || !statements.some(resetsKeepalives))
       return this.#runAndClean(commands, results)
-    const restore: Command = { ...keepalivesStatement(this.processId), isHidden: true }
+    const restore: Command = { ...SET_KEEPALIVES, isHidden: true }
     return this.#runAndClean([...commands, restore], results)
   }
 
@@ -253,8 +255,9 @@ export class PgConnection {
       const done: Done = (error = this.#commitError) => {
         this.#running -= 1
         if (error === undefined) return resolve(results)
-        if (this.isAlive || hasCode(error)) return reject(error)
-        reject(new ConnectionLost('the connection was lost', { cause: this.#closeReason }))
+        if (this.isAlive || isConnectionLost(error)) return reject(error)
+        const cause = error instanceof DatabaseError ? error : this.#closeReason
+        reject(new ConnectionLost('the connection was lost', { cause }))
       }
       if (script === undefined) this.#sendBatch(commands, results, done)
       else this.#sendScript(script.text, results, done)
@@ -373,7 +376,3 @@ export function checkout(
 }
 
 const NO_ROWS = { rows: [], rowCount: 0 }
-
-function hasCode(error: unknown): boolean {
-  return isError(error) && typeof Reflect.get(error, 'code') === 'string'
-}

@@ -18,40 +18,20 @@ import { assert } from '../../base/errors/assert.ts'
 import { isHoldfastError } from '../../base/errors/error.ts'
 import { nodeTimers } from '../../base/world/node.ts'
 import { SessionRoutines } from '../session-routines.ts'
-import { keepalivesStatement } from './abandoned-transactions.ts'
+import { SET_KEEPALIVES } from './abandoned-transactions.ts'
+import { decidesTls, type OwnClientConfig, toClientConfig, withTls } from './client-config.ts'
 import { PgConnection } from './connection.ts'
 import { codeOf, mayRequireTls, toUnreachableError } from './connection-errors.ts'
 import { type CredentialsProvider, requestCredentials } from './credentials.ts'
-import {
-  describeSession,
-  INSPECT_SESSION,
-  parseOptions,
-  type SessionRow,
-  type Settings,
-  toLocalSettings,
-} from './session.ts'
+import { describeSession, INSPECT_SESSION, type SessionRow, toLocalSettings } from './session.ts'
 import { SELECT_SESSION_SETTINGS, SessionCleaner, type SessionSetting } from './session-cleaner.ts'
+import { findMissingSettings, withoutSettings } from './startup-options.ts'
 import { describeServer, isAmbiguous, parseUrl } from './url.ts'
 import { resolveUrlSchema, toUrlSchemaOption, type UrlSchema } from './url-schema.ts'
 import { PreparedStatements, trackingProbe } from './prepared-statements.ts'
 
 /** The timeout for a connection that no caller's deadline limits. */
 export const CONNECT_MS_MAX = 10_000
-
-/** The statement timeout, which equals the longest deadline that a caller can have. */
-const STATEMENT_MS_MAX = 60_000
-
-/** The idle time after which a connection starts sending TCP keepalive probes, in milliseconds. */
-const KEEP_ALIVE_DELAY_MS = 30_000
-
-/** The parameters of a URL that `pg` sends at startup, besides `options`. */
-const TIMEOUTS = [
-  'statement_timeout',
-  'lock_timeout',
-  'idle_in_transaction_session_timeout',
-] as const
-
-const NO_SETTINGS = Object.fromEntries([...TIMEOUTS, 'options'].map((name) => [name, undefined]))
 
 /** Holdfast's own `search_path` ends with the schemas in which servers keep extensions. */
 const SHARED_SCHEMAS = 'public,extensions'
@@ -105,14 +85,19 @@ export class Connector {
     this.#urlSchemaName = typeof schema === 'string' && schema !== '' ? schema : undefined
   }
 
-  /** @throws HF_DB_UNREACHABLE or HF_CONFIG_INVALID (effect none) */
-  async open(timeoutMs: number): Promise<PgConnection> {
+  /**
+   * @param stop - Ends the attempt. It has no effect on a connection that is open.
+   * @throws HF_DB_UNREACHABLE or HF_CONFIG_INVALID (effect none)
+   */
+  async open(timeoutMs: number, stop?: AbortSignal): Promise<PgConnection> {
     const timeout = new AbortController()
     const { promise: expired, reject } = Promise.withResolvers<never>()
-    const cancel = nodeTimers.after(Math.max(1, timeoutMs), () => {
+    const expire = (): void => {
       reject(new Error('timeout expired'))
       timeout.abort()
-    })
+    }
+    const cancel = nodeTimers.after(Math.max(1, timeoutMs), expire)
+    stop?.addEventListener('abort', expire)
     try {
       return await Promise.race([expired, this.#open(timeout.signal)])
     } catch (error) {
@@ -120,6 +105,7 @@ export class Connector {
       throw toUnreachableError(error, this.description, this.#isHidden)
     } finally {
       cancel()
+      stop?.removeEventListener('abort', expire)
     }
   }
 
@@ -152,10 +138,7 @@ export class Connector {
     const sendsSettings = !this.#rejectsSettings
     let connection: PgConnection
     try {
-      connection = await this.#connect(
-        sendsSettings ? config : { ...config, ...NO_SETTINGS },
-        signal,
-      )
+      connection = await this.#connect(sendsSettings ? config : withoutSettings(config), signal)
     } catch (error) {
       if (!sendsSettings || !isSettingRejected(error)) throw error
       this.#rejectsSettings = true
@@ -171,19 +154,17 @@ export class Connector {
   }
 
   /** See `tls-is-used-if-required`. */
-  async #connect(config: ClientConfig, signal: AbortSignal): Promise<PgConnection> {
-    const open = async (given: ClientConfig): Promise<PgConnection> => {
+  async #connect(config: OwnClientConfig, signal: AbortSignal): Promise<PgConnection> {
+    const open = async (given: OwnClientConfig): Promise<PgConnection> => {
       signal.throwIfAborted()
       return PgConnection.open(given, () =>
         addAbortSignal(signal, given.stream?.() ?? new Socket()),
       )
     }
-    const withTls = { ...config, ssl: { rejectUnauthorized: false } }
-    if (this.#requiresTls) return open(withTls)
+    if (this.#requiresTls) return open(withTls(config))
     return open(config).catch(async (refusal: unknown) => {
-      const isDecided = config.ssl !== undefined || process.env['PGSSLMODE'] || pg.defaults.ssl
-      if (isDecided || !mayRequireTls(refusal)) throw refusal
-      const connection = await open(withTls).catch((error: unknown) => {
+      if (decidesTls(config) || !mayRequireTls(refusal)) throw refusal
+      const connection = await open(withTls(config)).catch((error: unknown) => {
         throw error instanceof pg.DatabaseError ? error : refusal
       })
       this.#requiresTls = true
@@ -192,40 +173,25 @@ export class Connector {
   }
 
   /** The URL is parsed each time, so that renewed certificate files are read. */
-  async #readConfig(): Promise<ClientConfig> {
-    const { url, credentials: provider, schemaName } = this.#options
-    const driver: ClientConfig | undefined = this.#options.driver
-    const credentials = provider && (await requestCredentials(provider))
-    const parsed = parseUrl(url)
-    const options = parsed.options ?? driver?.options ?? process.env['PGOPTIONS']
-    const config: object = {
-      application_name: 'holdfast',
-      // This applies to statements outside a transaction, which set no timeout of their own.
-      statement_timeout: STATEMENT_MS_MAX,
-      ...driver,
-      ...parsed,
-      options:
-        schemaName === undefined ? options : withSchemas(options, schemaName, this.#urlSchemaName),
-      user: credentials?.user ?? parsed.user,
-      password: credentials?.password ?? parsed.password,
-      binary: false,
-      keepAlive: true,
-      // NAT gateways and firewalls silently drop connections that are idle for a few minutes.
-      keepAliveInitialDelayMillis: KEEP_ALIVE_DELAY_MS,
-    }
-    return config
+  async #readConfig(): Promise<OwnClientConfig> {
+    const { url, driver, credentials: provider, schemaName } = this.#options
+    const config = toClientConfig(url, driver, provider && (await requestCredentials(provider)))
+    if (schemaName === undefined) return config
+    return { ...config, options: withSchemas(config.options, schemaName, this.#urlSchemaName) }
   }
 
   async #inspect(connection: PgConnection, config: ClientConfig, isSent: boolean): Promise<void> {
-    const [inspected, , settings] = await connection.runPipelined<SessionRow & SessionSetting>([
-      { text: INSPECT_SESSION, params: [] },
-      keepalivesStatement(connection.processId),
+    let [row] = (await connection.query<SessionRow>(INSPECT_SESSION)).rows
+    const isPooled = row?.pid !== connection.processId
+    // A pooler may reject even the text of a statement that changes the session (no-state-behind-a-pooler).
+    const keepalives = isPooled ? [] : [SET_KEEPALIVES]
+    const results = await connection.runPipelined<SessionSetting>([
+      ...keepalives,
       SELECT_SESSION_SETTINGS,
     ])
-    connection.cleaner = new SessionCleaner(settings?.rows ?? [], this.#routines)
-    let row: SessionRow | undefined = inspected?.rows[0]
-    const isPooled = row?.pid !== connection.processId
-    const requested = isPooled || !isSent ? settingsOf(config) : []
+    connection.cleaner = new SessionCleaner(results.at(-1)?.rows ?? [], this.#routines)
+    const requested =
+      isPooled || !isSent ? await findMissingSettings(connection, config, isSent) : []
     if (requested.length > 0 && config.options) {
       const statements = [
         { text: toLocalSettings(requested).join('; ') },
@@ -252,13 +218,6 @@ function withSchemas(options = '', schemaName: string, urlSchema: string | undef
   const schemas = [schemaName].concat(urlSchema ?? []).map(toPathElement)
   const recorded = urlSchema === undefined ? '' : toUrlSchemaOption(urlSchema)
   return `${options} -c search_path=${schemas.join()},${path} ${recorded}`.trim()
-}
-
-function settingsOf(config: ClientConfig): Settings {
-  const timeouts = TIMEOUTS.filter((name) => Boolean(config[name])).map(
-    (name) => [name, String(config[name])] as const,
-  )
-  return [...parseOptions(config.options ?? ''), ...timeouts]
 }
 
 /** PgBouncer has no specific code for this. 0A000 is feature_not_supported. */

@@ -42,6 +42,8 @@ export function createClient(config: pg.ClientConfig): pg.Client {
   for (const [key] of saved) Reflect.set(pg.defaults, key, undefined)
   try {
     const client = new pg.Client(config)
+    // `pg` would read PGOPTIONS again, even for a pooler that has rejected it.
+    Object(client).connectionParameters.options = config.options
     exemptPgClient(client)
     return client
   } finally {

@@ -2,5 +2,5 @@
  * What the library needs from the PostgreSQL driver. `core/client/open-database.ts` loads it on demand.
  */
 
-export { fitPoolSize } from './pool-size.ts'
+export { capPoolSize, fitPoolSize } from './pool-size.ts'
 export { connectPostgres } from './pool.ts'

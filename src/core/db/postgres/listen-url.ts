@@ -2,11 +2,13 @@
  * Opens the listener's connection with a URL of its own, for a pool whose URL leads to a pooler.
  *
  * LISTEN succeeds on any database, and on the wrong one it silently receives nothing. Each new connection is therefore
- * compared with one of the pool.
+ * compared with one of the pool. The URL may lead to a proxy that gives each client its own session, as Neon's direct
+ * endpoint does. Only a notification can tell that from a pooler in transaction mode, so one is sent as a test.
  */
 import { withTimeout } from '../../base/async/with-timeout.ts'
+import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
-import { nodeClock, nodeTimers } from '../../base/world/node.ts'
+import { afterUnref, nodeClock, nodeTimers } from '../../base/world/node.ts'
 import { databaseError } from '../sqlstate.ts'
 import type { PgConnection } from './connection.ts'
 import { CONNECT_MS_MAX, type ConnectionOptions, Connector } from './connector.ts'
@@ -14,13 +16,18 @@ import { parseUrl } from './url.ts'
 
 /** Where a pool listens for notifications. */
 export interface ListenOptions {
-  /** A URL of the same database, without a pooler. If it has no password, the pool's `credentials` apply. */
+  /** A URL of the same database, on which notifications arrive. If it has no password, the pool's `credentials` apply. */
   readonly url: string
   /** Called at most once a minute while the URL cannot be used. The pool keeps trying. */
   readonly onError: (error: HoldfastError) => void
 }
 
 const REPORT_INTERVAL_MS = 60_000
+
+/** It has one name, because a pooler in transaction mode keeps each channel on its server connections. */
+const TEST_CHANNEL = 'holdfast_test'
+
+const TEST_MS_MAX = 3_000
 
 /** The start time tells a server from its standbys and copies, which have the same system identifier. */
 const SELECT_IDENTITY = `select current_database() || ' ' || extract(epoch from pg_postmaster_start_time()) as id`
@@ -41,24 +48,31 @@ export class ListenConnector {
   }
 
   /** Returns a connection whose session has the pool's schema, which is a part of each channel's name. */
-  async open(): Promise<PgConnection> {
+  async open(stop?: AbortSignal): Promise<PgConnection> {
     // The pool's other connections report a failure of this one.
-    const pooled = await this.#pooled.open(CONNECT_MS_MAX)
-    const expected = await identify(pooled).finally(() => pooled.endInBackground())
+    const pooled = await this.#pooled.open(CONNECT_MS_MAX, stop)
+    using ending = new DisposableStack()
+    ending.defer(() => pooled.endInBackground())
+    const expected = await identify(pooled)
     const { description } = this.#direct
     let direct: PgConnection | undefined
     try {
-      direct = await this.#direct.open(CONNECT_MS_MAX)
-      if (direct.session?.isPooled !== false) throw wrongUrlError(`${description} is a pooler`)
+      direct = await this.#direct.open(CONNECT_MS_MAX, stop)
+      const { session } = direct
+      assert(session !== undefined, 'an open connection has been inspected')
       if ((await identify(direct)) !== expected)
         throw wrongUrlError(
           `${description} is not the same database as ${this.#pooled.description}`,
         )
-      direct.session = { ...direct.session, schema: (pooled.session ?? direct.session).schema }
+      if (session.isPooled && !(await receivesNotifications(direct, pooled)))
+        throw wrongUrlError(
+          `${description} has not passed on a test notification, so it may be a pooler in transaction mode`,
+        )
+      direct.session = { ...session, schema: (pooled.session ?? session).schema }
       return direct
     } catch (error) {
       direct?.destroy()
-      this.#report(databaseError(error))
+      if (stop?.aborted !== true) this.#report(databaseError(error))
       throw error
     }
   }
@@ -93,7 +107,20 @@ async function identify(connection: PgConnection): Promise<string | undefined> {
   return (await withTimeout(nodeTimers, CONNECT_MS_MAX, selected)).rows[0]?.id
 }
 
+async function receivesNotifications(
+  listener: PgConnection,
+  sender: PgConnection,
+): Promise<boolean> {
+  const arrived = Promise.withResolvers<boolean>()
+  await withTimeout(nodeTimers, CONNECT_MS_MAX, listener.script(`listen ${TEST_CHANNEL}`))
+  listener.onNotification = () => arrived.resolve(true)
+  await withTimeout(nodeTimers, CONNECT_MS_MAX, sender.script(`notify ${TEST_CHANNEL}`))
+  const cancel = afterUnref(TEST_MS_MAX, () => arrived.resolve(false))
+  return arrived.promise.finally(cancel)
+}
+
 function wrongUrlError(detail: string): HoldfastError {
-  const fix = 'Use the direct URL of the database on its primary server.'
+  const fix =
+    'Use the direct URL of the database on its primary server, or a pooler in session mode.'
   return new HoldfastError('HF_CONFIG_INVALID', { detail, fix })
 }

@@ -6,8 +6,8 @@
  *     because notifications can be lost.
  *   reconnect-sends-empty-notification: `onNotification` is called with an empty payload after each connect, to cover
  *     notifications that were missed while disconnected.
- *   no-listening-behind-a-pooler: Behind a pooler, it does not listen. The pooler would pass the notifications to
- *     whichever client has the server connection next. `listen-url.ts` connects past the pooler.
+ *   no-listening-behind-a-pooler: Behind a pooler, it listens only on a URL that was given for this purpose
+ *     (`listen-url.ts`). In transaction mode, the notifications would reach whichever client has the server connection.
  */
 import { Wakeup } from '../../base/async/wakeup.ts'
 import { qualify } from '../framework-schema.ts'
@@ -28,12 +28,13 @@ interface Subscriber {
 
 /** It has a connection while it has subscribers. */
 export class Listener {
-  readonly #open: () => Promise<PgConnection>
+  readonly #open: () => Promise<PgConnection | undefined>
   readonly #subscribers = new Set<Subscriber>()
   readonly #changed = new Wakeup()
   #stop: AbortController | undefined
 
-  constructor(open: () => Promise<PgConnection>) {
+  /** `open` returns `undefined` if there is no place to listen. */
+  constructor(open: () => Promise<PgConnection | undefined>) {
     this.#open = open
   }
 
@@ -59,7 +60,7 @@ export class Listener {
     while (!stop.aborted) {
       try {
         const connection = await this.#open()
-        if (connection.session?.isPooled === true) return connection.endInBackground()
+        if (connection === undefined) return
         await this.#listen(connection, stop).finally(() => connection.destroy())
       } catch {
         // listener-never-gives-up: ignored, because the pool's other connections or `ListenConnector` report the

@@ -6,6 +6,7 @@
 import { afterUnref } from '../../base/world/node.ts'
 import { POOL_SIZE_DEFAULT } from '../connection-share.ts'
 import { type ConnectionOptions, Connector } from './connector.ts'
+import { parseUrl } from './url.ts'
 
 /** Selects the connections that the server, the database and the role allow. A limit of -1 means none. */
 export const CONNECTION_LIMITS_SQL = `
@@ -32,7 +33,15 @@ export async function fitPoolSize(
 ): Promise<number> {
   const limit = await readLimit(options).catch(() => Infinity)
   const size = Math.floor((Math.floor(limit / 2) - taken) / pools)
-  return Math.min(Math.max(size, POOL_SIZE_MIN), POOL_SIZE_DEFAULT)
+  return capPoolSize(options.url, Math.min(Math.max(size, POOL_SIZE_MIN), POOL_SIZE_DEFAULT))
+}
+
+/** Lowers a default size to the `connection_limit` with which a URL limits the pool of Prisma. */
+export function capPoolSize(url: string, size: number): number {
+  const limit = Number(parseUrl(url)['connection_limit'])
+  return Number.isInteger(limit) && limit > 0
+    ? Math.min(size, Math.max(limit, POOL_SIZE_MIN))
+    : size
 }
 
 async function readLimit(options: ConnectionOptions): Promise<number> {

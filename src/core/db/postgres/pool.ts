@@ -6,11 +6,10 @@
  * and the server rolls the transaction back.
  *
  * Invariants, in addition to those of `core/db/connection.ts`:
- *   unused-connections-are-closed: An unused connection is closed within twice `IDLE_MS_MAX`, unless it is the last
- *     one.
- *   full-server-makes-callers-wait: If the server allows no further connection, the caller waits for one that the pool
- *     has. A dedicated pool borrows one from the pool that has opened it.
+ *   unused-connections-are-closed: An unused connection is closed within twice `IDLE_MS_MAX`, so a pool that nobody
+ *     closes leaves nothing behind.
  */
+import { setMaxListeners } from 'node:events'
 import pg from 'pg'
 import type { Connection, ConnectionPool } from '../connection.ts'
 import { POOL_SIZE_DEFAULT } from '../connection-share.ts'
@@ -24,11 +23,12 @@ import {
 } from '../../base/world/node.ts'
 import { observeLoadedPg, observePg } from '../sql-clients/pg-driver.ts'
 import { checkout, type PgConnection } from './connection.ts'
-import { ConnectionLimitError } from './connection-errors.ts'
 import { CONNECT_MS_MAX, type ConnectionOptions, Connector } from './connector.ts'
+import { createDedicatedPool } from './dedicated-pool.ts'
 import { FailoverWatch } from './failover-watch.ts'
 import { ListenConnector, type ListenOptions } from './listen-url.ts'
 import { Listener } from './listener.ts'
+import { Opener } from './opener.ts'
 import { Semaphore } from './semaphore.ts'
 
 export { ensureDatabase } from './ensure-database.ts'
@@ -51,9 +51,6 @@ const WAITERS_MAX = 1_000
 /** A connection that is unused for this long is closed, as in `pg.Pool`. */
 const IDLE_MS_MAX = 10_000
 
-/** How long the pool stays smaller after the server has refused a connection (full-server-makes-callers-wait). */
-const REFUSED_SLOT_MS = 1_000
-
 /** How long `close` waits for connections that are still in use, in milliseconds. */
 const CLOSE_MS_MAX = 5_000
 const CLOSE_POLL_MS = 10
@@ -72,7 +69,7 @@ export function connectPostgres(options: PostgresOptions): ConnectionPool {
   observeLoadedPg()
   const connector = new Connector(options)
   const direct = options.listen && new ListenConnector(connector, options, options.listen)
-  return new PostgresPool(connector, options.poolSize ?? POOL_SIZE_DEFAULT, { direct })
+  return new PostgresPool(connector, options.poolSize ?? POOL_SIZE_DEFAULT, direct)
 }
 
 class PostgresPool implements ConnectionPool {
@@ -84,28 +81,37 @@ class PostgresPool implements ConnectionPool {
   readonly #idle: PgConnection[] = []
   readonly #inUse = new Set<PgConnection>()
   readonly #listener: Listener
-  readonly #lender: ConnectionPool | undefined
+  readonly #opener: Opener
+  readonly #closing = new AbortController()
   #isClosed = false
-  #opening = 0
   /** The fewest idle connections since the last sweep. That many were not needed in between. */
   #idleMin = 0
   #cancelSweep: (() => void) | undefined
 
-  constructor(
-    connector: Connector,
-    poolSize: number,
-    { lender, direct }: { lender?: ConnectionPool; direct?: ListenConnector | undefined },
-  ) {
-    this.#listener = new Listener(() => direct?.open() ?? this.#failover.open(CONNECT_MS_MAX))
-    this.#lender = lender
+  constructor(connector: Connector, poolSize: number, direct?: ListenConnector) {
+    const { signal } = this.#closing
+    // Each connection that is being opened listens to it.
+    setMaxListeners(0, signal)
+    this.#listener = new Listener(() => direct?.open(signal) ?? this.#openForListening())
     this.#connector = connector
-    this.#failover = new FailoverWatch((timeoutMs) => connector.open(timeoutMs))
+    this.#failover = new FailoverWatch((timeoutMs) => connector.open(timeoutMs, signal))
+    this.#opener = new Opener({
+      description: connector.description,
+      size: poolSize,
+      inUse: this.#inUse,
+      open: (timeoutMs) => this.#failover.open(timeoutMs),
+      onOpened: (connection) => (this.#isClosed ? connection.destroy() : this.#passOn(connection)),
+    })
     this.#semaphore = new Semaphore({
       name: connector.description,
       slotsMax: poolSize,
       waitersMax: WAITERS_MAX,
       timers: createNodeTimerWheel(),
     })
+  }
+
+  get hasConnection(): boolean {
+    return [...this.#idle, ...this.#inUse].some(({ isAlive }) => isAlive)
   }
 
   async acquire(waitMsMax: number): Promise<Connection> {
@@ -120,7 +126,7 @@ class PostgresPool implements ConnectionPool {
   }
 
   openDedicated(): ConnectionPool {
-    return new PostgresPool(this.#connector, 1, { lender: this })
+    return createDedicatedPool(new PostgresPool(this.#connector, 1), this)
   }
 
   usage(): ReturnType<Semaphore['usage']> {
@@ -133,6 +139,8 @@ class PostgresPool implements ConnectionPool {
     this.#cancelSweep?.()
     this.#listener.close()
     this.#semaphore.close()
+    this.#opener.close()
+    this.#closing.abort()
     for (const connection of this.#idle.splice(0)) {
       this.#inUse.add(connection)
       // `end` never settles if the connection was lost without notice, so the wait below is
@@ -147,20 +155,20 @@ class PostgresPool implements ConnectionPool {
 
   /** The caller must hold a slot. */
   async #open(deadline: Deadline): Promise<Connection> {
-    this.#opening += 1
     try {
-      const opened = this.#failover.open(deadline.remainingMs())
-      return this.#checkOut(await opened.finally(() => (this.#opening -= 1)))
+      return await this.#opener.obtain(deadline)
     } catch (error) {
-      const others = this.#opening + this.#idle.length + this.#inUse.size
-      const next = others > 0 ? this : this.#lender
-      if (next === this && error instanceof ConnectionLimitError)
-        afterUnref(REFUSED_SLOT_MS, () => this.#semaphore.release())
-      else this.#semaphore.release()
-      if (next === undefined || !(error instanceof ConnectionLimitError)) throw error
-      // The refusal explains a failure better than the wait that follows it.
-      return next.acquire(deadline.remainingMs()).catch(() => Promise.reject(error))
+      this.#semaphore.release()
+      throw error
     }
+  }
+
+  /** Returns `undefined` behind a pooler (no-listening-behind-a-pooler in `listener.ts`). */
+  async #openForListening(): Promise<PgConnection | undefined> {
+    const connection = await this.#failover.open(CONNECT_MS_MAX)
+    if (connection.session?.isPooled !== true) return connection
+    connection.endInBackground()
+    return undefined
   }
 
   #checkOut(connection: PgConnection): Connection {
@@ -186,22 +194,28 @@ class PostgresPool implements ConnectionPool {
     this.#failover.onRelease(connection, isBroken)
     if (isBroken || this.#isClosed || !connection.isClean) connection.destroy()
     else if (connection.prepared?.isRetired === true) connection.endInBackground()
-    else this.#idle.push(connection)
+    else this.#passOn(connection)
+    this.#opener.advance()
     this.#semaphore.release()
+  }
+
+  /** Gives a free connection to a caller that waits for a new one, or else keeps it. */
+  #passOn(connection: PgConnection): void {
+    const give = this.#opener.takeCaller()
+    if (give !== undefined) return give(this.#checkOut(connection))
+    this.#idle.push(connection)
     this.#scheduleSweep()
   }
 
   #scheduleSweep(): void {
-    if (this.#cancelSweep !== undefined || this.#idle.length < 2) return
+    if (this.#cancelSweep !== undefined || this.#idle.length === 0) return
     this.#idleMin = this.#idle.length
     this.#cancelSweep = afterUnref(IDLE_MS_MAX, () => this.#closeUnused())
   }
 
-  /** The last connection stays open, so that the next request or lease renewal does not wait. */
   #closeUnused(): void {
     this.#cancelSweep = undefined
-    const count = Math.min(this.#idleMin, this.#idle.length - 1)
-    for (const connection of this.#idle.splice(0, count)) connection.endInBackground()
+    for (const connection of this.#idle.splice(0, this.#idleMin)) connection.endInBackground()
     this.#scheduleSweep()
   }
 }

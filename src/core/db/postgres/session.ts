@@ -16,7 +16,6 @@ import { isRollbackToSavepoint } from '../transaction.ts'
 import { SERVICE_SCHEMA_SQL, URL_SCHEMA_SETTING } from '../framework-schema.ts'
 import type { Statement } from '../connection.ts'
 import { assert } from '../../base/errors/assert.ts'
-import { HoldfastError } from '../../base/errors/error.ts'
 import { transactionTimeoutsMs } from './abandoned-transactions.ts'
 
 /** What is known about an open connection. */
@@ -88,34 +87,6 @@ export function describeSession(
     transactionTimeoutMs: row.transactionTimeoutMs,
     settings: settings.length === 0 ? undefined : toLocalSettings(settings),
   }
-}
-
-/**
- * Parses the `options` parameter: `-c name=value` or `--name=value`, separated by spaces that are
- * not escaped with a backslash.
- *
- * @throws HF_CONFIG_INVALID (effect none) for any other switch, and for a role.
- */
-export function parseOptions(options: string): Settings {
-  const words = (options.match(/(?:\\.|[^\s\\])+/gs) ?? []).filter((word) => word !== '-c')
-  return words.map((word) => {
-    const [, name, value] = /^(?:-c|--)?(\w[\w.-]*)=(.*)$/s.exec(word) ?? []
-    if (name?.toLowerCase() === 'role') throw roleOptionError()
-    if (name !== undefined && value !== undefined)
-      return [name.replaceAll('-', '_'), value.replaceAll(/\\(.)/gs, '$1')]
-    throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: "behind a connection pooler, the URL's `options` can only contain settings",
-      fix: 'Write each one as `-c name=value`.',
-    })
-  })
-}
-
-/** Tenancy, fences and migrations reset the role, which would select the login role instead. */
-function roleOptionError(): HoldfastError {
-  return new HoldfastError('HF_CONFIG_INVALID', {
-    detail: "behind a connection pooler, the URL's `options` cannot set the role",
-    fix: 'Make it the default of the login role instead: ALTER ROLE <login> SET role = <role>',
-  })
 }
 
 /** What a connection knows about a statement on the server. */

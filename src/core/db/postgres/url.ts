@@ -8,6 +8,7 @@
 import { type ConnectionOptions, parse } from 'pg-connection-string'
 import { HoldfastError } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
+import { translateSecurityParameters } from './url-security.ts'
 
 /** Splits a URL into the scheme with the authority, the path, and the rest. */
 const PARTS = /^([^/?#]*(?:\/\/[^/?#]*)?)([^?#]*)(.*)$/s
@@ -31,8 +32,9 @@ const FORM_FIX =
 export function parseUrl(url: string): ConnectionOptions {
   if (!FORM.test(url) || MISPLACED_PASSWORD.test(url.replace(USER_INFO, '')))
     throw invalidUrlError(FORM_FIX)
+  const translated = translateSecurityParameters(url, isAmbiguous(url))
   try {
-    return parse(url)
+    return parse(translated)
   } catch (error) {
     // The cause is omitted because it may repeat the URL.
     const [path, code] = ['path', 'code'].map((key): unknown => Reflect.get(Object(error), key))

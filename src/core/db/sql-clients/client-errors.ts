@@ -4,6 +4,8 @@ import { member } from './members.ts'
 /** The members in which libraries keep the error that they have wrapped. */
 const WRAPPED = ['cause', 'driverError', 'original', 'nativeError', 'meta', 'driverAdapterError']
 
+const FIELDS = ['severity', 'constraint', 'table', 'column', 'routine', 'where']
+
 const DEPTH_MAX = 6
 
 /** Rules out Prisma's own codes, such as P2010, and those of the operating system, such as EPIPE. */
@@ -23,10 +25,7 @@ export function findServerError(thrown: unknown): (Error & { readonly code: stri
       const code = sqlStateOf(each)
       if (code === undefined) continue
       const message = String(member(each, 'originalMessage') ?? member(each, 'message'))
-      const fields = ['constraint', 'table', 'column', 'routine', 'where'].map((name) => [
-        name,
-        member(each, name),
-      ])
+      const fields = FIELDS.map((name) => [name, member(each, name)])
       return Object.assign(new Error(message, { cause: thrown }), Object.fromEntries(fields), {
         code,
       })
