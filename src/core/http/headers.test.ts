@@ -80,12 +80,12 @@ test('`Retry-After` is parsed as seconds, or as a date relative to the `Date` he
   assert.equal(readRetryAfterMs('Wed, 21 Oct 2015 07:28:30 GMT', undefined), undefined)
 })
 
-test('an idempotency key is 1 to 255 visible characters, or the request is rejected', async () => {
+test('an idempotency key is 1 to 255 printable characters, or the request is rejected', async () => {
   const quoted = fc.string({ maxLength: 300 }).map((text) => `"${text}"`)
   await fc.assert(
     fc.property(fc.oneof(field, quoted), (text) => {
       try {
-        assert.match(readKey(text), /^[\x21-\x7e]{1,255}$/)
+        assert.match(readKey(text), /^[\x20-\x7e]{1,255}$/)
       } catch (error) {
         if (!isHoldfastError(error)) throw error
         assert.match(error.code, /^HF_IDEMPOTENCY_KEY_(MISSING|INVALID)$/)

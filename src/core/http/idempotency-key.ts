@@ -8,16 +8,19 @@
  * Invariants:
  *   keys-are-safe-to-store: A key has 1 to 255 characters and no control characters, so it is safe in a table row and
  *     in a log.
- *   caller-keys-are-visible-ascii: A key that the caller chose is visible ASCII, so every HTTP stack transmits it
- *     unchanged.
+ *   caller-keys-are-printable-ascii: A key that the caller chose is printable ASCII, which is what a header can carry.
+ *   bare-keys-are-literal: A header without quotes is the key as a whole, even if it contains a semicolon. Stored keys
+ *     depend on that.
  *
  * Follows IETF draft-ietf-httpapi-idempotency-key-header, in which the value is a quoted
- * structured-field string.
+ * structured-field string. The draft defines no parameters, so they are ignored.
  */
 import { createHash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
+import { parseStructuredString } from './structured-string.ts'
 
 const CHARS_MAX = 255
+const PRINTABLE = /^[\x20-\x7e]{1,255}$/
 const VISIBLE = /^[\x21-\x7e]{1,255}$/
 /** Matches visible ASCII without quotes or backslashes. */
 const PLAIN = /^[\x21\x23-\x5b\x5d-\x7e]{1,255}$/
@@ -46,13 +49,13 @@ function isKey(key: string): boolean {
 /**
  * Validates a key that the caller chose, and returns it.
  *
- * @throws HF_IDEMPOTENCY_KEY_INVALID (effect none) unless the key has 1 to 255 visible ASCII
+ * @throws HF_IDEMPOTENCY_KEY_INVALID (effect none) unless the key has 1 to 255 printable ASCII
  *   characters.
  */
 export function validateKey(key: string): string {
-  if (VISIBLE.test(key)) return key
+  if (PRINTABLE.test(key)) return key
   throw new HoldfastError('HF_IDEMPOTENCY_KEY_INVALID', {
-    detail: `the idempotency key has ${key.length} characters, but it must have 1 to ${CHARS_MAX}, all visible ASCII`,
+    detail: `the idempotency key has ${key.length} characters, but it must have 1 to ${CHARS_MAX}, all printable ASCII`,
   })
 }
 
@@ -81,18 +84,20 @@ export function readKey(text: string | undefined): string {
       detail: 'the request has no Idempotency-Key header',
     })
   }
-  if (!text.startsWith('"')) return validateKey(text)
-  const [, quoted] = /^"((?:[\x21\x23-\x5b\x5d-\x7e]|\\["\\])*)"$/.exec(text) ?? []
-  if (quoted !== undefined) return validateKey(quoted.replaceAll(/\\(["\\])/g, '$1'))
+  // A bare key has no space, because a repeated header arrives as its values with a comma and a space between them.
+  const isBare = !text.startsWith('"') && !text.includes(' ')
+  const key = isBare ? text : parseStructuredString(text)
+  if (key !== undefined) return validateKey(key)
   throw new HoldfastError('HF_IDEMPOTENCY_KEY_INVALID', {
     detail:
-      'the Idempotency-Key header starts with a quote but is not a valid quoted string of visible ASCII',
+      'the Idempotency-Key header is neither a key without spaces nor one valid quoted string of printable ASCII',
+    fix: 'Send the header once, and put a key with spaces in double quotes.',
   })
 }
 
 /**
- * Formats the header for a key. A derived key that is not valid in a header is sent as its SHA-256
- * hash.
+ * Formats the header for a key. A key that is not visible ASCII is sent as its SHA-256 hash. That
+ * includes one with a space, because providers have stored its hash, and many refuse spaces.
  */
 export function writeKey(key: string): string {
   // This fast path covers almost every key, and is ten times cheaper than escaping.

@@ -259,6 +259,14 @@ for (const library of CLIENTS.filter(({ name }) => ['pg', 'TypeORM'].includes(na
       assert.match((await send(optional, { key: 'a b' })).text, /HF_IDEMPOTENCY_KEY_INVALID/)
     })
 
+    test('a quoted key can have a space, and its parameters do not make it another key', async () => {
+      await using app = await start()
+
+      for (const key of ['"a b"', '"a b";v=1', 'c', '"c";v=1']) await send(app, { key })
+
+      assert.equal(await app.countOrders(), 2)
+    })
+
     test('a missing caller is an error, even without a key', async () => {
       for (const caller of [undefined, null, '', 'undefined', Number.NaN, {}]) {
         await using app = await start(undefined, Object({ caller }))

@@ -181,7 +181,7 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     effect: 'none',
     status: 400,
     title: 'the idempotency key is invalid',
-    fix: 'Use 1 to 255 visible ASCII characters.',
+    fix: 'Use 1 to 255 printable ASCII characters.',
   },
   HF_IDEMPOTENCY_KEY_MISMATCH: {
     effect: 'none',
