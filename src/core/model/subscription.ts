@@ -41,7 +41,10 @@ import { assertNoSurplus } from './surplus-arguments.ts'
 export interface ReceivedEvent<E> {
   /** The payload, as parsed by the event's schema. */
   readonly event: ReceivedPayload<E>
-  /** The event's ID. It is the same for every delivery attempt and every subscriber. */
+  /**
+   * The event's ID. It is the same for every delivery attempt and every subscriber, so give a call of an API the key
+   * `deriveIdempotencyKey(id, name)`.
+   */
   readonly id: string
   /**
    * The hybrid logical clock (HLC) timestamp at which the event was emitted, as a sortable string.

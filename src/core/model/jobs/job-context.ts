@@ -48,7 +48,10 @@ export interface JobContext<C extends EventGroup, Tx, Input, Result, Checkpoint>
    * Above 1, an earlier start may have had its effect. It can exceed `retry.maxAttempts`, which counts only failures.
    */
   readonly attempt: number
-  /** A UUID that is the same in every attempt. Pass it to an SDK, with a suffix for each of several calls. */
+  /**
+   * A UUID that is the same in every attempt. Pass it to one call of an API, and give each further call
+   * `deriveIdempotencyKey(idempotencyKey, name)`.
+   */
   readonly idempotencyKey: string
   /** Aborts after a cancellation, the timeout, a shutdown or the loss of the lease. Stop soon when it does. */
   readonly signal: AbortSignal

@@ -34,7 +34,10 @@ interface ProgressContext {
 /** What the function of a `step` receives. It holds no transaction. */
 export interface StepContext<C extends EventGroup, Tx, Chunk = never>
   extends BasePrepareContext<Tx>, PrincipalContext<C>, EndingContext, ProgressContext {
-  /** A UUID that is the same in every attempt, also after a shard move or a restore. Pass it to an SDK. */
+  /**
+   * A UUID that is the same in every attempt, also after a shard move or a restore. Pass it to one call of an API, and
+   * give each further call `deriveIdempotencyKey(idempotencyKey, name)`.
+   */
   readonly idempotencyKey: string
   /**
    * Counts the starts of this function from 1, including those that a crash or a deploy has interrupted.

@@ -1,6 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { describeHttpCall, listRepeatedCalls, type VendorCall } from './vendor-calls.ts'
+import { deriveIdempotencyKey } from 'holdfast'
+import {
+  describeHttpCall,
+  describeMethodCall,
+  listRepeatedCalls,
+  type VendorCall,
+} from './vendor-calls.ts'
 
 function call(description: string, text = '{"cents":500}'): VendorCall {
   const [vendor = '', method = '', path = ''] = description.split(' ')
@@ -45,4 +51,12 @@ test('a refund that is repeated does not undo itself', () => {
 test('a PUT under a new name is a repeat if it has JSON, but not if it has a file', () => {
   assert.deepEqual(listRepeats([put(), put()], [put()]), ['bank PUT /items/:id'])
   assert.deepEqual(listRepeats([put('GIF89a'), put('GIF89a')], [put('GIF89a')]), [])
+})
+
+test('a key from deriveIdempotencyKey is recognized, whatever its parameter is named', () => {
+  const jobId = '0199c82c-c000-7000-8000-000000000001'
+  const key = deriveIdempotencyKey(jobId, 'refund')
+  const refund = { path: ['bank', 'refund'], source: '(order, token) => {}', args: ['o1', key] }
+
+  assert.equal(describeMethodCall(refund, [jobId]).key, key)
 })
