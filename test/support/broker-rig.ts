@@ -233,8 +233,11 @@ export function byKey(seen: readonly Step[]): Readonly<Record<string, readonly n
 }
 
 /** Starts the broker's receiver for `orders` and returns the error with which it fails. */
-export async function failureOfStart(createBroker: BrokerFactory): Promise<HoldfastError> {
-  const { system, orders: service } = eventSystem()
+export async function failureOfStart(
+  createBroker: BrokerFactory,
+  name: 'orders' | 'inventory' = 'orders',
+): Promise<HoldfastError> {
+  const { system, [name]: service } = eventSystem()
   const network = {
     send: () => Promise.reject(new Error()),
     listen: () => Promise.reject(new Error()),

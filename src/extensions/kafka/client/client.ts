@@ -128,11 +128,15 @@ export function isRejectedRecord({ code }: HoldfastError): boolean {
 const ACL_FIX =
   'Grant the ACLs that docs/services/reference/brokers.md lists, or create the topic in advance.'
 
+/** What to do if a broker lacks a request, or a version of one. */
+export const VERSION_FIX = 'Use Kafka 3.5 or later, or a broker that supports the same requests.'
+
 /** The errors that a retry does not resolve. */
 const FIXES = {
   SASL_AUTHENTICATION_FAILED: 'Correct the user and the password in the Kafka URL.',
   UNSUPPORTED_SASL_MECHANISM:
     'Set `?mechanism=` in the Kafka URL to one that the cluster has enabled.',
+  UNSUPPORTED_VERSION: VERSION_FIX,
   TOPIC_AUTHORIZATION_FAILED: ACL_FIX,
   GROUP_AUTHORIZATION_FAILED: ACL_FIX,
   INCONSISTENT_GROUP_PROTOCOL:
@@ -157,6 +161,8 @@ function toHoldfastError(topic: string, cause: unknown): HoldfastError {
       cause,
       fix: 'If the topic is compacted, give the event an `orderingKey`.',
     })
+  if (isError(cause) && kafka.findErrorBy(cause, 'code', kafka.UnsupportedApiError.code) !== null)
+    return new HoldfastError('HF_BROKER_MISCONFIGURED', { detail, cause, fix: VERSION_FIX })
   const [, fix] = Object.entries(FIXES).find(([name]) => isKafkaError(cause, name)) ?? []
   return fix === undefined
     ? new HoldfastError('HF_BROKER_UNAVAILABLE', { detail, cause })

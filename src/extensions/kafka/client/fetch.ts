@@ -11,6 +11,7 @@
  * @see Apache Kafka 4.1, "Protocol" (Fetch, version 13) and "Message Format".
  */
 import {
+  type Base,
   createAPI,
   FetchIsolationLevels,
   IS_COMPRESSED,
@@ -20,7 +21,9 @@ import {
   ResponseError,
   Writer,
 } from '@platformatic/kafka'
+import { HoldfastError } from '../../../core/base/errors/error.ts'
 import type { Position } from '../positions.ts'
+import { VERSION_FIX } from './client.ts'
 import { BATCH_BYTES_MAX, decompress } from './decompress.ts'
 import type { IncomingRecord } from './records.ts'
 
@@ -56,7 +59,25 @@ const READ_MAX = { bytes: 1024 * 1024, records: 10_000 }
 const TOO_LARGE = `it exceeds ${RECORD_MAX.bytes} bytes or ${RECORD_MAX.headers} headers`
 const NO_CONTENT = { key: null, value: null, headers: new Map<string, null>() }
 
+/** The first version that names a topic by its ID, and so cannot read from one that was deleted and created again. */
 const FETCH = { key: 1, version: 13 }
+
+/**
+ * Checks that the cluster supports `fetchApi`. The client negotiates the version of every other request.
+ *
+ * @throws HF_BROKER_MISCONFIGURED (effect none), or an error of the client
+ */
+export async function assertFetchIsSupported(client: Pick<Base, 'listApis'>): Promise<void> {
+  const offered = (await client.listApis()).find(({ apiKey }) => apiKey === FETCH.key)
+  const { minVersion = 0, maxVersion = -1 } = offered ?? {}
+  if (minVersion <= FETCH.version && FETCH.version <= maxVersion) return
+  const versions =
+    offered === undefined ? 'no version' : `the versions ${minVersion} to ${maxVersion}`
+  throw new HoldfastError('HF_BROKER_MISCONFIGURED', {
+    detail: `the Kafka broker supports ${versions} of Fetch, but Holdfast needs version ${FETCH.version}`,
+    fix: minVersion > FETCH.version ? 'Upgrade Holdfast.' : VERSION_FIX,
+  })
+}
 
 /** Fetches from one partition of one topic. */
 export const fetchApi: ReturnType<typeof createAPI<[FetchRequest], FetchResponse>> = createAPI(

@@ -13,7 +13,7 @@
 import { Consumer, ListOffsetTimestamps } from '@platformatic/kafka'
 import type { Position } from '../positions.ts'
 import { isKafkaError, KafkaClient, type ClientSettings } from './client.ts'
-import { fetchApi, type Fetched, readRecords } from './fetch.ts'
+import { assertFetchIsSupported, fetchApi, type Fetched, readRecords } from './fetch.ts'
 import { readMetadata } from './topic-admin.ts'
 
 /** Kafka exceeds this if the first batch is larger. */
@@ -25,6 +25,8 @@ const FETCH_WAIT_MS = 2_000
 export class PartitionLog {
   readonly #topic: string
   readonly #client: KafkaClient<Consumer>
+  /** The client that has checked the broker's versions. A failure replaces it, so they are checked again. */
+  #checked: Consumer | undefined
 
   constructor(settings: ClientSettings, topic: string) {
     this.#topic = topic
@@ -39,6 +41,8 @@ export class PartitionLog {
   /** Waits briefly for records. @throws HF_BROKER_* */
   async fetch(from: Position): Promise<Fetched> {
     return this.#client.run(async (consumer) => {
+      if (this.#checked !== consumer) await assertFetchIsSupported(consumer)
+      this.#checked = consumer
       const { topics, brokers } = await consumer.metadata({ topics: [this.#topic] })
       const { id: topicId, partitions } =
         topics.get(this.#topic) ?? (await readMetadata(consumer, this.#topic))

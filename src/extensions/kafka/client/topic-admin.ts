@@ -12,6 +12,7 @@ import { isError } from '../../../core/base/errors/is-error.ts'
 import { nodeRandom, nodeTimers } from '../../../core/base/world/node.ts'
 import type { KafkaAddress } from '../declarations/settings.ts'
 import { isKafkaError, KafkaClient, type ClientSettings } from './client.ts'
+import { assertFetchIsSupported } from './fetch.ts'
 import { initialSettings, type Topic, type TopicState } from './topics.ts'
 
 type MetadataClient = Pick<Base, 'metadata'>
@@ -89,6 +90,7 @@ export async function inspect(
   const client = createAdmin({ world, address, connection, clientId: 'holdfast-doctor' }, topic)
   try {
     return await client.run(async (admin) => {
+      if (topic.access === 'read') await assertFetchIsSupported(admin)
       const found = await findMetadata(admin, topic.name)
       return found && { partitions: found.partitions, configs: await readConfigs(admin, topic) }
     })

@@ -14,6 +14,7 @@ import type { RelayProblem } from '../../../core/events/delivery/health.ts'
 import { PARTITIONS } from '../../../core/events/outbox/partition.ts'
 import { type StoredPosition, TopicPositions } from '../positions.ts'
 import { isKafkaError, KafkaClient } from './client.ts'
+import { assertFetchIsSupported } from './fetch.ts'
 import { gather } from './gather.ts'
 import { PartitionLog } from './partition-log.ts'
 import {
@@ -72,6 +73,8 @@ export class TopicConsumer {
   /** Makes sure that the topic exists and that each partition has a position. @throws HF_BROKER_*, HF_DB_* */
   async prepare(): Promise<void> {
     const { topic, settings, positions } = this.#options
+    // An older broker has no topic IDs, and positions without them would look like lost data after its upgrade.
+    if (this.#partitions === 0) await this.#admin.run(assertFetchIsSupported)
     if (topic.kind === 'events') await this.#admin.run(async (admin) => this.#claim.verify(admin))
     const found = await this.#admin.run(async (admin) =>
       ensureTopic(admin, topic, settings.replicas),
