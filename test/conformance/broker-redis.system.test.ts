@@ -87,6 +87,82 @@ test('queues-deliver-in-order, unacknowledged-messages-are-redelivered: a messag
   }
 })
 
+async function command(...args: readonly string[]): Promise<RedisReply | undefined> {
+  return server?.command(...args)
+}
+
+/** Returns one queue as several processes see it. Each call of `start` is another process. */
+function shareQueue(prefix: string) {
+  const settings = { prefix, messagesMax: 10, bytesMax: 1_000 }
+  const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom, network: noNetwork }
+  const queue = { edge: EDGE, partition: 0 }
+  const stream = `${prefix}:${EDGE}:0`
+  const processes = new AsyncDisposableStack()
+  return {
+    stream,
+    start() {
+      const queues = new RedisQueues(world, new URL(server?.url ?? ''), settings)
+      processes.defer(() => queues.close())
+      return {
+        put: (id: string) => queues.put(queue, { id, type: 'text/plain', body: Buffer.from(id) }),
+        take: (waitMs = 60_000) => queues.take(queue, waitMs, new AbortController().signal),
+      }
+    },
+    async listConsumers() {
+      const consumers = await command('XINFO', 'CONSUMERS', stream, 'holdfast')
+      assert.ok(Array.isArray(consumers))
+      return consumers.map(([, name]) => String(name))
+    },
+    [Symbol.asyncDispose]: () => processes.disposeAsync(),
+  }
+}
+
+test('restarts-add-no-consumer: processes that abandon a message leave one consumer, and the message', async () => {
+  await using queue = shareQueue('restarts')
+  await queue.start().put('first')
+
+  for (const redeliveries of [0, 1, 2]) {
+    const taken = await queue.start().take()
+    assert.deepEqual([bodyOf(taken), taken?.redeliveries], ['first', redeliveries])
+    taken?.nack(0)
+  }
+
+  assert.deepEqual(await queue.listConsumers(), ['holdfast'])
+})
+
+test('one-claim-per-queue: a process that has lost its claim cannot release that of the next one', async () => {
+  await using queue = shareQueue('stale')
+  const [stale, next] = [queue.start(), queue.start()]
+  await stale.put('first')
+  const lost = await stale.take()
+  lost?.nack(0)
+  await next.take()
+
+  lost?.nack(0)
+
+  assert.equal(await stale.take(100), undefined)
+})
+
+test('the consumers that 0.4 has left are deleted, but not while one holds a message', async () => {
+  await using queue = shareQueue('leftovers')
+  const { stream } = queue
+  await queue.start().put('first')
+  await command('XGROUP', 'CREATE', stream, 'holdfast', '0')
+  await command('XGROUP', 'CREATECONSUMER', stream, 'holdfast', 'stopped')
+  await command('XREADGROUP', 'GROUP', 'holdfast', 'crashed', 'STREAMS', stream, '>')
+  const reader = queue.start()
+
+  assert.equal(await reader.take(100), undefined)
+  assert.deepEqual(await queue.listConsumers(), ['crashed'])
+
+  const pending = await command('XPENDING', stream, 'holdfast')
+  assert.ok(Array.isArray(pending))
+  await command('XCLAIM', stream, 'holdfast', 'crashed', '0', String(pending[1]), 'IDLE', '60000')
+  assert.equal(bodyOf(await reader.take()), 'first')
+  await queue.start().take(100)
+  assert.deepEqual(await queue.listConsumers(), ['holdfast'])
+})
+
 test('lossy-redis-is-refused: a server without an append-only file is rejected, unless data loss is accepted', async (context) => {
   const volatile = await RedisServer.start(['--appendonly', 'no'])
   context.after(() => volatile.stop())

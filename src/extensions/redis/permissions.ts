@@ -13,7 +13,8 @@ import { edgePrefix, ownerKey } from './names.ts'
 const BASE_RULES = 'clearselectors resetkeys resetchannels -@all +ping +info +select'
 const PRODUCER_COMMANDS = '+eval +exists +get +set +xlen +xadd +publish'
 const CONSUMER_COMMANDS =
-  '+eval +xgroup|create +xpending +xclaim +xreadgroup +xack +xdel +decrby +publish +subscribe'
+  '+eval +xgroup|create +xgroup|delconsumer +xinfo|consumers +xpending +xclaim +xreadgroup +xack +xdel ' +
+  '+decrby +publish +subscribe'
 
 /** Returns one line with an `ACL SETUSER` command for each service, and for each external producer. */
 export function generateRedisPermissions(

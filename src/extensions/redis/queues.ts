@@ -7,6 +7,7 @@
  * Invariants, in addition to those of `extensions/brokers/queues.ts`:
  *   one-claim-per-queue: At most one message of a queue is claimed at a time, by one consumer. The claim expires after
  *     CLAIM_TIMEOUT_MS without a heartbeat.
+ *   restarts-add-no-consumer: The group of a queue gains no consumer when a process starts, stops or crashes.
  *   lossy-redis-is-refused: Startup fails if the server could evict acknowledged messages, or if it would lose them on
  *     restart and `acceptDataLoss` is not set.
  */
@@ -17,14 +18,19 @@ import { HoldfastError, isHoldfastError } from '../../core/base/errors/error.ts'
 import type { BrokerGuarantees } from '../../core/model/broker-guarantees.ts'
 import type { EventEdge } from '../../core/model/event-edge.ts'
 import { sleep } from '../../core/base/world/wait.ts'
-import { uuid } from '../../core/base/world/random.ts'
 import type { World } from '../../core/base/world/world.ts'
 import type { PrefixOwner } from '../brokers/prefix-owner.ts'
 import { claimPrefix } from './claim-prefix.ts'
 import { type RedisReply, RedisConnection, replyToString } from './connection.ts'
 import { DEDUPE_MS, MESSAGE_BYTES_MAX, REDIS_STREAMS } from './guarantees.ts'
 import { edgePrefix } from './names.ts'
-import { ACK_SCRIPT, SET_IDLE_SCRIPT, PUBLISH_SCRIPT, CLAIM_SCRIPT } from './scripts.ts'
+import {
+  ACK_SCRIPT,
+  CLAIM_SCRIPT,
+  DELETE_CONSUMERS_SCRIPT,
+  PUBLISH_SCRIPT,
+  SET_IDLE_SCRIPT,
+} from './scripts.ts'
 
 /** The key prefix and the storage limits per edge. */
 export interface RedisQueueSettings {
@@ -48,7 +54,6 @@ export class RedisQueues implements PulledQueues {
   readonly guarantees: BrokerGuarantees = REDIS_STREAMS
   readonly #world: World
   readonly #settings: RedisQueueSettings
-  readonly #consumerId: string
   readonly #commands: RedisConnection
   readonly #subscriber: RedisConnection
   readonly #closed = new AbortController()
@@ -61,7 +66,6 @@ export class RedisQueues implements PulledQueues {
   constructor(world: World, url: URL, settings: RedisQueueSettings) {
     this.#world = world
     this.#settings = settings
-    this.#consumerId = uuid(world.random, world.clock.wallMs())
     this.#commands = new RedisConnection(url)
     this.#subscriber = new RedisConnection(url)
   }
@@ -127,15 +131,13 @@ export class RedisQueues implements PulledQueues {
     signal: AbortSignal,
   ): Promise<ReceivedMessage | undefined> {
     const name = this.#streamKey(queue)
+    const isFirstRead = !this.#notifications.has(name)
+    if (isFirstRead) this.#deleteUnusedConsumers(name)
     const notifications = this.#getNotifications(name)
     const limit = Deadline.in(this.#world.clock, waitMs)
     while (!signal.aborted && !limit.hasPassed()) {
       const countBefore = notifications.count
-      const reply = await this.#runScript(
-        CLAIM_SCRIPT,
-        [name],
-        [this.#consumerId, CLAIM_TIMEOUT_MS],
-      )
+      const reply = await this.#runScript(CLAIM_SCRIPT, [name], [CLAIM_TIMEOUT_MS])
       const [state, id, fields, redeliveries] = replyToArray(reply)
       if (state === 0)
         return this.#toReceivedMessage(
@@ -161,6 +163,11 @@ export class RedisQueues implements PulledQueues {
     this.#subscriber.close()
   }
 
+  #deleteUnusedConsumers(name: string): void {
+    // No delivery depends on it. It fails for a new queue, and under the permissions that 0.4 has generated.
+    this.#runScript(DELETE_CONSUMERS_SCRIPT, [name], []).catch(() => undefined)
+  }
+
   #toReceivedMessage(
     queue: Partition,
     id: string,
@@ -172,7 +179,7 @@ export class RedisQueues implements PulledQueues {
     const bytes = body instanceof Uint8Array ? body : EMPTY
     const setIdleTime = (idleMs: number): void => {
       // A lost heartbeat can only cause a duplicate, which the inbox discards.
-      this.#runScript(SET_IDLE_SCRIPT, [name], [this.#consumerId, id, idleMs]).catch(
+      this.#runScript(SET_IDLE_SCRIPT, [name], [id, redeliveries + 1, idleMs]).catch(
         () => undefined,
       )
     }

@@ -1,8 +1,11 @@
 /**
  * Lua scripts for the queue operations, each of which Redis runs atomically.
  *
- * A queue is a stream with one consumer group. The group records which consumer has claimed a
- * message, since when, and how often it was delivered. Acknowledged messages are deleted.
+ * A queue is a stream with one consumer group. The group records since when a message is
+ * claimed, and how often it was delivered. Acknowledged messages are deleted.
+ *
+ * Redis never forgets a consumer of a group, so all processes use the same name, `holdfast`. A claim
+ * is identified by the message's number of deliveries, which each new claim increases.
  */
 
 /**
@@ -30,32 +33,47 @@ export const PUBLISH_SCRIPT = `
  * previous deliveries}` on success, `{ms until the current claim expires}` if there is a claim, and
  * `{-1}` if the queue is empty.
  *
- * Key: the stream. Arguments: the consumer ID and the claim timeout in milliseconds.
+ * Key: the stream. Argument: the claim timeout in milliseconds.
  */
 export const CLAIM_SCRIPT = `
   redis.pcall('XGROUP', 'CREATE', KEYS[1], 'holdfast', '0', 'MKSTREAM')
   local held = redis.call('XPENDING', KEYS[1], 'holdfast', '-', '+', 1)[1]
   if held then
-    local left = tonumber(ARGV[2]) - held[3]
+    local left = tonumber(ARGV[1]) - held[3]
     if left > 0 then return {left} end
-    local entry = redis.call('XCLAIM', KEYS[1], 'holdfast', ARGV[1], 0, held[1])[1]
+    local entry = redis.call('XCLAIM', KEYS[1], 'holdfast', 'holdfast', 0, held[1])[1]
     if entry then return {0, entry[1], entry[2], held[4]} end
     redis.call('XACK', KEYS[1], 'holdfast', held[1])
   end
-  local read = redis.call('XREADGROUP', 'GROUP', 'holdfast', ARGV[1], 'COUNT', 1, 'STREAMS', KEYS[1], '>')
+  local read = redis.call('XREADGROUP', 'GROUP', 'holdfast', 'holdfast', 'COUNT', 1, 'STREAMS', KEYS[1], '>')
   if not read then return {-1} end
   local entry = read[1][2][1]
   return {0, entry[1], entry[2], 0}`
 
 /**
- * Sets the idle time of a message if the consumer still holds the claim. Zero renews the claim, and
+ * Sets the idle time of a message if it has not been claimed again. Zero renews the claim, and
  * a larger value makes it expire sooner.
  *
- * Key: the stream. Arguments: the consumer ID, the entry ID and the idle time in milliseconds.
+ * Key: the stream. Arguments: the entry ID, its deliveries including that of the claim, and the
+ * idle time in milliseconds.
  */
 export const SET_IDLE_SCRIPT = `
-  if redis.call('XPENDING', KEYS[1], 'holdfast', ARGV[2], ARGV[2], 1, ARGV[1])[1] then
-    redis.call('XCLAIM', KEYS[1], 'holdfast', ARGV[1], 0, ARGV[2], 'IDLE', ARGV[3], 'JUSTID')
+  local held = redis.call('XPENDING', KEYS[1], 'holdfast', ARGV[1], ARGV[1], 1)[1]
+  if held and held[4] == tonumber(ARGV[2]) then
+    redis.call('XCLAIM', KEYS[1], 'holdfast', 'holdfast', 0, ARGV[1], 'IDLE', ARGV[3], 'JUSTID')
+  end
+  return 1`
+
+/**
+ * Deletes the consumers that hold no message, such as those that 0.4 has created, one for each process. Redis creates
+ * a running one again when it reads. A consumer with a message stays, because the message could never be claimed again.
+ *
+ * Key: the stream.
+ */
+export const DELETE_CONSUMERS_SCRIPT = `
+  for _, consumer in ipairs(redis.call('XINFO', 'CONSUMERS', KEYS[1], 'holdfast')) do
+    local name, pending = consumer[2], consumer[4]
+    if pending == 0 then redis.call('XGROUP', 'DELCONSUMER', KEYS[1], 'holdfast', name) end
   end
   return 1`
 
