@@ -6,7 +6,12 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { metrics } from '@opentelemetry/api'
-import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics'
+import {
+  DataPointType,
+  MeterProvider,
+  type MetricData,
+  MetricReader,
+} from '@opentelemetry/sdk-metrics'
 import { type RunningSystem, serve } from 'holdfast/services'
 import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
@@ -80,7 +85,9 @@ test('every series exists from the start, and no request adds one', async () => 
     ),
     0,
   )
-  assert.equal(before.get(`holdfast_db_connections_used{${NOTES}}`) !== undefined, true)
+  const pool = `{${NOTES},db_client_connection_pool_name="holdfast/notes"}`
+  assert.ok(before.has(`holdfast_db_connections_used${pool}`))
+  assert.ok(before.has(`db_client_connection_max${pool}`))
   assert.ok((after.get(saves('invalid')) ?? 0) > 0)
   assert.equal(after.get(saves('refused')), 1)
 })
@@ -147,7 +154,7 @@ test('while the database hangs, a scrape succeeds and omits what it cannot measu
   assert.equal(during.get(saves('ok')), 0)
 })
 
-test("metrics go to the application's MeterProvider if one is registered", async (t) => {
+test("metrics go to the application's MeterProvider, as the semantic conventions define them", async (t) => {
   const reader = new (class extends MetricReader {
     protected async onForceFlush(): Promise<void> {}
     protected async onShutdown(): Promise<void> {}
@@ -156,15 +163,29 @@ test("metrics go to the application's MeterProvider if one is registered", async
   t.after(() => metrics.disable())
   await using running = await start({})
   await send(`${running.origin}/notes`, { id: 'reserved' })
+  await send(`${running.origin}/notes`, { id: 'saved' })
 
-  const { resourceMetrics } = await reader.collect()
+  let all: readonly MetricData[] = []
+  const find = (name: string) => all.find(({ descriptor }) => descriptor.name === name)
+  await eventually(async () => {
+    all = (await reader.collect()).resourceMetrics.scopeMetrics.flatMap((scope) => scope.metrics)
+    return find('messaging.process.duration') !== undefined
+  }, 'the event is processed')
 
-  const all = resourceMetrics.scopeMetrics.flatMap((scope) => scope.metrics)
   const valuesOf = (name: string): unknown[] =>
-    all.find(({ descriptor }) => descriptor.name === name)?.dataPoints.map(({ value }) => value) ??
-    []
-  assert.deepEqual(valuesOf('holdfast.requests').slice(0, 3), [0, 1, 0])
+    find(name)?.dataPoints.map(({ value }) => value) ?? []
+  assert.deepEqual(valuesOf('holdfast.requests').slice(0, 3), [1, 1, 0])
   assert.deepEqual(valuesOf('holdfast.ready'), [1, 1])
+  assert.partialDeepStrictEqual(find('messaging.process.duration')?.dataPoints[0]?.attributes, {
+    'messaging.system': 'holdfast',
+    'messaging.operation.name': 'process',
+  })
+  for (const name of ['db.client.connection.max', 'db.client.connection.pending_requests'])
+    assert.partialDeepStrictEqual(find(name), {
+      dataPointType: DataPointType.SUM,
+      isMonotonic: false,
+      dataPoints: [{ attributes: { 'db.client.connection.pool.name': 'holdfast/notes' } }],
+    })
 })
 
 test('an invalid setting prevents the start', async () => {

@@ -122,11 +122,11 @@ test('a public client cannot force sampling, and each sampled trace is complete'
 })
 
 test('invalid variables are reported together', async () => {
-  const environment = { HOLDFAST_LOG_LEVEL: 'loud', OTEL_TRACES_SAMPLER: 'sometimes' }
+  const environment = { HOLDFAST_LOG_LEVEL: 'loud', HOLDFAST_LOG_OUTPUT: 'some' }
 
   await assert.rejects(serve(pair, { environment }), {
     code: 'HF_CONFIG_INVALID',
-    message: /LOG_LEVEL.*SAMPLER/,
+    message: /LOG_LEVEL.*LOG_OUTPUT/,
   })
 })
 

@@ -2,7 +2,8 @@
  * The definition of every metric, and the one function that derives its Prometheus name. The
  * endpoint, the alert rules, the dashboards and the reference in `docs/reference/metrics.md` all follow it.
  *
- * A metric has the name that the OpenTelemetry semantic conventions give it, where there is one.
+ * A metric has the name that the OpenTelemetry semantic conventions give it, where there is one, and then has the
+ * attributes that they require. The names are those of version 1.44.
  */
 
 /** Describes one metric. Every series also has the labels `system` and `service`. */
@@ -22,6 +23,9 @@ export const LABELS = {
   method: 'rpc.method',
   edge: 'holdfast.edge',
   event: 'messaging.destination.name',
+  messagingSystem: 'messaging.system',
+  messagingOperation: 'messaging.operation.name',
+  pool: 'db.client.connection.pool.name',
   outcome: 'holdfast.outcome',
   reason: 'holdfast.reason',
   state: 'holdfast.state',

@@ -43,9 +43,11 @@ export function reportWorker(
   report('overrides', snapshot.overrides?.length ?? 0)
   report('databaseUp', Number(database !== undefined))
   if (pool !== undefined) {
-    report('poolUsed', pool.used)
-    report('poolMax', pool.max)
-    report('poolWaiting', pool.waiting)
+    // The application's own pools can report metrics of the same names.
+    const labels = { pool: `holdfast/${snapshot.service}` }
+    report('poolUsed', pool.used, labels)
+    report('poolMax', pool.max, labels)
+    report('poolWaiting', pool.waiting, labels)
   }
   for (const lease of leases)
     report('leasesHeld', heldLeases.filter((held) => leaseLabel(held) === lease).length, { lease })

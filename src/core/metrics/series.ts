@@ -156,7 +156,11 @@ function createEventSeries(
     })),
     consumed: byRoute(['target'], (labels) => ({
       outcomes: factory.family('consumed', labels, 'outcome', ['ok', 'duplicate']),
-      duration: factory.one('consumeDuration', labels),
+      duration: factory.one('consumeDuration', {
+        ...labels,
+        messagingSystem: 'holdfast',
+        messagingOperation: 'process',
+      }),
     })),
   }
 }

@@ -5,7 +5,11 @@ import { findCause } from '../../../packages/console/src/pages/trace/span-tree.t
 import type { Span } from '../../../packages/dev/src/console/api.ts'
 
 function failed(spanId: string, kind: string, startAtMs: number, rest: Partial<Span> = {}): Span {
-  const attributes = { 'messaging.message.id': 'm1', 'error.type': 'HF_DB_STATEMENT_FAILED' }
+  const attributes = {
+    'messaging.operation.type': spanId,
+    'messaging.message.id': 'm1',
+    'error.type': 'HF_DB_STATEMENT_FAILED',
+  }
   const place = { traceId: 't', parentSpanId: 'emit', service: 'lab', edge: 'lab>runs:done' }
   return {
     ...place,
@@ -21,7 +25,7 @@ function failed(spanId: string, kind: string, startAtMs: number, rest: Partial<S
   }
 }
 
-const send = failed('send', 'producer', 100)
+const send = failed('send', 'client', 100)
 
 test("a failed send leads to the consumer's statement, even if their clocks differ", () => {
   for (const atMs of [102, 500]) {

@@ -62,6 +62,19 @@ test('a workflow that waits for a day stays in the trace of its request', async 
   assert.doesNotMatch(JSON.stringify(spans), /private/)
 })
 
+test("an emit is a producer's span, and a send is a client's, with a count only for a batch", async () => {
+  const { spans } = await (undisturbed ??= observe())
+
+  const kindsOf = (type: string) =>
+    new Set(
+      spans.flatMap(({ kind, attributes }) =>
+        attributes['messaging.operation.type'] === type ? kind : [],
+      ),
+    )
+  assert.deepEqual([...kindsOf('create'), ...kindsOf('send')], ['producer', 'client'])
+  assert.ok(spans.every(({ attributes }) => attributes['messaging.batch.message_count'] !== 1))
+})
+
 test('every kind of handler logs with the span, service, operation and caller', async () => {
   const { spans, lines } = await (undisturbed ??= observe())
 
@@ -87,7 +100,10 @@ test('every kind of handler logs with the span, service, operation and caller', 
 
 function hasRetryAndBatch({ spans }: { readonly spans: readonly FinishedSpan[] }): boolean {
   const hasRetry = spans.some(
-    ({ kind, attributes }) => kind === 'client' && Number(attributes['holdfast.attempt']) > 1,
+    ({ kind, attributes }) =>
+      kind === 'client' &&
+      !('messaging.system' in attributes) &&
+      Number(attributes['holdfast.attempt']) > 1,
   )
   return hasRetry && spans.some(({ links }) => links.length > 0)
 }

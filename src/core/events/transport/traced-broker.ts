@@ -1,6 +1,8 @@
 /**
  * Records each attempt of the relay to deliver a sampled event, so that a trace also shows the
  * deliveries that never reached the consumer.
+ *
+ * The span is a client's, because the event carries the context of the span that emitted it, which is the producer's.
  */
 import { endWith, type Tracer } from '../../telemetry/tracer.ts'
 import { isSampled, parseTraceparent } from '../../telemetry/trace-context.ts'
@@ -20,12 +22,12 @@ export function withSendSpans(broker: Broker, tracer: Tracer | undefined): Broke
         'messaging.operation.name': 'send',
         'messaging.destination.name': event,
         'messaging.message.id': id,
-        'messaging.batch.message_count': messages.length,
         'holdfast.edge': edge,
         'holdfast.attempt': attempt,
+        ...(messages.length > 1 && { 'messaging.batch.message_count': messages.length }),
       }
       const name = `send ${event}`
-      const span = tracer.start(parent, { name, kind: 'producer', attributes, isDetached: true })
+      const span = tracer.start(parent, { name, kind: 'client', attributes, isDetached: true })
       void endWith(span, delivery)
     }
     return delivery

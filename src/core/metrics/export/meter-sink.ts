@@ -2,7 +2,7 @@
  * Records metrics through the OpenTelemetry API, in the application's provider.
  */
 import type { BatchObservableCallback, Meter, MeterProvider } from '@opentelemetry/api'
-import { BUCKETS_SECONDS, METRICS, toAttributes } from '../definitions.ts'
+import { BUCKETS_SECONDS, type GaugeKey, METRICS, toAttributes } from '../definitions.ts'
 import type { GaugeValue } from '../gauges.ts'
 import type { MetricSink } from '../series.ts'
 
@@ -11,6 +11,9 @@ export interface MeterSink extends MetricSink {
   /** Stops reporting gauges. */
   close(): void
 }
+
+/** The semantic conventions define these gauges as sums, which Prometheus also shows as gauges. */
+const UP_DOWN_COUNTERS: ReadonlySet<string> = new Set<GaugeKey>(['poolMax', 'poolWaiting'])
 
 /** Creates Holdfast's instruments in `provider`. */
 export function createMeterSink(
@@ -42,7 +45,9 @@ function observeGauges(meter: Meter, measure: () => Promise<readonly GaugeValue[
       .filter(([, { kind }]) => kind === 'gauge')
       .map(([key, { name, unit, help: description }]) => [
         key,
-        meter.createObservableGauge(name, { unit, description }),
+        UP_DOWN_COUNTERS.has(key)
+          ? meter.createObservableUpDownCounter(name, { unit, description })
+          : meter.createObservableGauge(name, { unit, description }),
       ]),
   )
   const observe: BatchObservableCallback = async (result) => {

@@ -5,10 +5,12 @@ import { readRelease, readTelemetrySettings, type TelemetrySettings } from './se
 import type { AroundHook, AttemptScope } from '../around.ts'
 import { ROOT_CONTEXT } from '../context.ts'
 import type { Environment } from '../../model/dependency.ts'
+import { WORKER } from '../../model/worker-name.ts'
 import type { ErrorEvent, TelemetryListener } from '../events.ts'
 import { LocalTracer } from '../local-tracer.ts'
 import type { LogListener, LogRecord } from '../log.ts'
-import { type LogSink, writeRecord } from '../logger.ts'
+import { acceptsLevel, type LogSink, writeRecord } from '../logger.ts'
+import { redactFields } from '../redact.ts'
 import type { SpanListener } from '../span.ts'
 import type { Tracer } from '../tracer.ts'
 import { withEventLog } from '../event-log.ts'
@@ -123,6 +125,7 @@ export class Instruments {
       return onTelemetry?.(event)
     }
     this.onTelemetry = logsEvents ? withEventLog(next, this.logs, nodeClock) : next
+    for (const detail of this.#settings.ignored) this.#warnAboutVariable(detail)
   }
 
   /** Creates the tracer of a service. */
@@ -143,6 +146,17 @@ export class Instruments {
   /** Writes the remaining log lines. */
   async close(): Promise<void> {
     await this.#stdout.flush()
+  }
+
+  #warnAboutVariable(detail: string): void {
+    if (!acceptsLevel(this.logs, 'warn')) return
+    writeRecord(this.logs, () => ({
+      timeMs: nodeClock.wallMs(),
+      level: 'warn',
+      message: 'variable ignored',
+      service: WORKER,
+      fields: redactFields({ detail }),
+    }))
   }
 }
 

@@ -14,6 +14,8 @@ export interface TelemetrySettings {
   readonly logOutput: 'all' | 'errors' | 'handlers' | 'none'
   /** Which traces reach `onSpan` and the console while the application has no OpenTelemetry SDK. */
   readonly sampling: Sampling
+  /** Describes each `OTEL_` variable that is ignored, because Holdfast does not support its value. */
+  readonly ignored: readonly string[]
 }
 
 const SAMPLERS = ['always_on', 'always_off', 'traceidratio'].flatMap((name) => [
@@ -23,9 +25,10 @@ const SAMPLERS = ['always_on', 'always_off', 'traceidratio'].flatMap((name) => [
 
 /**
  * Reads the settings of logs and traces. If the application has an SDK, the sampler's variables are meant
- * for it and may have values that Holdfast does not support, so they are not read.
+ * for it and may have values that Holdfast does not support, so they are not read. Without one, such a value is
+ * ignored, as OpenTelemetry requires, because a platform may set these variables for every program.
  *
- * @throws HF_CONFIG_INVALID (effect none), with all invalid values.
+ * @throws HF_CONFIG_INVALID (effect none), with all invalid values of `HOLDFAST_` variables.
  */
 export function readTelemetrySettings(
   environment: Environment,
@@ -35,18 +38,20 @@ export function readTelemetrySettings(
   }: { readonly defaultOutput: TelemetrySettings['logOutput']; readonly hasSdk: boolean },
 ): TelemetrySettings {
   const problems: string[] = []
+  const ignored: string[] = []
   const own = new Variables(environment, problems)
-  const otel = new Variables(hasSdk ? {} : environment, problems)
+  const otel = new Variables(hasSdk ? {} : environment, ignored)
   const settings = {
     logLevel: own.choice('HOLDFAST_LOG_LEVEL', LOG_LEVELS) ?? 'info',
     logOutput:
       own.choice('HOLDFAST_LOG_OUTPUT', ['all', 'errors', 'handlers', 'none']) ?? defaultOutput,
     sampling: readSampling(otel),
+    ignored,
   }
   if (problems.length === 0) return settings
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: problems.join('; '),
-    fix: 'Correct the variables. For another sampler, register your own OpenTelemetry SDK first (docs/library/observability.md).',
+    fix: 'Correct the variables (docs/reference/library.md#environment-variables).',
   })
 }
 

@@ -49,7 +49,7 @@ export function findCause(spans: readonly Span[], edge?: string): Span | undefin
 
 /** Returns the failed processing that made an attempt to send an event fail. The two are siblings. */
 function findConsumer(failed: readonly Span[], send: Span): Span | undefined {
-  if (send.kind !== 'producer') return undefined
+  if (send.attributes['messaging.operation.type'] !== 'send') return undefined
   const has = (span: Span, key: string) => span.attributes[key] === send.attributes[key]
   const all = failed.filter(
     (span) =>

@@ -91,10 +91,11 @@ const CONNECTION_STEP = /^(?:dns\.\w+|(?:tcp|tls|ipc)\.connect)$/
 
 /**
  * Returns false for a step of opening a connection, and for a statement of a Holdfast service, whose
- * database is part of that service.
+ * database is part of that service. The sending of an event is no call either, because its consumer's span reports it.
  */
-export function isCall({ name, attributes }: Span): boolean {
+export function isCall({ name, kind, attributes }: Span): boolean {
   if (CONNECTION_STEP.test(name)) return false
+  if (kind === 'client' && attributes.get('messaging.system') === 'holdfast') return false
   return !(attributes.has('holdfast.service') && attributes.has('db.system.name'))
 }
 

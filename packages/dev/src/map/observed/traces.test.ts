@@ -85,6 +85,22 @@ const shop: readonly SpanSpec[] = [
   },
 ]
 
+test("Holdfast's attempt to send an event is not a call", () => {
+  const has = { 'messaging.system': 'holdfast', 'messaging.destination.name': 'orders.placed' }
+
+  const { edges, depth } = mapFrom(
+    { id: 'emit', in: 'orders', kind: PRODUCER, at: [0, 1], has },
+    { id: 'send', of: 'emit', in: 'orders', kind: CLIENT, at: [2, 9], has },
+    { id: 'process', of: 'emit', in: 'ledger', kind: CONSUMER, at: [3, 8], has },
+  )
+
+  assert.deepEqual(
+    edges.map(({ kind, source, target }) => [kind, source, target]),
+    [['event', 'orders', 'ledger']],
+  )
+  assert.equal(depth.calls, 0)
+})
+
 test('a call edge has latencies and attempts, and is named after the route instead of the path', () => {
   const [call] = mapFrom(...shop).edges
 
