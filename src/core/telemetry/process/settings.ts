@@ -14,7 +14,7 @@ export interface TelemetrySettings {
   readonly logOutput: 'all' | 'errors' | 'handlers' | 'none'
   /** Which traces reach `onSpan` and the console while the application has no OpenTelemetry SDK. */
   readonly sampling: Sampling
-  /** Describes each `OTEL_` variable that is ignored, because Holdfast does not support its value. */
+  /** Describes each variable of the sampler that is ignored, because Holdfast does not support its value. */
   readonly ignored: readonly string[]
 }
 
@@ -28,7 +28,7 @@ const SAMPLERS = ['always_on', 'always_off', 'traceidratio'].flatMap((name) => [
  * for it and may have values that Holdfast does not support, so they are not read. Without one, such a value is
  * ignored, as OpenTelemetry requires, because a platform may set these variables for every program.
  *
- * @throws HF_CONFIG_INVALID (effect none), with all invalid values of `HOLDFAST_` variables.
+ * @throws HF_CONFIG_INVALID (effect none), with all invalid values of the other variables.
  */
 export function readTelemetrySettings(
   environment: Environment,
