@@ -136,7 +136,7 @@ test('one-claim-per-queue: a process that has lost its claim cannot release that
   await stale.put('first')
   const lost = await stale.take()
   lost?.nack(0)
-  await next.take()
+  assert.equal(bodyOf(await next.take()), 'first')
 
   lost?.nack(0)
 
