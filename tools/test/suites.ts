@@ -29,10 +29,10 @@ const OWN_COMMANDS = ['test/citus', 'test/package']
 
 /** The conformance tests of the queue and of the application's transaction. A push runs only the first two. */
 const BEHIND_PROXIES = [
-  'test/conformance/work-queue/rules.pg.test.ts',
+  'test/conformance/work-queue/model.pg.test.ts',
   'test/conformance/own-clients/situations.pg.test.ts',
   'test/conformance/work-queue/races.pg.test.ts',
-  'test/conformance/work-queue/model.pg.test.ts',
+  'test/conformance/work-queue/rules.pg.test.ts',
   'test/conformance/work-queue/events.pg.test.ts',
   'test/conformance/own-clients/faults.pg.test.ts',
   'test/conformance/own-clients/rollback.pg.test.ts',
