@@ -11,15 +11,17 @@ export { escapeLines, escapeText } from './core/base/errors/escape.ts'
 export { HoldfastError, isHoldfastError } from './core/base/errors/error.ts'
 export { isError } from './core/base/errors/is-error.ts'
 export { assertSameBuild } from './core/base/modules/build-check.ts'
+export { parseDurationArgument, parseTimeArgument } from './core/base/time/arguments.ts'
 export { CronSlots } from './core/base/time/cron.ts'
-export { isPointInTime } from './core/base/time/delay.ts'
 export {
   type Duration,
   durationMs,
   isTemporalDuration,
   toDurationText,
 } from './core/base/time/duration.ts'
-export { isTemporal, type PointInTime, toEpochMs } from './core/base/time/temporal.ts'
+export { isPointInTime, type PointInTime, toEpochMs } from './core/base/time/point-in-time.ts'
+export { isTemporal } from './core/base/time/temporal.ts'
+export { readWorkerConfig } from './core/worker/worker-config.ts'
 export type {
   Abort,
   AbortListener,

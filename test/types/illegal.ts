@@ -29,12 +29,10 @@ export function edges(): void {
   edge(payments, { deadline: '3s' })
   // @ts-expect-error a preset has a known name: "eager"
   edge(payments, { only: 'all', preset: 'eager' })
-  // @ts-expect-error a duration has a unit: number
-  edge(payments, { only: 'all', deadline: 3 })
   // @ts-expect-error a duration has a unit: "3"
   edge(payments, { only: 'all', deadline: '3' })
-  // @ts-expect-error a duration has a known unit: "2 weeks"
-  const fortnight: Duration = '2 weeks'
+  // @ts-expect-error a duration has a known unit: "2 months"
+  const twoMonths: Duration = '2 months'
   // @ts-expect-error a retried command has an idempotency key: RetryNeedsAKey
   edge(payments, { only: 'all', deadline: '3s', ops: { refund: { retry: { maxAttempts: 3 } } } })
   // @ts-expect-error attempts are bounded: 100
@@ -51,7 +49,7 @@ export function edges(): void {
   edge(payments, { only: 'all', deadline: '3s', ops: { autorize: { retry: { maxAttempts: 3 } } } })
   // @ts-expect-error an event cannot be called: authorized
   edge(payments, { only: 'all', deadline: '3s', ops: { authorized: { breaker: false } } })
-  void fortnight
+  void twoMonths
 }
 
 /** Invalid contract declarations. */

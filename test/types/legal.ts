@@ -116,8 +116,19 @@ export function describeOutcome(outcome: Outcome<typeof payments.authorize>): st
   return outcome.error.code
 }
 
-/** One duration for each supported unit. */
-export const durations: readonly Duration[] = ['800ms', '1.5s', '10m', '24h', '7d']
+/** Each form of a duration. */
+export const durations: readonly Duration[] = [
+  '800ms',
+  '1.5s',
+  '10m',
+  '24h',
+  '7d',
+  '2 weeks',
+  '1h30m',
+  '1 hour 30 minutes',
+  'PT5M',
+  5_000,
+]
 
 /** Every contract is assignable to `Contract`, so it can be declared as an external service. */
 export function declare(contract: Contract): void {

@@ -6,7 +6,6 @@ import {
   type Duration,
   durationMs,
   type DurationText,
-  isTemporalDuration,
   toDurationText,
 } from '../../core/base/time/duration.ts'
 import type { ConsistencyLevel } from '../../core/telemetry/events.ts'
@@ -69,16 +68,14 @@ export function hasReadYourWrites(contract: Declarations): boolean {
 
 /** @throws HF_DECLARATION_INVALID if the value is neither a level nor a positive duration. */
 export function parseFreshness(declared: Freshness = 'primary'): ResolvedFreshness {
-  const freshness = isTemporalDuration(declared) ? toDurationText(declared) : declared
-  let cause: unknown
   try {
-    if ((stalenessBoundMs(freshness) ?? 1) > 0) return freshness
-  } catch (error) {
-    cause = error
+    // Every value that is not a named level is checked as a duration.
+    return NAMED_LEVELS.find((level) => level === declared) ?? toDurationText(declared as Duration)
+  } catch (cause) {
+    throw new HoldfastError('HF_DECLARATION_INVALID', {
+      detail: `query: freshness is '${String(declared)}'`,
+      fix: `Use ${NAMED_LEVELS.map((level) => `'${level}'`).join(', ')} or a positive duration such as '5s'.`,
+      cause,
+    })
   }
-  throw new HoldfastError('HF_DECLARATION_INVALID', {
-    detail: `query: freshness is '${freshness}'`,
-    fix: `Use ${NAMED_LEVELS.map((level) => `'${level}'`).join(', ')} or a positive duration such as '5s'.`,
-    cause,
-  })
 }

@@ -2,7 +2,7 @@
  * The outputs that are not one JSON document: downloads (docs/services/files.md) and
  * server-sent events (docs/services/live-updates.md).
  */
-import type { PointInTime } from '../../core/base/time/temporal.ts'
+import type { PointInTime } from '../../core/base/time/point-in-time.ts'
 import { type Duration, durationMs } from '../../core/base/time/duration.ts'
 import type { JobReference, JobSnapshot } from '../../core/model/jobs/job-client.ts'
 import { assertKnownOptions, invalidDeclaration } from '../../core/model/options.ts'

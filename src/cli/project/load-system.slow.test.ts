@@ -32,7 +32,7 @@ const pay = contract('pay', { charge: command({ input: z.object({}) }) })
 const invalidFiles: Readonly<
   Record<string, readonly [text: string, message: RegExp, fix: RegExp]>
 > = {
-  duration: [`${PREAMBLE}edge(pay, { deadline: '3 sec' })`, /'3 sec'.*duration/, /units/],
+  duration: [`${PREAMBLE}edge(pay, { deadline: '3 moments' })`, /'3 moments'.*unknown/, /units/],
   keyless: [
     `${PREAMBLE}edge(pay, { deadline: '3s', ops: { charge: { retry: { maxAttempts: 3 } } } })`,
     /Add an idempotencyKey to the command \(keyless\/system\.ts:5\)/,

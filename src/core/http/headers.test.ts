@@ -71,6 +71,8 @@ test('`Retry-After` is parsed as seconds, or as a date relative to the `Date` he
   assert.equal(readRetryAfterMs('120', undefined), 120_000)
   assert.equal(readRetryAfterMs('Wed, 21 Oct 2015 07:28:30 GMT', date), 30_000)
   assert.equal(readRetryAfterMs('Wednesday, 21-Oct-15 07:28:30 GMT', date), 30_000)
+  assert.equal(readRetryAfterMs('Wed Oct 21 07:28:30 2015', date), 30_000)
+  assert.equal(readRetryAfterMs('Fri Oct  2 07:28:30 2015', 'Fri Oct  2 07:28:00 2015'), 30_000)
   assert.equal(
     readRetryAfterMs('Wed, 21 Oct 2015 07:27:00 GMT', date),
     0,

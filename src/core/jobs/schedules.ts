@@ -2,7 +2,6 @@
  * Creates and removes the schedules of a job or a workflow, in a transaction that the caller has opened.
  */
 import { HELD_VERSION, isHeldVersionSql } from '../db/tables/copies.ts'
-import { isTemporalDuration } from '../base/time/duration.ts'
 import { assert } from '../base/errors/assert.ts'
 import { isHoldfastError } from '../base/errors/error.ts'
 import { atMs, epochMs } from '../db/sql-times.ts'
@@ -185,7 +184,7 @@ export async function toTemplate(
 
 function checkTiming(where: string, options: TimingOptions, values: StoredValues): Timing {
   for (const name of ['cron', 'every', 'timeZone'] as const)
-    if (options[name] !== undefined && !(name === 'every' && isTemporalDuration(options[name])))
+    if (name === 'every' ? typeof options.every === 'string' : options[name] !== undefined)
       values.checkIdentifier(options[name], name)
   try {
     return resolveTiming(where, options)

@@ -3,7 +3,7 @@
  * option would otherwise be ignored.
  */
 import { isTemporal, temporalTypeOf } from '../base/time/temporal.ts'
-import { type Duration, durationMs, isTemporalDuration } from '../base/time/duration.ts'
+import { type Duration, durationMs } from '../base/time/duration.ts'
 import { HoldfastError } from '../base/errors/error.ts'
 
 /**
@@ -73,9 +73,14 @@ export function assertPositiveInteger(where: string, name: string, value: number
 }
 
 /** Converts a duration to milliseconds. @throws HF_DECLARATION_INVALID with the name of the option */
-export function optionMs(where: string, option: string, duration: Duration): number {
+export function optionMs(
+  where: string,
+  option: string,
+  duration: Duration,
+  range: { readonly canBeZero?: boolean } = {},
+): number {
   try {
-    return durationMs(duration)
+    return durationMs(duration, range)
   } catch (error) {
     throw error instanceof HoldfastError
       ? invalidDeclaration(`${where}: ${option}`, error.detail, error.fix)
@@ -85,8 +90,5 @@ export function optionMs(where: string, option: string, duration: Duration): num
 
 /** Like `optionMs`, for a wait that can also be zero. */
 export function waitOptionMs(where: string, option: string, duration: Duration): number {
-  const isZero = isTemporalDuration(duration)
-    ? duration.toJSON() === 'PT0S'
-    : /^0(?:ms|s|m|h|d)$/.test(duration)
-  return isZero ? 0 : optionMs(where, option, duration)
+  return optionMs(where, option, duration, { canBeZero: true })
 }

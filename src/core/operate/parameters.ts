@@ -2,7 +2,7 @@
  * Validates the JSON parameters of an admin request.
  */
 import { HoldfastError } from '../base/errors/error.ts'
-import { parseDateMs } from '../base/world/timestamp.ts'
+import { parseTimeArgument } from '../base/time/arguments.ts'
 
 const TEXT_CHARS_MAX = 4_096
 
@@ -43,14 +43,9 @@ export class Parameters {
     throw invalid(`the parameter '${name}' must be text of at most ${TEXT_CHARS_MAX} characters`)
   }
 
-  /** Reads a time in ISO 8601 with an offset, and returns it in milliseconds since the Unix epoch. */
+  /** Reads a time with an offset or a zone, and returns it in milliseconds since the Unix epoch. */
   time(name: string): number {
-    const text = this.text(name)
-    const ms = parseDateMs(text) ?? 0
-    if (/^\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)$/.test(text) && ms > 0) return ms
-    throw invalid(
-      `the parameter '${name}' must be a time with an offset, such as 2027-01-31T00:00Z`,
-    )
+    return parseTimeArgument(`the parameter '${name}'`, this.text(name))
   }
 
   flag(name: string): boolean | undefined {

@@ -5,7 +5,8 @@ import { type AdminConfig, readAdminConfig } from './admin/admin-config.ts'
 import type { Environment } from '../model/dependency.ts'
 import { readDatabaseUrl } from '../client/application-pool.ts'
 import { HoldfastError } from '../base/errors/error.ts'
-import type { Duration } from '../base/time/duration.ts'
+import { isError } from '../base/errors/is-error.ts'
+import { type Duration, signedDurationMs } from '../base/time/duration.ts'
 import type { WorkerSettings } from '../runtime/runtime.ts'
 import { assertCount, optionMs } from '../model/options.ts'
 import { readRelease } from '../telemetry/process/settings.ts'
@@ -53,14 +54,20 @@ export function readPoolSize(environment: Environment, problems: string[]): numb
 
 /** Returns how long running jobs may continue once draining begins. */
 export function readShutdownGraceMs(environment: Environment, problems: string[]): number {
-  return readInteger(environment, 'HOLDFAST_SHUTDOWN_GRACE_MS', SHUTDOWN_GRACE_MS, problems)
+  return readMilliseconds(environment, 'HOLDFAST_SHUTDOWN_GRACE_MS', SHUTDOWN_GRACE_MS, problems)
+}
+
+interface Range {
+  readonly fallback: number
+  readonly min: number
+  readonly max: number
 }
 
 /** Returns a variable, or `fallback` if it is unset or invalid. */
 export function readInteger(
   environment: Environment,
   name: string,
-  { fallback, min, max }: { readonly fallback: number; readonly min: number; readonly max: number },
+  { fallback, min, max }: Range,
   problems: string[],
 ): number {
   const text = environment[name]
@@ -68,6 +75,29 @@ export function readInteger(
   const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN
   if (value >= min && value <= max) return value
   problems.push(`${name} must be an integer from ${min} to ${max}, not '${text.slice(0, 20)}'`)
+  return fallback
+}
+
+/** Like `readInteger`, for a variable whose name ends with `_MS`. It can also be a duration such as `25s`. */
+export function readMilliseconds(
+  environment: Environment,
+  name: string,
+  { fallback, min, max }: Range,
+  problems: string[],
+): number {
+  const text = environment[name]
+  if (text === undefined || text === '') return fallback
+  let problem = `it must be from ${min} to ${max} milliseconds`
+  try {
+    // `signedDurationMs` validates the text.
+    const duration = /^\d+$/.test(text) ? Number(text) : (text as Duration)
+    const ms = Math.round(signedDurationMs(duration, RangeError))
+    if (ms >= min && ms <= max) return ms
+  } catch (error) {
+    if (!isError(error)) throw error
+    problem = error.message
+  }
+  problems.push(`${name} is '${text.slice(0, 20)}': ${problem}`)
   return fallback
 }
 

@@ -158,7 +158,9 @@ test('only production has a shutdown delay by default', () => {
   for (const deployed of [{ NODE_ENV: 'production' }, { NODE_ENV: 'staging' }, { HOST: '0.0.0.0' }])
     assert.equal(delayOf(deployed), 3_000)
   assert.equal(delayOf({ NODE_ENV: 'production', HOLDFAST_SHUTDOWN_DELAY_MS: '0' }), 0)
-  assert.throws(() => delayOf({ HOLDFAST_SHUTDOWN_DELAY_MS: '5s' }), /must be an integer/)
+  assert.equal(delayOf({ HOLDFAST_SHUTDOWN_DELAY_MS: '5s' }), 5_000)
+  assert.throws(() => delayOf({ HOLDFAST_SHUTDOWN_DELAY_MS: '1M' }), /DELAY_MS is '1M'.*months/)
+  assert.throws(() => delayOf({ HOLDFAST_SHUTDOWN_DELAY_MS: '1h' }), /from 0 to 300000/)
 })
 
 test('credentials in an external address are rejected instead of dropped', () => {

@@ -38,7 +38,12 @@ import {
 } from '../../extensions/sharding/declarations/settings.ts'
 import { readSecurityConfig, type SecurityConfig } from './security-config.ts'
 import { type DatabaseAddress, readDatabaseUrl } from '../../core/client/application-pool.ts'
-import { readInteger, readPoolSize, readShutdownGraceMs } from '../../core/worker/worker-config.ts'
+import {
+  readInteger,
+  readMilliseconds,
+  readPoolSize,
+  readShutdownGraceMs,
+} from '../../core/worker/worker-config.ts'
 import { assertKnownVariables } from '../../core/runtime/known-variables.ts'
 import { isDevelopmentOrTest } from './node-env.ts'
 
@@ -132,7 +137,7 @@ export function readConfig(environment: Environment, system: System): Config {
     ...readInternalPorts(environment, system, services, problems),
     public: {
       trustedProxies: readTrustedProxies(environment, problems),
-      timeoutMs: readInteger(
+      timeoutMs: readMilliseconds(
         environment,
         'HOLDFAST_PUBLIC_TIMEOUT_MS',
         { fallback: DEADLINE_MS_DEFAULT, min: 1, max: DEADLINE_MS_MAX },
@@ -261,7 +266,7 @@ function readShutdownDelay(environment: Environment, problems: string[]): number
   const isDeployed = nodeEnv ? !isDevelopmentOrTest(nodeEnv) : !isLoopback(host || '127.0.0.1')
   const fallback = isDeployed ? 3_000 : 0
   const limits = { fallback, min: 0, max: 300_000 }
-  return readInteger(environment, 'HOLDFAST_SHUTDOWN_DELAY_MS', limits, problems)
+  return readMilliseconds(environment, 'HOLDFAST_SHUTDOWN_DELAY_MS', limits, problems)
 }
 
 function readTrustedProxies(environment: Environment, problems: string[]): readonly string[] {

@@ -101,6 +101,25 @@ for (const engine of engines) {
       }
     })
 
+    test('an expression from AWS is due when it is there, and a refused one leaves the stored schedule running', async () => {
+      await using rig = await JobRig.open(engine, { jobs: [remind] })
+      const declare = (cron: string) => rig.outside().schedule(remind, 'id', { ...yearly, cron })
+      const readNext = async () => {
+        const next = `select to_char(slot_at at time zone 'UTC', 'MM-DD HH24:MI') as at from hf.job_schedule`
+        return (await rig.db.query(next)).rows
+      }
+
+      await declare('cron(0 8 1 1 ? *)')
+      assert.deepEqual(await readNext(), [{ at: '01-01 08:00' }])
+
+      // Version 0.4 has stored zones that are now refused.
+      await rig.db.query(`update hf.job_schedule set cron = '0 5 0 1 1 ?', time_zone = 'EST'`)
+      await assert.rejects(declare('0 8 1 1 ? *'), { code: 'HF_JOB_INVALID', message: /AWS/ })
+      await miss(rig)
+      assert.equal((await rig.lines()).length, 1)
+      assert.deepEqual(await readNext(), [{ at: '01-01 05:05' }])
+    })
+
     test('a rollback or an invalid option stores nothing', async () => {
       await using rig = await JobRig.open(engine, { jobs: [remind] })
       await assert.rejects(

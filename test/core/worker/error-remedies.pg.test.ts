@@ -115,8 +115,8 @@ const MISTAKES: readonly (readonly [name: string, provoke: () => unknown, remedy
   ],
   ['a name with a space', () => job({ name: 'a b', run }), /name.*\nCorrect the declaration/],
   [
-    'a duration in words',
-    () => job({ name: 'a', run, timeout: untyped('5 minutes') }),
+    'a duration with an unknown unit',
+    () => job({ name: 'a', run, timeout: untyped('5 moments') }),
     /\n.*units ms, s/,
   ],
   [

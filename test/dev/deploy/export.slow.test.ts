@@ -208,7 +208,7 @@ test('invalid settings are reported by name, without their values', () => {
     [{ environment: { MAIL: 'smtp://a:hunter2@b' } }, /MAIL looks like a secret/],
     [{ environment: { HOLDFAST_ALLOW_PLAINTEXT: 'true' } }, /remove HOLDFAST_ALLOW_PLAINTEXT/],
     [{ secrets: ['HOLDFAST_REDIS_URL_ORDERS'] }, /remove HOLDFAST_REDIS_URL_ORDERS/],
-    [{ environment: { HOLDFAST_SHUTDOWN_DELAY_MS: '5s' } }, /must be an integer/],
+    [{ environment: { HOLDFAST_SHUTDOWN_DELAY_MS: 'soon' } }, /expected a number/],
   ] as const) {
     assert.throws(
       () => manifestsOf(shop, settings),

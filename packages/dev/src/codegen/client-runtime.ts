@@ -377,8 +377,13 @@ function encodeQuery(fields: ReadonlyMap<string, unknown>): string {
 function readRetryAfterMs(headers: Headers): number {
   const text = headers.get('retry-after') ?? ''
   if (/^\d+(\.\d+)?$/.test(text)) return Number(text) * 1_000
-  const nowMs = Date.parse(headers.get('date') ?? '') || Date.now()
-  return Math.max(0, Date.parse(text) - nowMs) || 0
+  const nowMs = parseHttpDate(headers.get('date') ?? '') || Date.now()
+  return Math.max(0, parseHttpDate(text) - nowMs) || 0
+}
+
+/** The asctime form ends with the year, and is in UTC without saying so. */
+function parseHttpDate(text: string): number {
+  return Date.parse(text.replace(/ \d{4}$/, '$& GMT'))
 }
 
 function readResponse(response: Response, text: string, key: string | undefined): Attempt {

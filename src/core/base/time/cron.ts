@@ -2,6 +2,9 @@
  * Cron expressions in a time zone. `croner` parses them and finds the next match, and its timers
  * are not used. Nothing here reads a clock.
  *
+ * This reads stored expressions, so what it accepts and what that means must not change. The rules for a new
+ * declaration are in `cron-dialects.ts` and `zone-names.ts`.
+ *
  * An expression that matches every hour follows the clock through daylight saving time, so its
  * interval stays the same. For any other, each local time runs once: a repeated time at its first
  * occurrence, and a skipped time at the end of the gap. `croner` does that only for expressions
@@ -14,6 +17,7 @@ import { isError } from '../errors/is-error.ts'
 import { toDate } from '../world/timestamp.ts'
 import { Slots } from './slots.ts'
 import { TimeZone } from './time-zone.ts'
+import { ZONE_FIX } from './zone-names.ts'
 
 /** The slots of a cron expression. All times are in milliseconds since the Unix epoch. */
 export class CronSlots extends Slots {
@@ -58,15 +62,21 @@ export class CronSlots extends Slots {
   }
 }
 
+/** Creates the error for an expression. `where` names the declaration. */
+export function invalidCron(
+  where: string,
+  expression: string,
+  problem: string,
+  fix = "Write five fields (minute, hour, day of the month, month, day of the week), such as '30 2 * * MON'. An optional sixth field in front is the second.",
+): HoldfastError {
+  const detail = `${where}: invalid cron expression '${expression}': ${problem}`
+  return new HoldfastError('HF_DECLARATION_INVALID', { detail, fix })
+}
+
 function parse(where: string, expression: string): CronPattern {
-  const invalid = (problem: string): HoldfastError =>
-    new HoldfastError('HF_DECLARATION_INVALID', {
-      detail: `${where}: invalid cron expression '${expression}': ${problem}`,
-      fix: "Write five fields (minute, hour, day of the month, month, day of the week), such as '30 2 * * *'. An optional sixth field in front is the second.",
-    })
+  const invalid = (problem: string): HoldfastError => invalidCron(where, expression, problem)
   // `croner` would read text with a colon as a single date.
-  if (typeof expression !== 'string' || expression.includes(':'))
-    throw invalid('it is not a list of fields')
+  if (expression.includes(':')) throw invalid('it is not a list of fields')
   const fields = expression.match(/\S+/g)?.length ?? 0
   if (!expression.startsWith('@') && fields !== 5 && fields !== 6)
     throw invalid(`expected 5 or 6 fields, but found ${fields}`)
@@ -83,7 +93,7 @@ function loadZone(where: string, timeZone: string): TimeZone {
   } catch {
     throw new HoldfastError('HF_DECLARATION_INVALID', {
       detail: `${where}: unknown time zone '${timeZone}'`,
-      fix: "Use an IANA name, such as 'Europe/Berlin' or 'UTC'.",
+      fix: ZONE_FIX,
     })
   }
 }

@@ -2,16 +2,14 @@
  * The time until work is due. Unlike a duration in a declaration, a delay is often computed from
  * data, so it can be years long or already over.
  */
-import { types } from 'node:util'
-import { type Duration, isTemporalDuration, MS_PER_UNIT, temporalDurationMs } from './duration.ts'
-import { isTemporal, type PointInTime, toEpochMs } from './temporal.ts'
+import { type Duration, signedDurationMs } from './duration.ts'
+import { isPointInTime, type PointInTime, toEpochMs } from './point-in-time.ts'
 
 /**
- * A duration such as `'30s'` or `'730d'`, a `Temporal.Duration` without months and years, a number of milliseconds,
- * or a time by the database's clock: a `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`.
+ * A duration such as `'30s'` or `'730d'`, any number of milliseconds, or a time by the database's clock.
  * Zero, a negative delay and a time in the past mean now. The limits are 1,000 years and the year 9999.
  */
-export type Delay = Duration | number | PointInTime
+export type Delay = Duration | PointInTime
 
 /** Milliseconds from now, or since the Unix epoch, by the database's clock. */
 export type DueTime =
@@ -28,28 +26,15 @@ const TIMESTAMP_MS_MIN = 1e12
 
 /** Checks a delay. @throws the result of `toError` if it is invalid. */
 export function toDueTime(delay: Delay, toError: (detail: string) => Error): DueTime {
+  const invalid = (problem: string): Error => toError(`the delay is invalid: ${problem}`)
   if (isPointInTime(delay)) {
-    const atMs = toEpochMs(delay, toError, 'ceil')
+    const atMs = toEpochMs(delay, invalid, 'ceil')
     if (atMs <= TIME_MS_MAX) return { atMs: Math.max(atMs, 0) }
     throw toError('a delay must end at a valid date before the year 10000')
   }
   if (typeof delay === 'number' && delay >= TIMESTAMP_MS_MIN)
     throw toError(`a delay of ${delay} milliseconds looks like a timestamp. Pass a Date instead`)
-  const ms = typeof delay === 'number' ? delay : toMs(delay, toError)
+  const ms = signedDurationMs(delay, invalid)
   if (ms <= DELAY_MS_MAX) return { inMs: Math.max(ms, 0) }
-  throw toError(
-    "a delay must be a Date, a number of milliseconds, a Temporal value or a duration such as '30s', of at most 1,000 years",
-  )
-}
-
-/** Also true for a `Temporal` value without a time zone, which `toEpochMs` rejects with the reason. */
-export function isPointInTime(delay: Delay): delay is PointInTime {
-  return types.isDate(delay) || (isTemporal(delay) && !isTemporalDuration(delay))
-}
-
-/** Returns `NaN` for invalid text. A computed amount can have a sign and an exponent. */
-function toMs(duration: Duration, toError: (detail: string) => Error): number {
-  if (isTemporalDuration(duration)) return temporalDurationMs(duration, toError)
-  const [, amount, unit = ''] = /^([\d.e+-]+)(ms|s|m|h|d)$/.exec(duration) ?? []
-  return Number(amount) * (MS_PER_UNIT[unit] ?? NaN)
+  throw toError('a delay must be a valid number, and at most 1,000 years')
 }

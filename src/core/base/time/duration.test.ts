@@ -1,35 +1,62 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { isHoldfastError } from '../errors/error.ts'
 import { type Delay, toDueTime } from './delay.ts'
-import { type DurationText, durationMs, toDurationText } from './duration.ts'
+import { type Duration, durationMs, toDurationText } from './duration.ts'
 
-test('a duration is converted to milliseconds according to its unit', () => {
-  assert.equal(durationMs('800ms'), 800)
-  assert.equal(durationMs('1.5s'), 1_500)
-  assert.equal(durationMs('10m'), 600_000)
-  assert.equal(durationMs('24h'), 86_400_000)
-  assert.equal(durationMs('7d'), 604_800_000)
-  assert.equal(durationMs('366d'), 31_622_400_000)
+const due = (delay: Delay): unknown => toDueTime(delay, Error)
+
+test('a duration is read in each form that people write, by options and delays alike', () => {
+  const forms: readonly (readonly [Duration, number])[] = [
+    ['800ms', 800],
+    ['1.5s', 1_500],
+    ['10m', 600_000],
+    ['366d', 31_622_400_000],
+    ['5 minutes', 300_000],
+    ['2 weeks', 1_209_600_000],
+    ['1h30m', 5_400_000],
+    ['1 hour 30 min', 5_400_000],
+    [' 24H ' as Duration, 86_400_000],
+    ['PT5M', 300_000],
+    ['P1DT12H', 129_600_000],
+    ['1e3ms', 1_000],
+    [90_000, 90_000],
+    [21_600_000, 21_600_000],
+  ]
+  for (const [duration, ms] of forms) {
+    assert.equal(durationMs(duration), ms)
+    assert.deepEqual(due(duration), { inMs: ms })
+  }
 })
 
-test('an invalid or out-of-range duration throws an error that includes the value', () => {
-  // Some of these compile, because the template literal type accepts any number.
-  const invalid: readonly DurationText[] = [
-    '0s',
-    '-1s',
-    '367d',
-    '1e3ms',
-    'Infinityms' as DurationText,
-    's' as DurationText,
+test('a duration that is invalid, ambiguous or out of range is refused with its value and the cause', () => {
+  const invalid: readonly (readonly [unknown, RegExp])[] = [
+    ['0s', /positive/],
+    ['-1s', /positive/],
+    ['367d', /at most 366 days/],
+    [NaN, /out of range/],
+    ['Infinityms', /expected a number/],
+    ['', /expected a number/],
+    ['1,5h', /expected a number/],
+    ['1:30', /expected a number/],
+    ['1h-30m', /expected a number/],
+    ['5 minutes ago', /expected a number/],
+    ['30', /with a unit/],
+    ['1h30', /with a unit/],
+    ['5 moments', /unit 'moments' is unknown/],
+    ['1M', /minutes or months/],
+    ['1 month', /months or years/],
+    ['1y', /months or years/],
+    ['P5M', /months or years/],
+    ['P1H', /ISO 8601/],
+    [30, /Write '30ms' or '30s'/],
+    [3_600, /milliseconds or seconds/],
+    [30 * 86_400, /milliseconds or seconds/],
   ]
-  for (const duration of invalid) {
-    assert.throws(
-      () => durationMs(duration),
-      (error) =>
-        isHoldfastError(error, 'HF_DECLARATION_INVALID') && error.detail.includes(duration),
-    )
-  }
+  for (const [duration, cause] of invalid)
+    assert.throws(() => durationMs(duration as Duration), {
+      code: 'HF_DECLARATION_INVALID',
+      detail: new RegExp(`^Invalid duration '${String(duration)}': .*${cause.source}`),
+    })
 })
 
 test('a Temporal.Duration has days of 24 hours and weeks of 7 days, and no months or years', () => {
@@ -40,8 +67,6 @@ test('a Temporal.Duration has days of 24 hours and weeks of 7 days, and no month
   for (const text of ['PT0S', '-PT1S', 'P367D'])
     assert.throws(() => durationMs(Temporal.Duration.from(text)), /Use a positive duration/)
 })
-
-const due = (delay: Delay): unknown => toDueTime(delay, Error)
 
 test('a delay can be a Temporal duration or an exact time, and never ends early', () => {
   const instant = Temporal.Instant.fromEpochNanoseconds(5_000_001n)

@@ -4,7 +4,6 @@
  * A value can come from another realm or from a polyfill, so it is recognized by its `Symbol.toStringTag`. The types
  * are structural for the same reason, and so that they compile without TypeScript's library for `Temporal`.
  */
-import { types } from 'node:util'
 
 /** The name of a class of `Temporal`. */
 export type TemporalType =
@@ -23,9 +22,6 @@ export interface TemporalValue<Type extends TemporalType = TemporalType> {
   toJSON(): string
   toString(): string
 }
-
-/** A `Date`, a `Temporal.Instant` or a `Temporal.ZonedDateTime`. Holdfast uses it to the millisecond. */
-export type PointInTime = Date | TemporalValue<'Instant' | 'ZonedDateTime'>
 
 const YEAR = String.raw`(?:\d{4}|[+-]\d{6})`
 const DATE = String.raw`${YEAR}-\d\d-\d\d`
@@ -103,30 +99,4 @@ export function parseTemporal(
   }
   // If the rules of a zone have changed since the text was written, its offset no longer fits. The exact time is kept.
   return parse() ?? (type === 'ZonedDateTime' ? parse({ offset: 'use' }) : undefined)
-}
-
-/**
- * Converts a point in time to milliseconds since the Unix epoch. Returns `NaN` for an invalid `Date` and for any
- * other value.
- *
- * @param rounding - A time at which something is due is rounded up, so that it does not happen early.
- * @throws the result of `toError` for a `Temporal` value without a time zone.
- */
-export function toEpochMs(
-  time: unknown,
-  toError: (detail: string) => Error,
-  rounding: 'floor' | 'ceil' = 'floor',
-): number {
-  if (types.isDate(time)) return time.getTime()
-  const type = temporalTypeOf(time)
-  if (type === undefined || type === 'Duration') return NaN
-  if (type !== 'Instant' && type !== 'ZonedDateTime')
-    throw toError(
-      `a Temporal.${type} is not a point in time, because it has no time zone. ` +
-        'Pass a Temporal.ZonedDateTime or a Temporal.Instant, as in date.toZonedDateTime(timeZone)',
-    )
-  // Both types have these fields.
-  const { epochMilliseconds, epochNanoseconds } = time as Temporal.Instant
-  const isBetween = epochNanoseconds % 1_000_000n !== 0n
-  return rounding === 'ceil' && isBetween ? epochMilliseconds + 1 : epochMilliseconds
 }

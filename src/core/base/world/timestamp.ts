@@ -17,10 +17,14 @@ export function toDate(wallMs: number): Date {
  */
 const HTTP_DATE = /^[A-Z][a-z]{2,8}, \d\d[ -][A-Z][a-z]{2}[ -](?:\d\d){1,2} \d\d:\d\d:\d\d GMT$/
 
+/** Matches the third format, that of C's `asctime`. It is in UTC too, but does not say so. */
+const ASCTIME_DATE = /^[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d \d\d:\d\d:\d\d \d{4}$/
+
 /**
  * Parses an HTTP date into milliseconds since the Unix epoch. Returns `undefined` if it is invalid.
  */
 export function parseHttpDateMs(text: string): number | undefined {
+  if (ASCTIME_DATE.test(text)) return parseDateMs(`${text} GMT`)
   return HTTP_DATE.test(text) ? parseDateMs(text) : undefined
 }
 

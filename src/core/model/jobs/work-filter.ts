@@ -1,7 +1,8 @@
 /**
  * How `jobs` and `workflows` select what they read or change, and what they return (ADR 0122).
  */
-import type { PointInTime, TemporalValue } from '../../base/time/temporal.ts'
+import type { PointInTime } from '../../base/time/point-in-time.ts'
+import type { TemporalValue } from '../../base/time/temporal.ts'
 import type { Duration } from '../../base/time/duration.ts'
 
 /** A value in which any object may lack fields, and any array may lack items. */

@@ -20,7 +20,7 @@ const INVALID: readonly (readonly [object, RegExp])[] = [
   [{ cron: 'every: 5s' }, /not a list of fields/],
   [{ every: '1h' }, /set either `cron` or `every`/],
   [{ cron: undefined, every: '1500ms' }, /whole number of seconds/],
-  [{ cron: undefined, every: 5_000 }, /every: Invalid duration/],
+  [{ cron: undefined, every: 60 }, /every: Invalid duration '60'.*seconds/],
   [{ cron: undefined, every: '1h', timeZone: 'Europe/Berlin' }, /an interval has no timeZone/],
   [{ job: {} }, /exactly one of `run`, `job` and `workflow`/],
   [{ input: 1 }, /unknown option 'input'/],

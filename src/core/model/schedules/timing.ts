@@ -4,16 +4,19 @@
  * The text is a cron expression or `every: 90m`, which `; missed: all; maxCatchUp: 100` can follow.
  * Version 0.4 rejects any other suffix, so `missed: 'latest'` is stored in the row's context instead.
  */
+import { toStoredCron } from '../../base/time/cron-dialects.ts'
 import { CronSlots } from '../../base/time/cron.ts'
 import { type Duration, toDurationText } from '../../base/time/duration.ts'
 import { IntervalSlots, type Slots } from '../../base/time/slots.ts'
+import { assertUnambiguousZone } from '../../base/time/zone-names.ts'
 import { assertOneOf, invalidDeclaration, optionMs } from '../options.ts'
 
 /** When a schedule is due, and what happens to the occurrences that it misses. It needs either `cron` or `every`. */
 export interface TimingOptions {
   /**
    * Five fields (minute, hour, day of the month, month, day of the week), six fields with the
-   * second first, or a name such as `@daily`. Each matching time is an occurrence.
+   * second first, a name such as `@daily`, or AWS's `cron(...)`. Each matching time is an occurrence.
+   * An expression that has different meanings in different systems is refused.
    */
   readonly cron?: string | undefined
   /**
@@ -22,8 +25,9 @@ export interface TimingOptions {
    */
   readonly every?: Duration | undefined
   /**
-   * The IANA time zone of `cron`. A fixed time of day that daylight saving time skips runs
-   * when the gap ends, and one that it repeats runs the first time. See `docs/reference/schedules.md`.
+   * The time zone of `cron`: an IANA name, or an offset such as `'+02:00'`. An abbreviation such as `EST` is refused.
+   * A fixed time of day that daylight saving time skips runs when the gap ends, and one that it repeats runs the
+   * first time. See `docs/reference/schedules.md`.
    *
    * @defaultValue 'UTC'
    */
@@ -81,11 +85,9 @@ export function resolveTiming(where: string, options: TimingOptions): Timing {
     throw invalidDeclaration(where, 'set either `cron` or `every`')
   if (every !== undefined && timeZone !== 'UTC')
     throw invalidDeclaration(where, 'an interval has no timeZone. Use `cron` for a local time')
-  // Parsing validates the expression or the interval.
-  if (every === undefined) void new CronSlots(where, cron ?? '', timeZone)
-  else parseInterval(where, every)
   return {
-    cron: every === undefined ? (cron ?? '') : EVERY + toDurationText(every),
+    cron:
+      every === undefined ? resolveCron(where, cron ?? '', timeZone) : resolveEvery(where, every),
     timeZone,
     missed,
     maxCatchUp: resolveCatchUp(where, options),
@@ -130,6 +132,19 @@ export function parseTiming({
   if (cron === undefined)
     return { cron: text, timeZone, missed: keepsOnlyLatest ? 'latest' : 'all', maxCatchUp: 1 }
   return { cron, timeZone, missed: count ? 'all' : 'skip', maxCatchUp: Number(count ?? 1) }
+}
+
+function resolveCron(where: string, typed: string, timeZone: string): string {
+  assertUnambiguousZone(where, timeZone)
+  const cron = toStoredCron(where, typed)
+  // Parsing validates the expression and the zone.
+  void new CronSlots(where, cron, timeZone)
+  return cron
+}
+
+function resolveEvery(where: string, every: Duration): string {
+  parseInterval(where, every)
+  return EVERY + toDurationText(every)
 }
 
 function parseInterval(where: string, every: Duration): Slots {

@@ -4,7 +4,7 @@
 import { hash } from 'node:crypto'
 import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
-import { type Duration, durationMs } from '../../base/time/duration.ts'
+import { parseDurationArgument } from '../../base/time/arguments.ts'
 import { auditStatement, type Operator } from '../../db/audit.ts'
 import type { Database } from '../../db/database.ts'
 import type { Executor, Statement } from '../../db/connection.ts'
@@ -477,12 +477,8 @@ function readLimits(parameters: Parameters, { name, kind, declared }: Target): O
 
 function readDuration(parameters: Parameters, name: string): number | undefined {
   const text = parameters.optionalText(name)
-  try {
-    // `durationMs` checks the format.
-    return text === undefined ? undefined : Math.round(durationMs(text as Duration)) || 1
-  } catch {
-    throw usage(`'${name}' must be a duration with a unit, such as 500ms or 30m`)
-  }
+  if (text === undefined) return undefined
+  return Math.round(parseDurationArgument(`the parameter '${name}'`, text)) || 1
 }
 
 function usage(

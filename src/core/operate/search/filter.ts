@@ -8,7 +8,8 @@
  *     or an empty filter.
  */
 import { types } from 'node:util'
-import { isTemporal, toEpochMs } from '../../base/time/temporal.ts'
+import { toEpochMs } from '../../base/time/point-in-time.ts'
+import { isTemporal } from '../../base/time/temporal.ts'
 import { IN_CURRENT_BUCKET } from '../../db/bucket-fence.ts'
 import type { StoredValues } from '../../runtime/background/stored-values.ts'
 import { breakerThresholds } from '../../queue/limits.ts'

@@ -5,7 +5,8 @@ import { listTopics } from '../client/topics.ts'
 import { loadKafkaHistory } from '../../../serve/inspect.ts'
 import { assert } from '../../../core/base/errors/assert.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
-import { formatTimestamp, parseDateMs } from '../../../core/base/world/timestamp.ts'
+import { parseTimeArgument } from '../../../core/base/time/arguments.ts'
+import { formatTimestamp } from '../../../core/base/world/timestamp.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../../core/base/world/node.ts'
 import { uuid } from '../../../core/base/world/random.ts'
 import { auditStatement } from '../../../core/db/audit.ts'
@@ -54,7 +55,10 @@ export async function runReplay(
   const service = selectService(system, name).only
   assert(service !== undefined, 'a name selects a service')
   const source = findSource(system, service, event)
-  const [fromMs, toMs] = [parseTime('--from', options.from), parseTime('--to', options.to)]
+  const [fromMs, toMs] = [
+    parseTimeArgument('--from', options.from),
+    parseTimeArgument('--to', options.to),
+  ]
   if (toMs <= fromMs) throw new HoldfastError('HF_USAGE', { detail: '--to must be after --from' })
   const operator = { ...authorOf(options), entryId: uuid(nodeRandom, nodeClock.wallMs()) }
   const action = `replay from ${formatTimestamp(fromMs)} to ${formatTimestamp(toMs)}`
@@ -165,12 +169,4 @@ async function readPositions(
     Array.from({ length: stored.partitions }, (_, each) => store.read(each)),
   )
   return { topic, positions: positions.filter((each) => each !== undefined) }
-}
-
-function parseTime(option: string, text: string): number {
-  const ms = /^\d{4}-\d\d-\d\dT.*(?:Z|[+-]\d\d:\d\d)$/.test(text) ? parseDateMs(text) : undefined
-  if (ms !== undefined && ms >= 0) return ms
-  throw new HoldfastError('HF_USAGE', {
-    detail: `${option} must be a time with a zone, such as 2030-01-31T09:00:00Z`,
-  })
 }

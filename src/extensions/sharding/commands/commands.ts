@@ -2,7 +2,8 @@
  * Declares the `holdfast shards` commands. `run.ts` implements them and is loaded on demand.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander'
-import { type Duration, durationMs } from '../../../core/base/time/duration.ts'
+import { parseDurationArgument } from '../../../core/base/time/arguments.ts'
+import { durationMs, type DurationText } from '../../../core/base/time/duration.ts'
 import { BY_OPTION, FOLDER_ARGUMENT, JSON_OPTION, REASON_OPTION } from '../../../cli/arguments.ts'
 
 const DRY_RUN_OPTION = ['--dry-run', 'only check and print what would be done'] as const
@@ -63,7 +64,11 @@ function withConnectOptions(command: Command): Command {
 
 function withLoadOptions(command: Command): Command {
   return command
-    .option('--window <duration>', 'use the load of this period (default: 1m)', parseUpTo('5m'))
+    .option(
+      '--window <duration>',
+      'use the load of this period (default: 1m)',
+      parseUpTo('--window', '5m'),
+    )
     .addOption(
       new Option('--measure <measure>', 'what counts as load (default: operations)').choices([
         'operations',
@@ -84,23 +89,22 @@ function withMoveOptions(command: Command): Command {
     .option(
       '--max-pause <duration>',
       'revert a move that would pause requests for longer (default: 4s)',
-      parseUpTo('60s'),
+      parseUpTo('--max-pause', '60s'),
     )
     .option(
       '--max-catch-up <duration>',
       'revert a move whose replication needs longer to catch up (default: 10m)',
-      parseUpTo('24h'),
+      parseUpTo('--max-catch-up', '24h'),
     )
     .option(...REASON_OPTION)
     .option(...BY_OPTION)
 }
 
-function parseUpTo(max: Duration): (text: string) => number {
+function parseUpTo(flag: string, max: DurationText): (text: string) => number {
   return (text) => {
-    // The pattern is that of a duration.
-    const ms = /^[1-9]\d{0,5}(?:ms|s|m|h)$/.test(text) ? durationMs(text as Duration) : Infinity
+    const ms = Math.ceil(parseDurationArgument(flag, text))
     if (ms <= durationMs(max)) return ms
-    throw new InvalidArgumentError(`Pass a duration such as 30s, of at most ${String(max)}.`)
+    throw new InvalidArgumentError(`Pass a duration of at most ${max}.`)
   }
 }
 

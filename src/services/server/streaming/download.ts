@@ -2,7 +2,7 @@
  * Builds the response of a download, after its handler's transaction has ended.
  */
 import { hash } from 'node:crypto'
-import { type PointInTime, toEpochMs } from '../../../core/base/time/temporal.ts'
+import { type PointInTime, toEpochMs } from '../../../core/base/time/point-in-time.ts'
 import { toDate } from '../../../core/base/world/timestamp.ts'
 import { HoldfastError } from '../../../core/base/errors/error.ts'
 import { Deadline } from '../../../core/base/time/deadline.ts'

@@ -4,12 +4,12 @@
 import { existsSync } from 'node:fs'
 import {
   type AdminAddress,
-  type Duration,
-  durationMs,
   HoldfastError,
+  isPointInTime,
   loadSystem,
   nodeClock,
-  parseTimestamp,
+  parseDurationArgument,
+  parseTimeArgument,
   print,
   readConfig,
   readDevAdminFile,
@@ -85,13 +85,9 @@ function findStorage(system: System, { storage }: Options): string {
   })
 }
 
+/** Reads a time, or a duration that counts back from now. */
 function parseTime(option: string, text: string, nowMs: number): number {
-  try {
-    // `durationMs` validates the text.
-    return parseTimestamp(text)?.getTime() ?? nowMs - durationMs(text as Duration)
-  } catch {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `${option} must be a duration such as 2h, or a time such as 2026-03-01T14:00:00Z`,
-    })
-  }
+  return isPointInTime(text)
+    ? parseTimeArgument(option, text)
+    : nowMs - parseDurationArgument(option, text)
 }

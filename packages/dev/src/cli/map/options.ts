@@ -1,7 +1,7 @@
 /**
  * Validates the options of `holdfast map` and converts them to assumptions and thresholds.
  */
-import { type Duration, durationMs, HoldfastError } from 'holdfast/internal'
+import { HoldfastError, parseDurationArgument } from 'holdfast/internal'
 import type { Thresholds, MapOptions } from '../../map/index.ts'
 
 /** The options as they appear on the command line. */
@@ -69,7 +69,9 @@ export function parseThresholds(options: MapCommandOptions): Thresholds {
     ...(maxAmplification === undefined
       ? {}
       : { amplificationMax: parseNumber('--max-amplification', maxAmplification, 1e12) }),
-    ...(maxLatency === undefined ? {} : { latencyMsMax: parseLatencyMs(maxLatency) }),
+    ...(maxLatency === undefined
+      ? {}
+      : { latencyMsMax: parseDurationArgument('--max-latency', maxLatency) }),
     ...(maxDepth === undefined ? {} : { depthMax: parseNumber('--max-depth', maxDepth, 1_000) }),
     ...(requireAvailability === undefined
       ? {}
@@ -127,18 +129,6 @@ function byName(all: readonly NamedNumber[]): Readonly<Record<string, number>> {
   return Object.fromEntries(
     all.flatMap(({ name, value }) => (name === undefined ? [] : [[name, value]])),
   )
-}
-
-function parseLatencyMs(text: string): number {
-  try {
-    // `durationMs` validates the text at run time.
-    return durationMs(text as Duration)
-  } catch (cause) {
-    throw new HoldfastError('HF_USAGE', {
-      detail: `--max-latency must be a duration such as 800ms or 2s, not '${text}'`,
-      cause,
-    })
-  }
 }
 
 function parseNumber(option: string, text: string, max: number): number {

@@ -14,13 +14,11 @@
  *   summary-covers-finished-seeds: The summary covers every finished seed, however the search ended.
  */
 import {
-  type Duration,
-  durationMs,
   HoldfastError,
-  isHoldfastError,
   nodeClock,
   nodeRandom,
   nodeTimers,
+  parseDurationArgument,
   randomInteger,
 } from 'holdfast/internal'
 import {
@@ -224,19 +222,7 @@ function listFaultlessRun({ scenario }: Search, seed: number): readonly string[]
  * @throws HF_USAGE (effect none) unless the text is a duration of at most 24 hours.
  */
 export function parseDurationLimit(text: string): number {
-  const limitMs = readDuration(text)
-  if (limitMs !== undefined && limitMs > 0 && limitMs <= DURATION_MS_MAX) return limitMs
-  throw new HoldfastError('HF_USAGE', {
-    detail: `--duration must be a duration of at most 24h, such as 90s or 10m, not '${text}'`,
-  })
-}
-
-function readDuration(text: string): number | undefined {
-  try {
-    // `durationMs` validates the text at run time.
-    return durationMs(text as Duration)
-  } catch (error) {
-    if (isHoldfastError(error)) return undefined
-    throw error
-  }
+  const limitMs = parseDurationArgument('--duration', text)
+  if (limitMs <= DURATION_MS_MAX) return limitMs
+  throw new HoldfastError('HF_USAGE', { detail: `--duration must be at most 24h, not '${text}'` })
 }

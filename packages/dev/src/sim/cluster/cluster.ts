@@ -13,6 +13,7 @@ import {
   type Migration,
   type ServiceHost,
   hasOnlyTopics,
+  readWorkerConfig,
 } from 'holdfast/internal'
 import { simulatedWebhookSecrets, withBrowserSupport } from './public-http.ts'
 import { withWholeResponses } from './streamed-responses.ts'
@@ -450,7 +451,7 @@ function createServiceMain(
       (equipped, feature) => feature.equip?.(equipped, incarnation) ?? equipped,
       { service: costed, system, world, connections: pool, watch: (handle) => handle },
     )
-    const graceMs = options.environment?.['HOLDFAST_SHUTDOWN_GRACE_MS']
+    const grace = options.environment?.['HOLDFAST_SHUTDOWN_GRACE_MS']
     const host = createServiceHost({
       ...parts,
       service: withStatementStacks(parts.service),
@@ -467,7 +468,7 @@ function createServiceMain(
       onEmitted: (event) => options.observers.onEmitted?.(service.name, event),
       access: options.access,
       broker: options.broker?.connect(incarnation),
-      ...(graceMs && { shutdownGraceMs: Number(graceMs) }),
+      shutdownGraceMs: readWorkerConfig({ HOLDFAST_SHUTDOWN_GRACE_MS: grace }).shutdownGraceMs,
       environment: {
         ...ISSUER_VARIABLES,
         ...stubVariables(system),

@@ -58,7 +58,7 @@ const REQUEST_COST_RATIO = 0.05
 export function resolveCpuCost(cost: Cost | undefined, kind: 'service' | 'program'): CpuCost {
   if (cost === undefined) return ZERO_CPU_COST
   const { handler, request } =
-    typeof cost === 'string' || isTemporalDuration(cost) ? { handler: cost } : cost
+    typeof cost !== 'object' || isTemporalDuration(cost) ? { handler: cost } : cost
   const handlerUs = durationMs(handler) * 1_000
   const requestUs =
     request === undefined ? handlerUs * REQUEST_COST_RATIO : durationMs(request) * 1_000
