@@ -25,8 +25,8 @@ type Unit = (typeof UNITS)[number]['names'][number]
 const DAY_MS = 86_400_000
 
 const UNITS = [
-  { ms: 7 * DAY_MS, names: ['w', 'week', 'weeks'] },
-  { ms: DAY_MS, names: ['d', 'day', 'days'] },
+  { ms: 604_800_000, names: ['w', 'week', 'weeks'] },
+  { ms: 86_400_000, names: ['d', 'day', 'days'] },
   { ms: 3_600_000, names: ['h', 'hr', 'hrs', 'hour', 'hours'] },
   { ms: 60_000, names: ['m', 'min', 'mins', 'minute', 'minutes'] },
   { ms: 1_000, names: ['s', 'sec', 'secs', 'second', 'seconds'] },
@@ -62,7 +62,10 @@ type ToError = (problem: string) => Error
  *
  * @throws HF_DECLARATION_INVALID unless it is valid, above zero and at most 366 days.
  */
-export function durationMs(duration: Duration, { canBeZero = false } = {}): number {
+export function durationMs(
+  duration: Duration,
+  { canBeZero = false }: { readonly canBeZero?: boolean } = {},
+): number {
   const invalid: ToError = (problem) =>
     new HoldfastError('HF_DECLARATION_INVALID', {
       detail: `Invalid duration '${String(duration)}': ${problem}`,
