@@ -229,7 +229,11 @@ function toRunningWorker(
       // As a listener of `process`, it receives the name of a signal.
       const limits = typeof options === 'object' ? options : {}
       assertKnownOptions('drain', limits, ['timeout'])
-      const { timeout } = limits
+      // Like a delay, the time that remains for a shutdown is often computed, so every number means milliseconds.
+      const timeout =
+        typeof limits.timeout === 'number'
+          ? (`${Math.max(0, limits.timeout)}ms` as const)
+          : limits.timeout
       const graceMs = timeout === undefined ? undefined : waitOptionMs('drain', 'timeout', timeout)
       return (draining ??= drainAndClose(graceMs))
     },

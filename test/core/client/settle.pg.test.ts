@@ -13,7 +13,7 @@ const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
 
 async function start(options: WorkerOptions) {
   const worker = await startWorker({ ...options, environment })
-  return Object.assign(worker, { [Symbol.asyncDispose]: () => worker.drain({ timeout: '1ms' }) })
+  return Object.assign(worker, { [Symbol.asyncDispose]: () => worker.drain({ timeout: 1 }) })
 }
 
 const override = (...args: string[]) =>
