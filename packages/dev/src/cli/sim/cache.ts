@@ -3,9 +3,8 @@
  */
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { useDiskCache } from '../../sim/index.ts'
+import { hashSources, useDiskCache } from '../../sim/index.ts'
 import { ensureResultsFolder, RESULTS_FOLDER } from './regressions.ts'
-import { hashSources } from './source-hash.ts'
 
 let enabled: Promise<void> | undefined
 

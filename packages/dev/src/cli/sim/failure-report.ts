@@ -9,18 +9,18 @@ import { join } from 'node:path'
 import { openPgliteMemory } from '../../pglite/index.ts'
 import { type System } from 'holdfast/internal'
 import {
-  renderReport,
   appendCodeHash,
-  selectDiagramSteps,
+  hashSources,
+  renderReport,
   type Scenario,
+  selectDiagramSteps,
+  selectSimplestViolation,
   type ShrinkResult,
   shrinkSimplest,
-  selectSimplestViolation,
   STARTS_WITHOUT_FAULTS,
   summarizeFailure,
   type Violation,
 } from '../../sim/index.ts'
-import { hashSources } from './source-hash.ts'
 import { confirm, type Confirmation, reproduce, unshrunkToken } from './confirm.ts'
 import type { ScenarioPath } from './load-target.ts'
 import type { Progress } from './progress.ts'

@@ -4,6 +4,7 @@
 import { openPgliteMemory } from '../../pglite/index.ts'
 import {
   chooseEngine,
+  hashSources,
   isSweepToken,
   onFatalStall,
   parseReproToken,
@@ -11,7 +12,6 @@ import {
 } from '../../sim/index.ts'
 import { useCache } from './cache.ts'
 import { printEngineLimits } from './engine-limits.ts'
-import { hashSources } from './source-hash.ts'
 import { foldPolling } from './fold-polling.ts'
 import { loadTarget } from './load-target.ts'
 import { paint, print, printJson, reportFailure } from 'holdfast/internal'
