@@ -2,7 +2,7 @@
  * `npm start`: runs the demo of `examples/payouts` on an empty database in memory.
  *
  * `holdfast db run` would do too, but it starts the application only after it has created a database on disk. Here the
- * application loads while another thread creates the database, and its first statements wait for that.
+ * application loads while another thread unpacks the cached template, and its first statements wait for that.
  * The script passes `--liftoff-only`, because optimizing the database's WebAssembly would take CPU time from the start.
  */
 import { randomUUID } from 'node:crypto'

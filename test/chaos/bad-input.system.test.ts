@@ -15,7 +15,6 @@ import { runCli, spawnCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { byLevel } from '../support/level.ts'
 import { staffToken } from '../support/market-tokens.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 import { Market, marketFolder } from './market-process.ts'
 
 /** Asserts that the text contains the given parts and no stack trace. */
@@ -137,7 +136,6 @@ suite('on the command line', () => {
   let directory: string
   before(async () => {
     directory = await mkdtemp(join(tmpdir(), 'holdfast-bad-'))
-    await linkTemplate(join(directory, 'data'))
   })
   after(async () => rm(directory, { recursive: true, force: true }))
 

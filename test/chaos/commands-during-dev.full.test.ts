@@ -12,12 +12,10 @@ import { test } from 'node:test'
 import { assertAuditedOnce, byCommand, CHANGES } from '../core/operate/changes.ts'
 import { folderOf, Office, TOKENS } from '../core/operate/rig.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 import { startCommand } from './console-process.ts'
 
 test('each group of commands makes its changes through holdfast dev', async (t) => {
   await using directory = await mkdtempDisposable(join(tmpdir(), 'holdfast-commands-'))
-  await linkTemplate(directory.path)
   const environment = { HOLDFAST_DIR: directory.path }
   const adminPort = await freePorts(1)
   await using dev = await startCommand(

@@ -9,7 +9,6 @@ import type { ExplorerResponse, MapEdge } from '../../packages/dev/src/console/a
 import { Storage } from '../../packages/dev/src/console/store/storage.ts'
 import { runCli } from '../support/command-line.ts'
 import { eventually } from '../support/eventually.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 import { project } from '../support/sim-project.ts'
 import { startCommand, SYSTEM } from './console-process.ts'
 
@@ -18,7 +17,6 @@ const EVENT = 'shop>stock:started'
 
 test('the console of holdfast dev', async (t) => {
   const folder = await project(t, { 'system.ts': SYSTEM })
-  await linkTemplate(fileURLToPath(folder.url('.holdfast')))
   await using dev = await startCommand(folder.url('.'), ['dev'], {
     PORT: '0',
     HOLDFAST_PUBLIC_TIMEOUT_MS: '60000',

@@ -15,7 +15,6 @@ import { type DevProcess, startDev } from '../support/dev-process.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { byLevel } from '../support/level.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 import { project } from '../support/sim-project.ts'
 
 const OPTIONS = { timeout: 300_000 }
@@ -138,7 +137,6 @@ test('a file that starts no system is an error', OPTIONS, async (t) => {
 
 test('an application on an embedded database', OPTIONS, async (t) => {
   const folder = await project(t, FILES)
-  await linkTemplate(fileURLToPath(folder.url('.holdfast')))
   const port = await freePorts(1)
   const url = `http://127.0.0.1:${port}/api`
   await using dev = startDev(t, folder, ['main.ts', `${port}`, '--app-url', url])

@@ -8,7 +8,6 @@ import { existsSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 import { sendRaw } from '../support/raw-socket.ts'
 import { project } from '../support/sim-project.ts'
 
@@ -20,7 +19,6 @@ test('holdfast dev loads .env, lists the routes, and logs business errors and 40
     'system.ts': SYSTEM,
     '.env': '\uFEFFSHOP_NAME="from file"\nSHOP_FEE=1\nCARDS_URL=https://cards.example\nPORT=0\n',
   })
-  await linkTemplate(fileURLToPath(folder.url('.holdfast')))
   const dev = spawn(process.execPath, [...NODE_FLAGS, MAIN, 'dev'], {
     cwd: folder.url('.'),
     env: {

@@ -9,7 +9,6 @@ import { createInterface } from 'node:readline'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 import { project } from '../support/sim-project.ts'
 
 const MAIN = fileURLToPath(import.meta.resolve('../../src/cli/main.ts'))
@@ -54,7 +53,6 @@ test('holdfast dev restarts when a file changes', { timeout: 240_000 }, async (t
     'label.ts': `export const label = 'a'`,
     'migrations/0001_notes.sql': 'create table notes (text text)',
   })
-  await linkTemplate(fileURLToPath(folder.url('.holdfast')))
   const dev = spawn(process.execPath, [...NODE_FLAGS, MAIN, 'dev'], {
     cwd: folder.url('.'),
     env: { ...COMPILE_CACHE, NO_COLOR: '1', PORT: '0', HOLDFAST_PUBLIC_TIMEOUT_MS: '60000' },

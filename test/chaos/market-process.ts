@@ -10,7 +10,6 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { eventually } from '../support/eventually.ts'
 import { NODE_FLAGS } from '../support/node-options.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 import type { ListedCharge } from '../support/provider/charge-log.ts'
 import { market } from '../../examples/market/system.ts'
 import { marketIssuer } from '../support/market-tokens.ts'
@@ -108,7 +107,6 @@ export class Market {
    */
   static async open(overrides: Environment = {}, parent: string = tmpdir()): Promise<Market> {
     const directory = await mkdtemp(join(parent, 'holdfast-chaos-'))
-    if (overrides['DATABASE_URL'] === undefined) await linkTemplate(directory)
     return new Market(directory, await freePorts(MARKET_PORTS), await freePorts(1), overrides)
   }
 

@@ -13,7 +13,6 @@ import manifest from '../../package.json' with { type: 'json' }
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { COMPILE_CACHE, NODE_FLAGS } from '../support/node-options.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 
 test('the application has at most 250 lines', () => {
   const exclude = ['**/{vendor,*.sim,*.test}.ts']
@@ -80,7 +79,6 @@ test('`npm start` pays once across a lost response and a kill', { timeout: 180_0
 
 test('`holdfast db run` serves an application and its worker', { timeout: 180_000 }, async (t) => {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-payouts-'))
-  await linkTemplate(directory)
   const port = await freePorts(2)
   const [app, vendor] = [`http://127.0.0.1:${port}`, `http://127.0.0.1:${port + 1}`]
   const server = serve({ fetch: createVendor().fetch, hostname: '127.0.0.1', port: port + 1 })

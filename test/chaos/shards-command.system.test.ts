@@ -14,7 +14,6 @@ import { runCli } from '../support/command-line.ts'
 import { freshPostgresUrl } from '../support/databases.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts } from '../support/free-ports.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 import { startCommand } from './console-process.ts'
 
 const FOLDER = 'test/extensions/sharding/rebalancing/tenants'
@@ -23,7 +22,6 @@ const PATIENT = ['--max-pause', '60s', '--batch-size', '64']
 
 async function startDev(t: TestContext, variables: Record<string, string>) {
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-shards-'))
-  await linkTemplate(directory)
   const environment = { HOLDFAST_DIR: directory, HOLDFAST_SHARDS_USAGE: 'a,b', ...variables }
   const adminPort = await freePorts(1)
   const dev = await startCommand(new URL('../../', import.meta.url), ['dev', FOLDER], {

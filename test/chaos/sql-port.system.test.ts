@@ -16,7 +16,6 @@ import { openSqlPort } from '../../packages/dev/src/cli/db/sql-port.ts'
 import { Writer } from '../../packages/dev/src/wire/index.ts'
 import { connectPglite } from '../../src/core/db/pglite/pglite.ts'
 import { eventually } from '../support/eventually.ts'
-import { TEMPLATES } from '../support/pglite-template.ts'
 import { selectSimulatorPrograms } from '../support/postgres-server.ts'
 
 const WAIT_MS = 120_000
@@ -28,7 +27,6 @@ test('the SQL port', { timeout: 240_000 }, async (t) => {
   const databases = collectDatabases(directory)
   const pool = await connectPglite({
     directory: join(directory, 'db', 'notes'),
-    templates: TEMPLATES,
   })
   const timers = new Set<() => void>()
   const reports: string[] = []

@@ -17,7 +17,6 @@ import { sql } from '../../src/core/model/executor.ts'
 import { system } from '../../src/services/model/system.ts'
 import { serve } from '../../src/serve/serve.ts'
 import { eventually } from '../support/eventually.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 
 const till = contract('till', {
   sell: command({ input: z.object({}), idempotencyKey: 'from-caller' }),
@@ -37,7 +36,6 @@ test('a draining instance refuses new connections while it completes in-flight r
   const tillService = service(till, sql({ migrations: pathToFileURL(`${folder}/`) }), {
     handlers: { sell: blockingHandler },
   })
-  await linkTemplate(folder)
   const environment = { PORT: '0', HOLDFAST_INTERNAL_HOST: '127.0.0.1', HOLDFAST_DIR: folder }
   const running = await serve(system('till', { services: [tillService] }), {
     environment,
@@ -86,7 +84,6 @@ test('a request in flight can still call another service of the draining process
     },
   })
   const services = [service(bank, database, { handlers: { charge: () => {} } }), tillService]
-  await linkTemplate(folder)
   const running = await serve(system('shop', { services }), {
     environment: { PORT: '0', HOLDFAST_INTERNAL_HOST: '127.0.0.1', HOLDFAST_DIR: folder },
     access: 'audit',

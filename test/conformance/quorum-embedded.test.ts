@@ -8,11 +8,9 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { contract, serve, service, sql } from 'holdfast/services'
 import { createVault } from '../support/vault/vault.ts'
-import { linkTemplate } from '../support/pglite-template.ts'
 
 const directory = await mkdtemp(join(tmpdir(), 'holdfast-quorum-'))
 after(() => rm(directory, { recursive: true, force: true }))
-await linkTemplate(directory)
 
 const start = (nodeEnv: string) =>
   serve(createVault('quorum'), {

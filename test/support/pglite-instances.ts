@@ -13,7 +13,6 @@ import { connectOpenPglite } from '../../src/core/db/pglite/pglite.ts'
 import { HoldfastError } from '../../src/core/base/errors/error.ts'
 import type { ConnectionPool } from '../../src/core/db/connection.ts'
 import { fillTemplate, type Template } from './migrated-templates.ts'
-import { getTemplate } from './pglite-template.ts'
 
 /** How long a closed pool waits for the test to release its connection. */
 const RELEASE_MS_MAX = 1_000
@@ -69,7 +68,7 @@ class Instance {
   }
 
   static async open(): Promise<Instance> {
-    const database = await openPglite({ directory: undefined, template: await getTemplate() })
+    const database = await openPglite({ directory: undefined })
     const pool = await connectOpenPglite(database)
     const connection = await pool.acquire(ACQUIRE_MS_MAX)
     // Part of a loaded library's state is outside the memory, so it must precede every snapshot.

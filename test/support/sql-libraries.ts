@@ -13,7 +13,7 @@ import type { SqlExecutor } from '../../src/core/model/executor.ts'
 import { CORE_MIGRATIONS, MIGRATION_TABLE } from '../../src/core/schema/core-migrations.ts'
 import { JOB_MIGRATIONS } from '../../src/core/jobs/tables.ts'
 import { WORKFLOW_MIGRATIONS } from '../../src/core/workflows/tables.ts'
-import { openTemplate } from './pglite-template.ts'
+import { copyTemplate } from '../../src/core/db/pglite/template.ts'
 import { toExecutor } from '../../src/core/db/sql-clients/executor.ts'
 
 /** A client library and its transaction API. */
@@ -125,7 +125,7 @@ async function openDrizzlePglite(): Promise<SqlLibrary> {
 }
 
 async function createMigratedPglite(): Promise<PGlite> {
-  const pglite = await PGlite.create({ loadDataDir: await openTemplate() })
+  const pglite = await PGlite.create({ loadDataDir: new Blob([await copyTemplate()]) })
   await pglite.exec(
     `create schema hf; ${MIGRATION_TABLE}; ${[...CORE_MIGRATIONS, ...JOB_MIGRATIONS, ...WORKFLOW_MIGRATIONS].map(({ sql }) => sql.replaceAll('index concurrently', 'index')).join(';')}`,
   )

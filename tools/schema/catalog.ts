@@ -12,7 +12,6 @@ import { CORE_MIGRATIONS } from '../../src/core/schema/core-migrations.ts'
 import { migrate } from '../../src/core/schema/migrate.ts'
 import { CREATE_OBJECTS as CITUS_OBJECTS } from '../../src/extensions/citus/install.ts'
 import { ALL_FEATURES } from '../../test/support/all-features.ts'
-import { TEMPLATES } from '../../test/support/pglite-template.ts'
 
 /** Any object that can have a comment. Its name has no schema. */
 export interface Described {
@@ -180,7 +179,7 @@ export async function createAllTables(database: Database): Promise<void> {
 
 /** Returns the objects that `createAllTables` leaves behind. */
 export async function readCatalog(): Promise<Catalog> {
-  const pool = await connectPglite({ templates: TEMPLATES, thread: 'main' })
+  const pool = await connectPglite({ thread: 'main' })
   const database = openDatabase(pool, { clock: nodeClock, timers: nodeTimers, random: nodeRandom })
   const select = async <Row>(text: string) => (await database.query<Row>(text, [], TIMEOUT)).rows
   try {

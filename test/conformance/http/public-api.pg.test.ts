@@ -20,7 +20,6 @@ import { Hono } from 'hono'
 import { type DatabaseEngine, engines, freshPostgresUrl, pglite } from '../../support/databases.ts'
 import { behaviors, type Target } from './behaviors.ts'
 import { notesService, notesSystem, SECRETS, secretVariables, toNotes } from './notes.ts'
-import { linkTemplate } from '../../support/pglite-template.ts'
 import { assembleHost } from '../../../src/serve/assemble-host.ts'
 
 function sendTo(origin: string): Target['send'] {
@@ -82,7 +81,6 @@ for (const engine of engines) {
     before(async () => {
       const directory = mkdtempSync(join(tmpdir(), 'holdfast-http-'))
       stack.defer(() => rmSync(directory, { recursive: true, force: true }))
-      if (engine === pglite) await linkTemplate(directory)
       const database = engine === pglite ? {} : { DATABASE_URL: await freshPostgresUrl() }
       const settings = {
         PORT: '0',

@@ -8,7 +8,6 @@ import { connectPglite } from '../../../src/core/db/pglite/pglite.ts'
 import { migrate } from '../../../src/core/schema/migrate.ts'
 import { column, numbered, open, queryInSimulation, shopWith } from '../../support/migrating.ts'
 import { project } from '../../support/sim-project.ts'
-import { TEMPLATES } from '../../support/pglite-template.ts'
 
 const SCHEMA = `
   create extension if not exists citext;
@@ -36,10 +35,10 @@ const UNAVAILABLE = { code: 'HF_MIGRATION_FAILED', message: /"postgis"/, fix: /P
 test('the embedded database has the extensions, also after it is reopened', async (t) => {
   const directory = fileURLToPath((await project(t, {})).url('orders'))
   {
-    await using database = open(await connectPglite({ directory, templates: TEMPLATES }))
+    await using database = open(await connectPglite({ directory }))
     await migrate(database, numbered(SCHEMA))
   }
-  await using database = open(await connectPglite({ directory, templates: TEMPLATES }))
+  await using database = open(await connectPglite({ directory }))
 
   assert.deepEqual(await column(database, USE), [RESULT])
   await assert.rejects(migrate(database, numbered(SCHEMA, 'create extension postgis')), UNAVAILABLE)

@@ -13,7 +13,6 @@ import { buildConsole } from '../../../packages/console/build.ts'
 import type { Routes } from '../../../packages/dev/src/console/api.ts'
 import { consoleRequest } from '../../support/console-request.ts'
 import { COMPILE_CACHE, NODE_FLAGS } from '../../support/node-options.ts'
-import { linkTemplate } from '../../support/pglite-template.ts'
 
 /** Only a hang takes this long, even on a loaded machine. */
 export const TIMEOUT_MS = 240_000
@@ -39,7 +38,6 @@ export async function startMarket(
 ): Promise<RunningMarket> {
   buildConsole()
   const directory = await mkdtemp(join(tmpdir(), 'holdfast-console-'))
-  await linkTemplate(directory)
   const cli = resolve('src/cli/main.ts')
   const dev = spawn(process.execPath, [...NODE_FLAGS, cli, 'dev', folder], {
     env: {

@@ -13,7 +13,7 @@ import { read } from '../../architecture/source.ts'
 import { findUsageError, invocationsOf } from './commands.ts'
 import { blocksOf, withoutBlocks } from './page.ts'
 import { exampleModulesOf, findTypeErrors, type Module, modulesOf } from './typescript-blocks.ts'
-import { openTemplate } from '../../support/pglite-template.ts'
+import { copyTemplate } from '../../../src/core/db/pglite/template.ts'
 
 /** `npm run test:package` applies, compiles and runs its blocks in a new project. */
 const TUTORIAL = 'docs/services/tutorial.md'
@@ -99,7 +99,7 @@ test('JSON and YAML blocks parse', () => {
 })
 
 test('SQL blocks parse', async () => {
-  await using database = await PGlite.create({ loadDataDir: await openTemplate() })
+  await using database = await PGlite.create({ loadDataDir: new Blob([await copyTemplate()]) })
   // PostgreSQL parses all statements before it runs the first, so this fails with a syntax error
   // if there is one, and otherwise with a division by zero.
   for (const { place, text } of blocksIn('sql'))

@@ -18,14 +18,18 @@
  */
 import type { PGlite } from '@electric-sql/pglite'
 import {
-  importInMainRealm,
+  type DiskCache,
+  importPglite,
   type Rows,
   type RowMode,
+  hashExtensions,
   HoldfastError,
   installExtensions,
   librariesFor,
   pgliteVersion,
   needsCustomPlan,
+  nodeClock,
+  nodeRandom,
 } from 'holdfast/internal'
 import {
   type BackendResponse,
@@ -40,7 +44,7 @@ import {
   toColumn,
   Writer,
 } from '../wire/index.ts'
-import { getCachedInitdbFiles } from './initdb-cache.ts'
+import { withLateOptimization } from './late-optimization.ts'
 import {
   exportSnapshot,
   hashMemory,
@@ -128,26 +132,43 @@ interface PreparedStatement {
   columns: readonly Column[] | undefined
 }
 
+/** See `OpenOptions` in the simulator. */
+interface Initdb {
+  /** Runs `work` with a clock and randomness of its own, which are the same on every call. */
+  readonly runRepeatably: <T>(work: () => Promise<T>) => Promise<T>
+  readonly cache: Pick<DiskCache, 'read' | 'write'>
+}
+
+/** The output of `initdb`. Further databases of this process need it even if the cache is not writable. */
+let initdbFiles: Blob | undefined
+
 /** Opens an empty in-memory database. */
 export async function openPgliteMemory({
   isExact,
-  runRepeatably,
+  initdb,
   libraries,
 }: {
   readonly isExact: boolean
-  /**
-   * Runs `initdb` with a clock and randomness of its own, which are the same on every run. If it is
-   * given, the output is cached.
-   */
-  readonly runRepeatably?: <T>(work: () => Promise<T>) => Promise<T>
+  /** If it is given, the output of `initdb` is cached. */
+  readonly initdb?: Initdb
   /** The extension libraries to load. If it is `undefined`, no extension is available. */
   readonly libraries?: readonly string[] | undefined
 }): Promise<PgliteMemory> {
-  // Loading PGlite uses the clock or randomness. The database must be the same whether or not `initdb` has done that.
-  await runRepeatably?.(importPglite)
-  const files =
-    runRepeatably && (await getCachedInitdbFiles(INITDB_ARGS, () => runRepeatably(runInitdb)))
+  const files = initdb && (initdbFiles ??= await loadOrRunInitdb(initdb))
   return PgliteMemory.open(files, isExact, libraries)
+}
+
+async function loadOrRunInitdb({ runRepeatably, cache }: Initdb): Promise<Blob> {
+  // Loading PGlite uses the clock or randomness. The database must be the same whether or not `initdb` has done that.
+  await runRepeatably(async () => importPglite())
+  // A sample identifies the clock and the randomness that `initdb` gets.
+  const sample = await runRepeatably(async () => [nodeClock.wallMs(), nodeRandom.hex(8)])
+  const key = JSON.stringify(['initdb', pgliteVersion(), INITDB_ARGS, SETTINGS, sample])
+  const cached = cache.read(key)
+  if (cached !== undefined) return new Blob([cached])
+  const files = await runRepeatably(runInitdb)
+  cache.write(key, await files.bytes())
+  return files
 }
 
 async function runInitdb(): Promise<Blob> {
@@ -379,7 +400,10 @@ export class PgliteMemory {
     if (snapshotter === undefined) return undefined
     const module = getInternals(this.#database)
     return {
-      identify: ({ image, layout }) => `${pgliteVersion()} ${layout} ${image && hashMemory(image)}`,
+      identify: ({ image, layout }) => {
+        const extensions = this.#libraries && hashExtensions()
+        return [pgliteVersion(), layout, image && hashMemory(image), extensions].join(' ')
+      },
       export: ({ image, layout, prepared }, base): Exported | undefined => {
         const data =
           layout === base.layout && image && base.image && exportSnapshot(module, image, base.image)
@@ -475,18 +499,15 @@ export class PgliteMemory {
   }
 }
 
-async function importPglite(): Promise<typeof import('@electric-sql/pglite')> {
-  return importInMainRealm('@electric-sql/pglite')
-}
-
 async function create(files: Blob | undefined): Promise<PGlite> {
   const { PGlite } = await importPglite()
   const settings = Object.entries(SETTINGS).flatMap(([name, value]) => ['-c', `${name}=${value}`])
-  return PGlite.create({
+  const options = {
     startParams: [...PGlite.defaultStartParams, ...settings],
     initDbStartParams: [...INITDB_ARGS],
     ...(files === undefined ? {} : { loadDataDir: files }),
-  })
+  }
+  return withLateOptimization(async () => PGlite.create(options))
 }
 
 /** The members of the Emscripten module that PGlite's types omit. */

@@ -9,6 +9,7 @@
  *     exported. So nothing is exported if the table has grown since the base, as it does when a library is loaded.
  */
 import { createHash } from 'node:crypto'
+import { isUint8Array } from 'node:util/types'
 import {
   type FileNode,
   type PgliteModule,
@@ -104,7 +105,8 @@ export function importSnapshot(
 ): void {
   const { FS, HEAPU8 } = module
   for (const { path, mode, contents } of files) {
-    if (contents instanceof Uint8Array) FS.writeFile(path, contents)
+    // Under Jest, the array belongs to another realm.
+    if (isUint8Array(contents)) FS.writeFile(path, contents)
     else if (FS.analyzePath(path).exists) removeOthers(module, path, new Set(contents))
     else FS.mkdir(path, mode)
     FS.chmod(path, mode)

@@ -5,7 +5,7 @@
 export { diagnose } from './explain/diagnosis/root-cause.ts'
 export { selectDiagramSteps, summarizeFailure } from './explain/diagnosis/explanation.ts'
 export type { EngineLimit } from './database/engine-limit.ts'
-export { useDiskCache } from './node/disk-cache.ts'
+export { hashOwnCode, useDiskCache } from './node/disk-cache.ts'
 export { hashSources } from './node/source-hash.ts'
 export type { FaultCoverage } from './kernel/faults/coverage.ts'
 export type { FaultKind } from './kernel/faults/fault.ts'

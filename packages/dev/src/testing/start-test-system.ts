@@ -9,7 +9,8 @@ import type { TestSystem, TestSystemOptions } from './test-system.ts'
 /**
  * Starts some or all services of a system in this process, with their real SQL on PGlite, an in-memory
  * network and virtual time. The first start takes about a second per database, and `reset` takes
- * milliseconds. Real network access in a handler fails the test.
+ * milliseconds. The migrated databases are cached in `node_modules/.cache/holdfast`. Real network
+ * access in a handler fails the test.
  *
  * Until `stop`, every connection of `pg` or postgres.js in this process leads to the kit's database, whatever its URL.
  * That includes the application's own pool or ORM, in handlers and in the test.

@@ -10,13 +10,8 @@
 import { existsSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import { isError } from '../../base/errors/is-error.ts'
-import { type OpenPglite, openPglite, packTemplate, type DatabaseLocation } from './open.ts'
+import { type OpenPglite, openPglite, type DatabaseLocation } from './open.ts'
 import { moduleFile } from '../../base/modules/optional-module.ts'
-
-/** The job that a worker thread is started with. */
-export type WorkerTask =
-  | { readonly task: 'open'; readonly location: DatabaseLocation }
-  | { readonly task: 'pack'; readonly target: string }
 
 /** A message to the worker: either wire protocol bytes or an instruction to close. */
 export type WorkerRequest = Uint8Array<ArrayBuffer> | 'close'
@@ -41,7 +36,7 @@ export interface Engine {
 
 /** Opens a database in a worker thread. */
 export async function openInWorker(location: DatabaseLocation): Promise<Engine> {
-  return ThreadEngine.start({ task: 'open', location })
+  return ThreadEngine.start(location)
 }
 
 /**
@@ -49,13 +44,6 @@ export async function openInWorker(location: DatabaseLocation): Promise<Engine> 
  */
 export async function openInCurrentThread(location: DatabaseLocation): Promise<Engine> {
   return new LocalEngine(await openPglite(location))
-}
-
-/** Creates the template from which new databases are unpacked. */
-export async function createTemplate(target: string, thread: 'own' | 'main'): Promise<void> {
-  if (thread === 'main') return packTemplate(target)
-  const engine = await ThreadEngine.start({ task: 'pack', target })
-  await engine.kill()
 }
 
 /**
@@ -81,10 +69,10 @@ class ThreadEngine implements Engine {
   readonly #pending: PendingRequest[] = []
   #failure: Error | undefined
 
-  private constructor(task: WorkerTask) {
+  private constructor(location: DatabaseLocation) {
     // Do not inherit this process's flags. The worker needs none, and some, such as --test, would
     // change its behavior.
-    this.#worker = new Worker(workerFile(), { workerData: task, execArgv: [], name: 'pglite' })
+    this.#worker = new Worker(workerFile(), { workerData: location, execArgv: [], name: 'pglite' })
     this.#worker.on('message', (response: WorkerResponse | object) => {
       // Under `node --watch`, Node.js also posts messages here that list the files the worker has
       // loaded.
@@ -96,8 +84,8 @@ class ThreadEngine implements Engine {
     )
   }
 
-  static async start(task: WorkerTask): Promise<ThreadEngine> {
-    const engine = new ThreadEngine(task)
+  static async start(location: DatabaseLocation): Promise<ThreadEngine> {
+    const engine = new ThreadEngine(location)
     try {
       await engine.#receive()
       return engine

@@ -5,6 +5,7 @@
  * PGlite's own `extensions` option compiles every library at startup. Here the files are only
  * copied, and PostgreSQL loads a library when a statement first needs it, as it does on a server.
  */
+import { createHash } from 'node:crypto'
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { gunzipSync } from 'node:zlib'
@@ -49,16 +50,27 @@ export function librariesFor(sql: string): readonly string[] | undefined {
   return [...libraries]
 }
 
+/** Returns a hash of all that `installExtensions` installs. */
+export function hashExtensions(): string {
+  const hash = createHash('sha256')
+  for (const path of listBundles()) hash.update(readFileSync(path))
+  return hash.digest('hex')
+}
+
 function readBundles(olderPackage?: string): ReadonlyMap<string, Buffer> {
+  return new Map(
+    listBundles(olderPackage)
+      .flatMap((path) => filesInArchive(gunzipSync(readFileSync(path))))
+      .filter(([path]) => /^(?:lib|share)\/postgresql\//.test(path)),
+  )
+}
+
+function listBundles(olderPackage?: string): readonly string[] {
   const own = dirname(resolveOptional(olderPackage ?? '@electric-sql/pglite'))
   // The package of an extension is compiled for the PostgreSQL of the application's own PGlite.
   const packages = olderPackage === undefined ? listExtensionFolders(own) : []
   const archives = [own, ...packages].flatMap((folder) => list(folder, /\.tar\.gz$/))
-  return new Map(
-    [...new Set(archives.map((each) => realpathSync(each)))]
-      .flatMap((path) => filesInArchive(gunzipSync(readFileSync(path))))
-      .filter(([path]) => /^(?:lib|share)\/postgresql\//.test(path)),
-  )
+  return [...new Set(archives.map((each) => realpathSync(each)))]
 }
 
 function listExtensionFolders(pgliteFolder: string): readonly string[] {

@@ -5,6 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { importInMainRealm } from '../../base/modules/main-realm.ts'
 import { resolveOptional } from '../../base/modules/optional-module.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 
@@ -63,4 +64,11 @@ export function pgliteVersion(): string {
     readFileSync(pgliteManifest(), 'utf8'),
   )
   return version
+}
+
+/** Imports the application's own PGlite, or the package with this name. */
+export async function importPglite(
+  name = '@electric-sql/pglite',
+): Promise<typeof import('@electric-sql/pglite')> {
+  return importInMainRealm(name)
 }

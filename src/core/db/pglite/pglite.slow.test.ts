@@ -11,10 +11,12 @@ import { isHoldfastError } from '../../base/errors/error.ts'
 import type { Database } from '../database.ts'
 import { openDatabase } from '../create-database.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
+import { DiskCache } from './disk-cache.ts'
+import { importPglite } from './locate-package.ts'
 import { connectPglite } from './pglite.ts'
+import { copyTemplate } from './template.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
-const templates = join(tmpdir(), 'holdfast-templates')
 
 function createTempFolder(context: TestContext): string {
   const folder = mkdtempSync(join(tmpdir(), 'holdfast-pglite-'))
@@ -29,21 +31,21 @@ async function countRows(database: Database): Promise<number> {
 
 test('one-process-per-directory: a directory can be open only once at a time, and committed data survives reopening', async (context) => {
   const directory = createTempFolder(context)
-  const database = openDatabase(await connectPglite({ directory, templates }), world)
+  const database = openDatabase(await connectPglite({ directory }), world)
   await database.query('create table t as select 1 as a')
 
-  await assert.rejects(connectPglite({ directory, templates }), (error) =>
+  await assert.rejects(connectPglite({ directory }), (error) =>
     isHoldfastError(error, 'HF_DB_IN_USE'),
   )
   await database.close()
-  const reopened = openDatabase(await connectPglite({ directory, templates }), world)
+  const reopened = openDatabase(await connectPglite({ directory }), world)
 
   assert.equal(await countRows(reopened), 1)
   await reopened.close()
 })
 
 test('stuck-statement-terminates-the-worker: a statement that never finishes is terminated without losing committed data', async (context) => {
-  const connections = await connectPglite({ directory: createTempFolder(context), templates })
+  const connections = await connectPglite({ directory: createTempFolder(context) })
   const database = openDatabase(connections, world)
   await database.query('create table t as select 1 as a')
   const connection = await connections.acquire(1_000)
@@ -61,7 +63,7 @@ test('stuck-statement-terminates-the-worker: a statement that never finishes is 
 
 test('a slow statement does not block the event loop', async (context) => {
   const database = openDatabase(
-    await connectPglite({ directory: createTempFolder(context), templates }),
+    await connectPglite({ directory: createTempFolder(context) }),
     world,
   )
   let isDone = false
@@ -74,12 +76,41 @@ test('a slow statement does not block the event loop', async (context) => {
   await database.close()
 })
 
+test('embedded-databases-differ-in-identity: each copy of the template has its own system identifier', async (context) => {
+  const identifiers = new Set<unknown>()
+  for (const directory of [undefined, createTempFolder(context)]) {
+    const database = openDatabase(await connectPglite({ directory, thread: 'main' }), world)
+    const { rows } = await database.query('select system_identifier from pg_control_system()')
+    identifiers.add(rows[0]?.['system_identifier'])
+    await database.close()
+  }
+
+  assert.equal(identifiers.size, 2)
+})
+
+test('initdb-runs-once: concurrent and later databases share one run, and an unwritable cache only costs runs', async (context) => {
+  const output = new Blob([await copyTemplate()])
+  const { PGlite } = await importPglite()
+  const initdb = context.mock.method(PGlite, 'create', async () => ({
+    dumpDataDir: async () => output,
+    [Symbol.asyncDispose]: async () => {},
+  }))
+  const cache = new DiskCache(createTempFolder(context))
+
+  await Promise.all([copyTemplate(cache), copyTemplate(cache)])
+  await copyTemplate(cache)
+  assert.equal(initdb.mock.callCount(), 1)
+
+  await copyTemplate(new DiskCache(join(import.meta.filename, 'below a file')))
+  assert.equal(initdb.mock.callCount(), 2)
+})
+
 test('a partially unpacked database is recreated', async (context) => {
   const directory = createTempFolder(context)
   mkdirSync(join(directory, 'data.partial', 'base'), { recursive: true })
   writeFileSync(join(directory, 'data.partial', 'PG_VERSION'), '18')
 
-  const database = openDatabase(await connectPglite({ directory, templates }), world)
+  const database = openDatabase(await connectPglite({ directory }), world)
 
   assert.equal((await database.query('select 1')).rowCount, 1)
   await database.close()
@@ -87,12 +118,12 @@ test('a partially unpacked database is recreated', async (context) => {
 
 test('commits-survive-a-kill: a database that was killed while writing its PID file can be reopened', async (context) => {
   const directory = createTempFolder(context)
-  const database = openDatabase(await connectPglite({ directory, templates }), world)
+  const database = openDatabase(await connectPglite({ directory }), world)
   await database.query('create table t as select 1 as a')
   await database.close()
   writeFileSync(join(directory, 'data', 'postmaster.pid'), '')
 
-  const reopened = openDatabase(await connectPglite({ directory, templates }), world)
+  const reopened = openDatabase(await connectPglite({ directory }), world)
 
   assert.equal(await countRows(reopened), 1)
   await reopened.close()
@@ -100,10 +131,10 @@ test('commits-survive-a-kill: a database that was killed while writing its PID f
 
 test("a startup failure includes PostgreSQL's error message", async (context) => {
   const directory = createTempFolder(context)
-  await (await connectPglite({ directory, templates })).close()
+  await (await connectPglite({ directory })).close()
   writeFileSync(join(directory, 'data', 'PG_VERSION'), '12\n')
 
-  await assert.rejects(connectPglite({ directory, templates }), {
+  await assert.rejects(connectPglite({ directory }), {
     code: 'HF_DB_UNREACHABLE',
     message: /cannot be opened: database files are incompatible with server$/,
   })
@@ -115,7 +146,7 @@ test('invalid database files produce an error that names the directory, and the 
   writeFileSync(join(directory, 'data', 'PG_VERSION'), 'nonsense')
 
   for (const _ of [1, 2]) {
-    await assert.rejects(connectPglite({ directory, templates }), (error) => {
+    await assert.rejects(connectPglite({ directory }), (error) => {
       return isHoldfastError(error, 'HF_DB_UNREACHABLE') && error.message.includes(directory)
     })
   }
@@ -123,7 +154,7 @@ test('invalid database files produce an error that names the directory, and the 
 
 test('dead rows are vacuumed while the database is idle', async (context) => {
   const database = openDatabase(
-    await connectPglite({ directory: createTempFolder(context), templates }),
+    await connectPglite({ directory: createTempFolder(context) }),
     world,
   )
   await database.query('create table t (a int primary key, b text)')
@@ -150,7 +181,7 @@ test(
     process.env['WATCH_REPORT_DEPENDENCIES'] = '1'
     context.after(() => delete process.env['WATCH_REPORT_DEPENDENCIES'])
 
-    const connections = await connectPglite({ directory: createTempFolder(context), templates })
+    const connections = await connectPglite({ directory: createTempFolder(context) })
     const database = openDatabase(connections, world)
     await database.query('create table t as select 1 as a')
 
@@ -160,7 +191,7 @@ test(
 )
 
 test('a closed database is unreachable', async () => {
-  const database = openDatabase(await connectPglite({ templates, thread: 'main' }), world)
+  const database = openDatabase(await connectPglite({ thread: 'main' }), world)
 
   await database.close()
 

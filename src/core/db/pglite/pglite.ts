@@ -15,7 +15,7 @@
  *     (`npm run stress -- kills`). It may not survive a power loss, because PGlite never calls fsync.
  */
 import { mkdir, statfs } from 'node:fs/promises'
-import { dirname, join, resolve } from 'node:path'
+import { join, resolve } from 'node:path'
 import { HoldfastError, isHoldfastError } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
 import type { Connection, ConnectionPool } from '../connection.ts'
@@ -23,7 +23,7 @@ import { type BorrowedSession, devHooks } from '../../base/world/dev-hooks.ts'
 import { nodeClock, nodeTimers } from '../../base/world/node.ts'
 import { sleep } from '../../base/world/wait.ts'
 import { FileLock } from './file-lock.ts'
-import { findOlderPglite } from './locate-package.ts'
+import { findOlderPglite, pgliteManifest } from './locate-package.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
 import {
   SELECT_SESSION_SETTINGS,
@@ -40,7 +40,6 @@ import {
   openInWorker,
 } from './engine.ts'
 import type { OpenPglite } from './open.ts'
-import { ensureTemplate } from './template.ts'
 import { PgliteStream } from './duplex-stream.ts'
 import { Semaphore } from '../postgres/semaphore.ts'
 
@@ -52,12 +51,6 @@ export interface PgliteOptions {
    * @defaultValue in memory, lost when the process exits
    */
   readonly directory?: string | undefined
-  /**
-   * The directory in which the output of `initdb` is cached.
-   *
-   * @defaultValue the parent of `directory`
-   */
-  readonly templates?: string | undefined
   /**
    * 'own' uses a worker thread. 'main' blocks the event loop during each statement and is meant for
    * tests.
@@ -94,17 +87,17 @@ const VACUUM_IDLE_MS = 100
 export async function connectPglite(options: PgliteOptions = {}): Promise<ConnectionPool> {
   const { thread = hasWorkerFile() ? 'own' : 'main' } = options
   const directory = options.directory === undefined ? undefined : resolve(options.directory)
-  const templates = options.templates ?? (directory === undefined ? undefined : dirname(directory))
   let lock: FileLock | undefined
   try {
     lock = directory === undefined ? undefined : await lockDirectory(directory)
-    const template = templates === undefined ? undefined : await ensureTemplate(templates, thread)
+    // This reports a missing package. An error from the worker thread would lose its fix.
+    pgliteManifest()
     const olderPackage = directory === undefined ? undefined : findOlderPglite(directory)
     const open = thread === 'own' ? openInWorker : openInCurrentThread
     return await PglitePool.start({
       directory,
       lock,
-      open: () => open({ directory, template, olderPackage }),
+      open: () => open({ directory, olderPackage }),
     })
   } catch (error) {
     lock?.release()

@@ -6,16 +6,11 @@
  * for the database, and 'close' shuts it down.
  */
 import { isMainThread, parentPort, workerData } from 'node:worker_threads'
-import { type OpenPglite, openPglite, packTemplate } from './open.ts'
-import type { WorkerResponse, WorkerRequest, WorkerTask } from './engine.ts'
+import { type DatabaseLocation, type OpenPglite, openPglite } from './open.ts'
+import type { WorkerResponse, WorkerRequest } from './engine.ts'
 
-async function runTask(task: WorkerTask): Promise<void> {
-  if (task.task === 'pack') {
-    await packTemplate(task.target)
-    send({ type: 'ready' })
-    return
-  }
-  const database = await openPglite(task.location)
+async function serve(location: DatabaseLocation): Promise<void> {
+  const database = await openPglite(location)
   let last: Promise<void> = Promise.resolve()
   parentPort?.on('message', (request: WorkerRequest) => {
     last = last.then(() => handleRequest(database, request))
@@ -43,9 +38,9 @@ function send(message: WorkerResponse): void {
 }
 
 if (!isMainThread) {
-  // Only `engine.ts` starts this worker, and it always passes a task.
-  const task: WorkerTask = workerData
-  runTask(task).catch((error: unknown) => {
+  // Only `engine.ts` starts this worker, and it always passes a location.
+  const location: DatabaseLocation = workerData
+  serve(location).catch((error: unknown) => {
     send({ type: 'failed', error: error instanceof Error ? error.message : String(error) })
   })
 }

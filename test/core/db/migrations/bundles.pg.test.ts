@@ -9,7 +9,6 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { inlineSqlInEsbuild } from '../../../../tools/inline-sql.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { linkTemplate } from '../../../support/pglite-template.ts'
 import { type Project, project } from '../../../support/sim-project.ts'
 
 const serviceModule = (name: string): string => `
@@ -105,7 +104,6 @@ test('a bundle can use the embedded database if PGlite is installed next to it',
   await copy(files, 'orders', 'out/migrations/orders')
   await symlink(resolve('node_modules'), files.url('node_modules'))
   const HOLDFAST_DIR = fileURLToPath(files.url('data'))
-  await linkTemplate(HOLDFAST_DIR)
 
   const output = await start(files, { HOLDFAST_SERVICES: 'orders', HOLDFAST_DIR })
 

@@ -22,7 +22,6 @@ import {
   shopWith,
 } from '../../../support/migrating.ts'
 import { project } from '../../../support/sim-project.ts'
-import { linkTemplate } from '../../../support/pglite-template.ts'
 
 type Files = Readonly<Record<string, string>>
 
@@ -291,7 +290,6 @@ test('the embedded database gets the schema of an external tool', async (t) => {
   const shop = shopWith({ migrations: files.url('schema.sql'), migratedBy: 'external' })
   const details: string[] = []
   const state = fileURLToPath(files.url('state'))
-  await linkTemplate(state)
 
   const running = await serve(shop, {
     environment: { PORT: '0', HOLDFAST_DIR: state },

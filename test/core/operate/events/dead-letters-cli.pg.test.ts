@@ -19,7 +19,6 @@ import { userName } from '../../../../src/cli/operations/author.ts'
 import { market } from '../../../../examples/market/system.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
 import { runCli } from '../../../support/command-line.ts'
-import { TEMPLATES } from '../../../support/pglite-template.ts'
 
 const world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 const databases = new Map<string, Database>()
@@ -74,7 +73,6 @@ test('if another process holds an embedded database, the error names it and says
   assert.ok(first)
   const held = await connectPglite({
     directory: join(folder, 'db', first.name),
-    templates: TEMPLATES,
   })
 
   try {

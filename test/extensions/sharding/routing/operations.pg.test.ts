@@ -15,7 +15,6 @@ import { PARK_OUTBOX_SQL } from '../../../support/park-outbox.ts'
 import { queryOnce } from '../../../support/postgres-cluster.ts'
 import { runCli } from '../../../support/command-line.ts'
 import { freshPostgresUrl } from '../../../support/databases.ts'
-import { linkTemplate } from '../../../support/pglite-template.ts'
 import { carts as contract, cartsEdge as carts, shop } from './carts/system.ts'
 import { customerIn, Rig } from './rig.ts'
 import { EXTENSIONS } from '../../../../src/serve/extensions.ts'
@@ -65,7 +64,6 @@ describe('operating a sharded service', () => {
 
   test('without URLs, each shard is an embedded database', async () => {
     await using directory = await mkdtempDisposable(join(tmpdir(), 'holdfast-shards-'))
-    await linkTemplate(directory.path)
     const running = await serve(shop, { environment: { PORT: '0', HOLDFAST_DIR: directory.path } })
     try {
       const gauges = readGauges(shop, await running.inspect(), EXTENSIONS).filter(

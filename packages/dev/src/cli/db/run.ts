@@ -9,6 +9,7 @@ import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { connectPglite, HoldfastError, print, WORKER } from 'holdfast/internal'
+import { withLateOptimization } from '../../pglite/index.ts'
 import { onSignal } from '../signals.ts'
 import { ensureStateFolder } from '../state-dir.ts'
 import { collectDatabases, openDatabaseAccess, readDatabaseUrl } from './access.ts'
@@ -47,7 +48,7 @@ async function serveDatabase(
   const folder = join(ensureStateFolder(directory, 'db'), WORKER)
   if (!existsSync(folder))
     print('Creating an embedded database. This takes a few seconds the first time.', process.stderr)
-  const pool = await connectPglite({ directory: folder })
+  const pool = await withLateOptimization(async () => connectPglite({ directory: folder }))
   cleanup.defer(() => pool.close())
   cleanup.defer(await openDatabaseAccess(directory, databases))
   return readDatabaseUrl(directory, WORKER)

@@ -23,7 +23,7 @@ import {
   openDatabase,
 } from 'holdfast/internal'
 import { runAs } from '../kernel/current-process.ts'
-import { readCached, writeCached } from '../node/disk-cache.ts'
+import { initdbCache, readCached, writeCached } from '../node/disk-cache.ts'
 import { RandomStream } from '../kernel/prng.ts'
 import { openPrivateServer } from './lockstep/private-server.ts'
 import { REPLACE_NOTIFY_SQL } from './notifications.ts'
@@ -140,7 +140,8 @@ export class InstancePool {
     const { libraries: declared, learned } = needs
     const libraries = learned.length === 0 ? declared : [...(declared ?? []), ...learned]
     return runInBootContext(async () => {
-      const postgres = await this.#open({ isExact, runRepeatably: runInBootContext, libraries })
+      const initdb = { runRepeatably: runInBootContext, cache: initdbCache }
+      const postgres = await this.#open({ isExact, initdb, libraries })
       warmUp(postgres)
       return { ...needs, postgres, empty: await postgres.takeSnapshot([]), migrated: new Map() }
     })
@@ -195,6 +196,9 @@ async function loadOrMigrate(
   const hasOnlyFramework = migrations.length === 0 && statements.length === 0
   await (hasOnlyFramework ? postgres.restore(empty) : resetInstance(instance, [], features, []))
   await runInBootContext(async (world) => {
+    // A snapshot does not include the source of randomness, which an earlier run may have set.
+    const stream = new RandomStream(0, 'migrations')
+    postgres.seed(() => stream.bits())
     await migrate(openDatabase(createDirectPool(postgres), world), migrations, { features })
   })
   const snapshot = await runInBootContext(async () => takeWarmSnapshot(postgres, statements))

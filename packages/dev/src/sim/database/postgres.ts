@@ -11,7 +11,7 @@
  *   lock-wait-sets-a-timer: A statement that must wait for a lock first sets a timer of `LOCK_WAIT_MS`. With only one
  *     session, the lock could never be released, so the code that observes the timer calls `cancel`.
  */
-import type { Rows, RowMode } from 'holdfast/internal'
+import type { DiskCache, Rows, RowMode } from 'holdfast/internal'
 
 /**
  * The delay of the timer that a statement sets when it starts to wait for a lock. No other timer is
@@ -130,11 +130,15 @@ export type DatabaseSnapshot = { readonly '~snapshot': true }
 export interface OpenOptions {
   /** If false, snapshots do not depend on PGlite's internals but may be slower. */
   readonly isExact: boolean
-  /**
-   * Creates the initial files with virtual time and seeded randomness of their own. So a cached copy
-   * can be used, and the database is the same with and without one.
-   */
-  readonly runRepeatably: <T>(work: () => Promise<T>) => Promise<T>
+  /** How to create the initial files. */
+  readonly initdb: {
+    /**
+     * Runs `work` with virtual time and seeded randomness of its own. So a cached copy of the files
+     * can be used, and the database is the same with and without one.
+     */
+    readonly runRepeatably: <T>(work: () => Promise<T>) => Promise<T>
+    readonly cache: Pick<DiskCache, 'read' | 'write'>
+  }
   /** The extension libraries to load. If it is `undefined`, no extension is available. */
   readonly libraries?: readonly string[] | undefined
 }

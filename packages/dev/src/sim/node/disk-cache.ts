@@ -1,93 +1,78 @@
 /**
- * Keeps what is slow to compute, such as a migrated database, from one process to the next.
+ * The simulator's use of the disk cache, for migrated databases and transpiled programs.
  *
- * Invariants:
+ * Invariant:
  *   disk-cache-changes-no-run: A run is the same with and without an entry, because a key has everything that its value
  *     depends on.
- *   disk-cache-failure-costs-time: An entry that cannot be read or written only costs time. Entries are written
- *     atomically.
- *   disk-cache-is-bounded: The folder has at most `BYTES_MAX`. The least recently used entries are removed first.
  */
-import { hash } from 'node:crypto'
-import fs from 'node:fs'
-import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { deserialize, serialize } from 'node:v8'
+import { type DiskCache, openImageCache } from 'holdfast/internal'
 import { runOutsideSimulation } from '../kernel/current-process.ts'
-
-// Captured before the simulation replaces them.
-const {
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  utimesSync,
-  writeFileSync,
-} = fs
-
-const BYTES_MAX = 512 * 1024 * 1024
-
-/** Where the entries are, and the code that they belong to. */
-export interface DiskCache {
-  readonly folder: string
-  readonly version: string
-}
+import { hashSources } from './source-hash.ts'
 
 /** A function is called only if the cache is on. */
 type Key = string | (() => string)
 
-let cache: DiskCache | undefined
+let current: { readonly cache: DiskCache; readonly codeHash: string } | undefined
+let ownCodeHash: Promise<string> | undefined
 
-/** Turns the cache on or off for this process. It is off at first. */
-export function useDiskCache(wanted: DiskCache | undefined): void {
-  cache = wanted
+/** Identifies the code of Holdfast and of these tools, which their version number would not do. */
+export async function hashOwnCode(): Promise<string> {
+  return (ownCodeHash ??= hashPackages())
+}
+
+async function hashPackages(): Promise<string> {
+  const packages = [
+    new URL('.', import.meta.resolve('holdfast/internal')),
+    new URL('../..', import.meta.url),
+  ]
+  const hashes = await Promise.all(packages.map(async (each) => hashSources(fileURLToPath(each))))
+  return hashes.join()
+}
+
+/** Turns the cache on until the result is disposed. It is off at first. `codeHash` is that of `hashOwnCode`. */
+export function useDiskCache(cache: DiskCache, codeHash: string): Disposable {
+  const previous = current
+  current = { cache, codeHash }
+  return { [Symbol.dispose]: () => void (current = previous) }
 }
 
 // oxlint-disable typescript/no-unnecessary-type-parameters -- The key determines the type.
 
 /** Returns what was written with this key. */
 export function readCached<Value>(key: Key): Value | undefined {
-  return attempt(key, (path) => {
-    const value: Value = deserialize(readFileSync(path))
-    utimesSync(path, new Date(), new Date())
-    return value
+  return attempt(key, (cache, fullKey): Value | undefined => {
+    const bytes = cache.read(fullKey)
+    return bytes && deserialize(bytes)
   })
 }
 
 /** Writes an entry. `create` is called only if the cache is on, and may return `undefined`. */
 export function writeCached(key: Key, create: () => unknown): void {
-  attempt(key, (path, { folder }) => {
+  attempt(key, (cache, fullKey) => {
     const value = create()
-    if (value === undefined) return
-    mkdirSync(folder, { recursive: true })
-    writeFileSync(`${path}.${process.pid}`, serialize(value))
-    renameSync(`${path}.${process.pid}`, path)
-    evict(folder)
+    if (value !== undefined) cache.write(fullKey, serialize(value))
   })
 }
 
 function attempt<Result>(
   key: Key,
-  work: (path: string, cache: DiskCache) => Result,
+  work: (cache: DiskCache, fullKey: string) => Result,
 ): Result | undefined {
-  const current = cache
   if (current === undefined) return undefined
-  const path = join(
-    current.folder,
-    hash('sha256', `${current.version} ${typeof key === 'string' ? key : key()}`),
-  )
+  const { cache, codeHash } = current
+  const fullKey = `${codeHash} ${typeof key === 'string' ? key : key()}`
   try {
-    return runOutsideSimulation(() => work(path, current))
+    return runOutsideSimulation(() => work(cache, fullKey))
   } catch {
-    // See `disk-cache-failure-costs-time`.
+    // Another version of V8 may have serialized it (disk-cache-failure-costs-time).
     return undefined
   }
 }
 
-function evict(folder: string): void {
-  const entries = readdirSync(folder).map((name) => ({ name, stats: statSync(join(folder, name)) }))
-  let bytes = 0
-  for (const { name, stats } of entries.toSorted((a, b) => b.stats.mtimeMs - a.stats.mtimeMs))
-    if ((bytes += stats.size) > BYTES_MAX) rmSync(join(folder, name), { force: true })
+/** The cache for the output of `initdb`. It is always on, and its entries outlive a change of Holdfast's code. */
+export const initdbCache: Pick<DiskCache, 'read' | 'write'> = {
+  read: (key) => runOutsideSimulation(() => openImageCache('empty').read(key)),
+  write: (key, value) => runOutsideSimulation(() => openImageCache('empty').write(key, value)),
 }

@@ -1,11 +1,12 @@
 /**
  * Holds the databases of a system under test, and starts one run after another on them.
  */
-import { checkReplacements, HoldfastError, type System } from 'holdfast/internal'
+import { checkReplacements, HoldfastError, openImageCache, type System } from 'holdfast/internal'
 import { type Stub, stub } from '../../../stubs/index.ts'
 import type { InstancePool } from '../../database/instance-pool.ts'
 import type { OpenPostgres } from '../../database/postgres.ts'
 import { resolveStubs } from '../../cluster/external-stub.ts'
+import { hashOwnCode, useDiskCache } from '../../node/disk-cache.ts'
 import { planDatabases } from '../plan-databases.ts'
 import type { DatabasePlan } from '../../cluster/prepared-database.ts'
 import { resetDatabases, returnPool, takePool, withSimulatedGlobals } from '../simulate.ts'
@@ -78,7 +79,10 @@ export class InteractiveSystem {
 
   /** Starts a run on freshly migrated databases. Stop the previous run first. `onCreated` precedes its processes. */
   async startRun(onCreated: (run: InteractiveRun) => void): Promise<InteractiveRun> {
+    const codeHash = await hashOwnCode()
     const run = await withSimulatedGlobals(async () => {
+      // Each test file has its own process, and only the first needs to run the migrations.
+      using _ = useDiskCache(openImageCache('migrated'), codeHash)
       const prepared = await resetDatabases(this.#pool, this.#plans)
       return new InteractiveRun(this.#system, prepared, this.#options)
     })
