@@ -7,7 +7,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { HoldfastError } from '../../core/base/errors/error.ts'
 import type { Network } from '../../core/base/world/world.ts'
 import type { OutgoingRequest, WireHandler, WireResponse } from '../../core/base/world/network.ts'
-import { tooLargeError } from '../../core/http/node/mount.ts'
+import { tooLargeError } from '../../core/http/request-body.ts'
 
 const PREFIX = 'http://in-process:'
 

@@ -100,7 +100,8 @@ export interface Holdfast {
   ): HoldfastTransaction
   /**
    * Answers a request once per `Idempotency-Key`, route and caller, while the key is retained, which is 366 days. The
-   * first argument is Express's `res`, Fastify's `reply`, Hono's `c` or NestJS's `@Res()`. Return the call's result.
+   * first argument is a standard `Request`, Express's `res`, Fastify's `reply`, Hono's `c` or NestJS's `@Res()`. Return
+   * the call's result. An unread body of a `Request` can have 1 MiB, and a larger one gets 413.
    *
    * The handler runs in a transaction of `db`, and its response commits with its writes. A duplicate gets that response
    * with `Idempotency-Replayed: true`, or 409 after waiting 5 seconds for it. Another method, path, query or body gets
@@ -109,7 +110,7 @@ export interface Holdfast {
    * the handler runs again.
    *
    * @throws the errors of the handler; HF_DB_*, such as HF_DB_TIMEOUT after 30 seconds; HF_CONFIG_INVALID without a
-   *   `caller` or for a wrong `db`; HF_HANDLER_FAILED for a response without a `status` or with a cookie (effect none).
+   *   `caller` or for a wrong `db`; HF_HANDLER_FAILED for a response without a `status`, or a thrown redirect (effect none).
    *   After HF_DB_COMMIT_UNKNOWN, the outcome is unknown until the client retries.
    * @example
    * const holdfast = connect()

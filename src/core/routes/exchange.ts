@@ -6,12 +6,11 @@
  *   bodies-are-complete-or-rejected: A body is returned in full or rejected. Otherwise two different requests would
  *     look the same.
  */
-import { hash } from 'node:crypto'
 import { HoldfastError } from '../base/errors/error.ts'
 import { hasMethods, invoke, member } from '../db/sql-clients/members.ts'
 import { isRepresentableAsJson } from '../model/serialization/json.ts'
 import { stringifyBounded } from '../model/serialization/size.ts'
-import { isJson } from '../http/headers.ts'
+import { describeBody, digestOf } from './compared-body.ts'
 import {
   type Restore,
   saveFastifyReply,
@@ -27,7 +26,7 @@ export interface SerializedResponse {
   readonly body: string
 }
 
-/** The limit of a response's body. */
+/** The limit of a response's body, and of a request's body that Holdfast reads itself. */
 export const BODY_BYTES_MAX = 1_048_576
 
 /** One request and its response. */
@@ -39,7 +38,11 @@ export interface Exchange {
   readonly route: string | undefined
   /** The path on which an Express router is mounted. It has the values of its parameters, because Express keeps no pattern. */
   readonly mountPath?: string | undefined
+  /** True if the handler can return a standard `Response`. */
+  readonly acceptsResponse?: boolean
   header(name: string): string | undefined
+  /** Waits for a body that is not compared, if the framework has not done that. */
+  awaitBody?(): Promise<void>
   /** @throws HF_INPUT_INVALID (bodies-are-complete-or-rejected) */
   readBody(): Promise<unknown>
   /**
@@ -49,6 +52,8 @@ export interface Exchange {
    */
   serialize(body: unknown, status: number, contentType: string): string | Promise<string>
   isSent(): boolean
+  /** Adds a cookie to this response only. It exists if the framework has no object on which to set one. */
+  addCookie?(cookie: string): void
   /** Saves the status, the headers, the cookies and the session. Restore them in the order of the list. */
   save(): readonly Restore[]
   /** Resolves to what the framework expects its handler to return. */
@@ -61,8 +66,8 @@ export function toExchange(target: unknown): Exchange {
   if (hasMethods(target, 'code', 'serialize')) return fromFastify(target)
   if (hasMethods(target, 'setHeader', 'json')) return fromExpress(target)
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: 'the first argument of `respondOnce` is not the response of a known framework',
-    fix: "Pass Express's `res`, Fastify's `reply`, Hono's `c`, or the `@Res()` of NestJS.",
+    detail: 'the first argument of `respondOnce` belongs to no known framework',
+    fix: "Pass a standard `Request`, Express's `res`, Fastify's `reply`, Hono's `c`, or the `@Res()` of NestJS.",
   })
 }
 
@@ -211,7 +216,8 @@ function fromHono(context: unknown): Exchange {
     url: String(member(request, 'url')),
     route: textOf(member(request, 'routePath')) ?? findHonoRoute(request),
     header,
-    readBody: () => readHonoBody(request, header('content-type') ?? ''),
+    // Hono keeps what it has read, so the route can read the body before or after this.
+    readBody: () => describeBody(Object(request), header('content-type') ?? ''),
     serialize: (body) => stringifyBounded(body, BODY_BYTES_MAX),
     // Hono sends only what the route returns.
     isSent: () => false,
@@ -227,34 +233,6 @@ function findHonoRoute(request: unknown): string | undefined {
   return Object.getOwnPropertySymbols(Object.getPrototypeOf(request))
     .map((symbol) => member(Reflect.get(Object(request), symbol), '0', index, '0', '1', 'path'))
     .find((path) => typeof path === 'string')
-}
-
-/** Hono keeps what it has read, so the route can read the body before or after this. */
-async function readHonoBody(request: unknown, contentType: string): Promise<unknown> {
-  if (/^(?:multipart\/form-data|application\/x-www-form-urlencoded)/i.test(contentType)) {
-    // The bytes of a form have a random boundary. Hono returns the standard class.
-    const form = (await invoke(request, 'formData')) as FormData
-    return Promise.all(
-      [...form].map(async ([name, value]) =>
-        typeof value === 'string'
-          ? [name, value]
-          : [name, value.name, digestOf(new Uint8Array(await value.arrayBuffer()))],
-      ),
-    )
-  }
-  // Hono returns the standard class.
-  const bytes = Buffer.from((await invoke(request, 'arrayBuffer')) as ArrayBuffer)
-  try {
-    return isJson(contentType) ? JSON.parse(bytes.toString()) : digestOf(bytes)
-  } catch {
-    // The route decides how to answer malformed JSON.
-    return digestOf(bytes)
-  }
-}
-
-/** Returns what is compared in place of bytes. */
-export function digestOf(bytes: Uint8Array): string {
-  return hash('sha256', bytes)
 }
 
 function textOf(value: unknown): string | undefined {

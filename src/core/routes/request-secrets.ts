@@ -4,14 +4,14 @@
  */
 import { holdsSecret } from '../model/serialization/secrets.ts'
 import { unchecked } from '../model/unchecked.ts'
-import { digestOf } from './exchange.ts'
+import { digestOf } from './compared-body.ts'
 
 const ANY_JSON = unchecked()
 
 /** Matches a password in a text that has fields of its own, such as JSON, XML or a GraphQL query. */
 const NESTED_PASSWORD = /pass_?(?:word|wd|phrase|code)["'\s]{0,8}[:=>]/i
 
-/** `body` is the parsed body, or the digest of its bytes. Hono has a form as a list of pairs. */
+/** `body` is the parsed body, or the digest of its bytes. A form is a list of pairs. */
 export function mayHoldSecret(query: URLSearchParams, body: unknown): boolean {
   if (body instanceof Uint8Array) return body.length > 0
   const isForm = Array.isArray(body) && body.every(isPair)

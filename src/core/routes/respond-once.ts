@@ -35,11 +35,13 @@ import { header } from '../http/headers.ts'
 import { problemReply } from '../http/problem-details.ts'
 import { readEventId, readKey } from '../http/idempotency-key.ts'
 import { SlowHashQueue } from './slow-hash-queue.ts'
+import { describeForm, isForm } from './compared-body.ts'
 import { type Exchange, type SerializedResponse, toExchange } from './exchange.ts'
 import { KeyCleanup } from './key-cleanup.ts'
 import { mayHoldSecret } from './request-secrets.ts'
 import type { Restore } from './saved-response.ts'
-import { type RouteResponse, serializeResponse } from './route-response.ts'
+import { refuseThrownSuccess, type RouteResponse, serializeResponse } from './route-response.ts'
+import { fromStandardRequest, isStandardRequest } from './standard-request.ts'
 
 /** Options for `respondOnce`. */
 export interface RespondOnceOptions<Db> {
@@ -64,8 +66,8 @@ export interface RespondOnceOptions<Db> {
    */
   readonly key?: string | number | undefined
   /**
-   * JSON data to compare in place of the request's body, such as the fields and the checksum of an upload.
-   * A `File` is rejected.
+   * JSON data or a `FormData` to compare in place of the request's body, such as the fields and the checksum of an
+   * upload. It is required if the route has read the body of a standard `Request`. A `File` by itself is rejected.
    */
   readonly body?: unknown
 }
@@ -77,7 +79,9 @@ export type RespondOnce = <Target extends object, Db extends object>(
   handler: (context: {
     readonly tx: TransactionOf<Db>
   }) => PromiseLike<RouteResponse> | RouteResponse,
-) => Promise<Target extends { readonly newResponse: unknown } ? Response : void>
+) => Promise<
+  Target extends { readonly newResponse: unknown } | { readonly bodyUsed: boolean } ? Response : void
+>
 
 /** Runs a function with the client's own database, once that has been checked. The client of a test has none. */
 export type WithDatabase = <T>(work: (database: Database | undefined) => Promise<T>) => Promise<T>
@@ -104,6 +108,10 @@ const slowHashes = new SlowHashQueue()
 /** These statuses invite the client to repeat the same request. */
 const TRANSIENT_STATUSES = new Set([401, 403, 408, 425, 429])
 
+/** The codes that are answered here (other-errors-reach-the-framework). */
+const PROTOCOL_ERROR =
+  /^HF_(?:IDEMPOTENCY_KEY_|INPUT_INVALID|BODY_TOO_LARGE|REQUEST_MALFORMED|OVERLOADED)/
+
 /** What a missing value becomes in a template string. */
 const NOT_A_CALLER = /^(?:\s*|undefined|null|NaN|\[object Object\])$/
 
@@ -126,7 +134,7 @@ export function createRespondOnce(withDatabase: WithDatabase, place: Place): Res
     handler: (context: { readonly tx: unknown }) => unknown,
   ): Promise<unknown> => {
     assertKnownOptions('respondOnce', options, OPTIONS)
-    const exchange = toExchange(target)
+    const exchange = isStandardRequest(target) ? fromStandardRequest(target) : toExchange(target)
     let thrown: Rollback | undefined
     let saved: readonly Restore[] | undefined
     const restore = (): void => {
@@ -140,7 +148,7 @@ export function createRespondOnce(withDatabase: WithDatabase, place: Place): Res
       try {
         response = await serializeResponse(exchange, await handler({ tx }))
       } catch (error) {
-        thrown = new Rollback(undefined, error)
+        thrown = new Rollback(undefined, refuseThrownSuccess(error))
         throw thrown
       }
       if (response.status >= 400) throw new Rollback(response)
@@ -253,15 +261,19 @@ async function readClaim(
   options: RespondOnceOptions<object>,
 ): Promise<RouteClaim | undefined> {
   const caller = readCaller(options.caller)
-  if (!isComparable(options.body))
+  const given = isForm(options.body) ? await describeForm(options.body) : options.body
+  if (!isComparable(given))
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail:
         'the option `body` of `respondOnce` has a value that JSON would lose, such as a `File` or a `Map`',
-      fix: 'Pass JSON data, with a checksum in place of each file. With Hono, omit `body` to compare the whole form.',
+      fix: 'Pass JSON data with a checksum in place of each file, or the whole `FormData`.',
     })
   const isWebhook = 'key' in options
   const sent = exchange.header('idempotency-key')
-  if (!isWebhook && sent === undefined && options.requireKey !== true) return undefined
+  if (!isWebhook && sent === undefined && options.requireKey !== true) {
+    if (given === undefined) await exchange.awaitBody?.()
+    return undefined
+  }
   const { key } = options
   const id = isWebhook ? readEventId(Number.isFinite(key) ? String(key) : key) : readKey(sent)
   const { method, url } = exchange
@@ -277,7 +289,7 @@ async function readClaim(
   if (isWebhook)
     return { scope, id, fingerprint: fingerprint([method, pathname], [method, pathname], salt) }
   searchParams.sort()
-  const body = options.body ?? (await exchange.readBody())
+  const body = given ?? (await exchange.readBody())
   const input = [method, pathname, searchParams.toString(), body]
   const fast = fingerprint(input, input, salt)
   if (!mayHoldSecret(searchParams, body)) return { scope, id, fingerprint: fast }
@@ -318,11 +330,7 @@ function readCaller(caller: unknown): string {
 
 /** Returns the response for an error of the protocol, and throws any other (other-errors-reach-the-framework). */
 function toProblem(error: unknown): SerializedResponse {
-  if (
-    !isHoldfastError(error) ||
-    !/^HF_(?:IDEMPOTENCY_KEY_|INPUT_INVALID|OVERLOADED)/.test(error.code)
-  )
-    throw error
+  if (!isHoldfastError(error) || !PROTOCOL_ERROR.test(error.code)) throw error
   const { status, headers, body } = problemReply(error, undefined, { isPublic: true })
   return { status, headers, body: Buffer.from(body).toString() }
 }

@@ -11,9 +11,10 @@
  *     the response is sent.
  */
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http'
-import { HoldfastError } from '../../base/errors/error.ts'
+import type { HoldfastError } from '../../base/errors/error.ts'
 import { afterIo, nodeTimers } from '../../base/world/node.ts'
 import type { IncomingRequest, WireHandler, WireResponse } from '../../base/world/network.ts'
+import { alreadyReadError, fetchBody, fetchChunks, tooLargeError, truncatedError } from '../request-body.ts'
 import { markStreaming, toWebStream, writeStream } from './streamed-bodies.ts'
 import { verifiedPeers } from './verified-peer.ts'
 
@@ -216,25 +217,6 @@ function flattenHeaders(headers: IncomingMessage['headers']): IncomingRequest['h
   return all as IncomingRequest['headers']
 }
 
-function alreadyReadError(): HoldfastError {
-  return new HoldfastError('HF_REQUEST_MALFORMED', {
-    detail: 'the body has already been read',
-    fix: "Mount Holdfast's handler before any middleware that parses bodies, or use the adapter for your framework.",
-  })
-}
-
-function truncatedError(length: number): HoldfastError {
-  const detail = `the body ended after ${length} bytes`
-  return new HoldfastError('HF_REQUEST_MALFORMED', { detail })
-}
-
-/** Creates an HF_BODY_TOO_LARGE error. */
-export function tooLargeError(description: string, bytesMax: number): HoldfastError {
-  return new HoldfastError('HF_BODY_TOO_LARGE', {
-    detail: `${description}, but the limit is ${bytesMax}`,
-  })
-}
-
 function write(
   request: IncomingMessage,
   response: ServerResponse,
@@ -377,35 +359,6 @@ export function toFetchResponse(method: string, response: WireResponse): Respons
   const hasBody = mayHaveBody(status) && method !== 'HEAD'
   if (hasBody && stream !== undefined) return new Response(toWebStream(stream), { status, headers })
   return new Response(hasBody ? Uint8Array.from(body) : null, { status, headers })
-}
-
-async function fetchBody(
-  request: Request,
-  bytesMax: number,
-  responded: AbortSignal,
-): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = []
-  let length = 0
-  for await (const chunk of fetchChunks(request, responded)) {
-    length += chunk.length
-    if (length > bytesMax) throw tooLargeError(`received ${length} bytes`, bytesMax)
-    chunks.push(chunk)
-  }
-  return Buffer.concat(chunks, length)
-}
-
-async function* fetchChunks(request: Request, responded: AbortSignal): AsyncGenerator<Uint8Array> {
-  if (request.bodyUsed) throw alreadyReadError()
-  if (responded.aborted) throw truncatedError(0)
-  const reader = request.body?.getReader()
-  responded.addEventListener('abort', () => void reader?.cancel().catch(() => {}), { once: true })
-  for (let length = 0; ;) {
-    const next = await reader?.read()
-    if (responded.aborted) throw truncatedError(length)
-    if (next?.value === undefined) return
-    length += next.value.length
-    yield next.value
-  }
 }
 
 /** Returns the bytes if they are within the limit (forwarded-bodies-keep-size-limit). @throws HF_BODY_TOO_LARGE */
