@@ -7,15 +7,16 @@ import { Wakeup } from '../base/async/wakeup.ts'
 import { HoldfastError, isHoldfastError } from '../base/errors/error.ts'
 import { sleep } from '../base/world/wait.ts'
 import type { Abort } from '../base/world/network.ts'
-import type { World } from '../base/world/world.ts'
+import type { Timers, World } from '../base/world/world.ts'
 import { UNASSIGNED_BUCKET } from '../db/tables/buckets.ts'
 import { outsideTransaction } from '../db/transaction-context.ts'
 import { toSnapshot } from '../operate/search/job-snapshots.ts'
 import type { Job } from '../model/jobs/job.ts'
-import { END_POSITION, START_POSITION, type WatchEvent, type WatchOptions } from '../model/watch.ts'
+import { END_POSITION, isNotFound, START_POSITION, type WatchEvent, type WatchOptions } from '../model/watch.ts'
 import type { Schema } from '../model/schema.ts'
 import { classifyError } from '../queue/classify-error.ts'
 import { JOB_LOOKUP, type JobState, readJobChanges, type WatchedRow } from '../watch/job-changes.ts'
+import { readOnceStarted } from '../watch/late-start.ts'
 import { readRunChanges, RUN_LOOKUP, type RunPage, toPosition } from '../watch/run-changes.ts'
 import {
   type FoundRow,
@@ -53,14 +54,18 @@ export function createWatchVerbs(
     const key = `${subject.service} ${job.workflow === undefined}`
     return known.getOrInsertComputed(key, () => create(subject))
   }
+  const { timers } = backend.waits?.world ?? { timers: nodeTimers }
   const watchJob = (job: Job, id: string, { after, signal, ...tenant }: WatchOptions = {}) =>
-    toWatch(readers.jobs.get(job, id, tenant).then(identify), { after, signal }, (found, ended) =>
-      watchesOf(job, jobValues).readJob(job, [job.name, found.tenant ?? '', found.id], ended),
+    toWatch(
+      () => readers.jobs.get(job, id, tenant).then(identify),
+      { after, signal, timers },
+      (found, ended) =>
+        watchesOf(job, jobValues).readJob(job, [job.name, found.tenant ?? '', found.id], ended),
     )
   const watchRun = (flow: Workflow, id: string, { after, signal, ...tenant }: WatchOptions = {}) =>
     toWatch(
-      readers.workflows.get(flow, id, tenant).then(identify),
-      { after, signal },
+      () => readers.workflows.get(flow, id, tenant).then(identify),
+      { after, signal, timers },
       (found, ended) => {
         const key = toKey(flow.job.name, found.tenant ?? '', id)
         return watchesOf(flow.job, workflowValues).readRun(
@@ -142,24 +147,35 @@ const NOT_FOUND: WatchEvent = {
 }
 
 /**
- * Returns the events of the work that `found` resolves to. Leaving the iteration ends its wait at once, whereas the
+ * Returns the events of the work that `find` resolves to. Leaving the iteration ends its wait at once, whereas the
  * `return` of a generator would wait for the next event.
  */
 function toWatch<Found>(
-  found: Promise<Found | undefined>,
-  { after, signal }: WatchOptions,
+  find: () => Promise<Found | undefined>,
+  { after, signal, timers }: WatchOptions & { readonly timers: Timers },
   read: (found: Found, ended: Abort) => AsyncIterable<WatchEvent>,
 ): AsyncIterable<WatchEvent> {
+  const found = find()
   // This only prevents an unhandled rejection. The iteration throws the error.
   found.catch(() => undefined)
+  // The context of the caller has the tenant that the watch inherits.
+  const findAgain = AsyncResource.bind(find)
   async function* generate(controller: AbortController): AsyncGenerator<WatchEvent> {
     const abort = (): void => controller.abort()
     signal?.addEventListener('abort', abort)
+    const ended = controller.signal
+    let lookups = 0
+    async function* findAndRead(): AsyncGenerator<WatchEvent> {
+      lookups += 1
+      const work = await (lookups === 1 ? found : findAgain())
+      yield* work === undefined ? [NOT_FOUND] : read(work, ended)
+    }
     try {
-      const work = await found
+      await found
       if (after === END_POSITION || signal?.aborted === true) return
-      for await (const event of work === undefined ? [NOT_FOUND] : read(work, controller.signal)) {
-        if (controller.signal.aborted) return
+      const watch = { after: toPosition(after), timers, ended, read: findAndRead }
+      for await (const event of readOnceStarted({ ...watch, isMissing: isNotFound })) {
+        if (ended.aborted) return
         yield event
       }
     } finally {

@@ -25,8 +25,8 @@ export interface WatchOptions extends TenantOption {
  *   from its first chunk.
  * - `progress`: the status and the progress, at the start and after each change. Changes that follow each other quickly
  *   are merged.
- * - `end`: the last event. It has the `result` if the work has completed. Its status is `not-found` if the work does not
- *   exist, or is no longer retained.
+ * - `end`: the last event. It has the `result` if the work has completed. Its status is `not-found` if the work is no
+ *   longer retained, or still does not exist 5 seconds after the watch has begun.
  */
 export type WatchEvent<Status = string, Result = unknown, Chunk = unknown> = {
   readonly position: string
@@ -51,3 +51,8 @@ export const START_POSITION = '0'
 
 /** The position of the event after which a stream has no more. */
 export const END_POSITION = 'end'
+
+/** True for the event of work that does not exist. */
+export function isNotFound(event: WatchEvent): boolean {
+  return event.type === 'end' && event.status === 'not-found'
+}

@@ -44,14 +44,18 @@ test('a watch without events stops the browser from reconnecting', async () => {
   assert.equal((await toServerSentEvents(generate<never>())).status, 204)
 })
 
-test('an idle stream has a heartbeat', async (t) => {
+test('an event is followed by one padding, and an idle stream has a heartbeat', async (t) => {
   t.mock.timers.enable({ apis: ['setTimeout'] })
   const events = generate({ type: 'progress', position: '0' }, new Promise<never>(() => {}))
   const reader = (await toServerSentEvents(events)).body?.getReader() ?? assert.fail()
   await reader.read()
-  await new Promise(setImmediate)
-  t.mock.timers.tick(15_000)
-  assert.equal(Buffer.from((await reader.read()).value).toString(), ':\n\n')
+  const readAfter = async (delayMs: number): Promise<string> => {
+    await new Promise(setImmediate)
+    t.mock.timers.tick(delayMs)
+    return Buffer.from((await reader.read()).value).toString()
+  }
+  assert.match(await readAfter(1_000), /^: {4096}\n\n$/)
+  assert.equal(await readAfter(15_000), ':\n\n')
 })
 
 test('a shutdown or an outage ends the response, so that the browser reconnects', async () => {

@@ -5,9 +5,9 @@
  */
 
 import { Wakeup } from '../base/async/wakeup.ts'
-import { nodeRandom, nodeTimers } from '../base/world/node.ts'
+import { nodeClock, nodeRandom, nodeTimers } from '../base/world/node.ts'
 import { randomInteger } from '../base/world/random.ts'
-import type { Random, Timers } from '../base/world/world.ts'
+import type { Random, World } from '../base/world/world.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import { classifyError } from '../queue/classify-error.ts'
 
@@ -15,6 +15,15 @@ import { classifyError } from '../queue/classify-error.ts'
 export const HEARTBEAT = ':\n\n'
 
 const HEARTBEAT_MS = 15_000
+
+/**
+ * A comment that fills a default buffer of nginx. The first nginx removes `x-accel-buffering`, so a second one that uses
+ * HTTP/1.0, as it long did by default, holds the events back until its buffer is full.
+ */
+const PADDING = `:${' '.repeat(4_096)}\n\n`
+
+/** The events of this period share one padding, which limits its cost to 4 KiB per second. */
+const PADDING_DELAY_MS = 1_000
 
 const OUTAGE_RETRY_MS = 3_000
 
@@ -78,7 +87,9 @@ export async function toServerSentEvents<Event extends SentEvent>(
     })
   }
   if (first.done === true) return new Response(null, { status: 204 })
+  const opening = formatRetry(nodeRandom) + formatEvent(withChosenResult(first.value, options))
   async function* format(): AsyncGenerator<string> {
+    yield opening
     try {
       for (let next = await iterator.next(); next.done !== true; next = await iterator.next())
         yield formatEvent(withChosenResult(next.value, options))
@@ -86,12 +97,10 @@ export async function toServerSentEvents<Event extends SentEvent>(
       if (!isTemporary(error)) throw error
     }
   }
-  const opening = formatRetry(nodeRandom) + formatEvent(withChosenResult(first.value, options))
-  const texts = withHeartbeats(format(), nodeTimers)
+  const texts = withHeartbeats(format(), { clock: nodeClock, timers: nodeTimers })
   const encoder = new TextEncoder()
   let isCanceled = false
   const body = new ReadableStream<Uint8Array>({
-    start: (controller) => controller.enqueue(encoder.encode(opening)),
     async pull(controller) {
       const { done, value } = await texts.next()
       if (isCanceled) return
@@ -112,19 +121,26 @@ export function formatRetry(random: Random, minMs = 100): string {
   return `retry: ${minMs + randomInteger(random, 900)}\n`
 }
 
-/** Yields the texts, and a heartbeat whenever there has been none for 15 seconds. */
+/** Yields the texts, a padding soon after them, and a heartbeat whenever there has been nothing for 15 seconds. */
 export async function* withHeartbeats(
   texts: AsyncIterator<string>,
-  timers: Timers,
+  { clock, timers }: Pick<World, 'clock' | 'timers'>,
 ): AsyncGenerator<string, undefined> {
   const arrived = new Wakeup()
   const signal = (): void => arrived.signal()
+  let paddingAtMs: number | undefined
+  const delayMs = (): number =>
+    paddingAtMs === undefined ? HEARTBEAT_MS : Math.max(0, paddingAtMs - clock.monotonicMs())
   for (;;) {
     const next = texts.next()
     next.then(signal, signal)
-    while (!(await arrived.wait(timers, HEARTBEAT_MS))) yield HEARTBEAT
+    while (!(await arrived.wait(timers, delayMs()))) {
+      yield paddingAtMs === undefined ? HEARTBEAT : PADDING
+      paddingAtMs = undefined
+    }
     const { done, value } = await next
     if (done === true) return undefined
+    paddingAtMs ??= clock.monotonicMs() + PADDING_DELAY_MS
     yield value
   }
 }

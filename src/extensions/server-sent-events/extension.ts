@@ -67,7 +67,7 @@ export const serverSentEventsExtension: ServiceExtension = {
         async *openEventStream(context, request) {
           for await (const text of withHeartbeats(
             openTexts(context, request),
-            context.world.timers,
+            context.world,
           ))
             yield Buffer.from(text)
         },

@@ -16,6 +16,8 @@ import { confiningUser, isOfOtherUser } from '../../core/jobs/actor.ts'
 import { STARTER_SQL } from '../../core/jobs/columns.ts'
 import { keyOf, type RunKey } from '../../core/workflows/run-access.ts'
 import { encodeEvent, formatReceipts, invalidUse, toWaitOptions } from './values.ts'
+import { isNotFound } from '../../core/model/watch.ts'
+import { readOnceStarted } from '../../core/watch/late-start.ts'
 import { formatRetry } from '../../core/watch/server-sent-events.ts'
 import type { Watcher } from '../../core/watch/watcher.ts'
 import {
@@ -41,13 +43,25 @@ export async function* workflowEvents(
   const { output, key } = resolve(context, route, watch)
   const [name, tenant, id] = key
   const { toEvent = (chunk: unknown) => chunk } = watch
-  const started =
-    watch.started ?? (confiningUser() === undefined ? '' : await identifyRun(context.database, key))
+  const identify = async (): Promise<string> =>
+    watch.started ?? (confiningUser() === undefined ? '' : identifyRun(context.database, key))
+  let started = await identify()
   const { bucket = UNASSIGNED_BUCKET, world } = context
-  const run = { name, tenant, id, bucket, output, started, after: toPosition(lastEventId) }
+  const run = { name, tenant, id, bucket, output, after: toPosition(lastEventId) }
   // The ID is repeated because some clients forget it after a block that has none.
   yield `${formatRetry(world.random)}id: ${run.after}\n\n`
-  for await (const { events, receipts } of readRunChanges(watcher, run, toWaitOptions(request))) {
+  const changes = readOnceStarted({
+    after: run.after,
+    timers: world.timers,
+    ended: request.ended,
+    async *read() {
+      if (started === UNKNOWN_POSITION) started = await identify()
+      yield* readRunChanges(watcher, { ...run, started }, toWaitOptions(request))
+    },
+    // The run of a command cannot start later (repeats-stream-the-original-run).
+    isMissing: ({ events }) => watch.started === undefined && events.some(isNotFound),
+  })
+  for await (const { events, receipts } of changes) {
     let text = ''
     for (const event of events) {
       const idLine = `id: ${event.position}\n`

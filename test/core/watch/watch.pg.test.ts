@@ -105,11 +105,23 @@ test('the work of another tenant, and work that is deleted, is not found', async
   const [others, owners] = [watchBoth('evil'), watchBoth('acme')]
   await rig.time.advanceUntil(() => owners.every(({ events }) => events.length === 1))
   await rig.db.query('delete from hf.job')
-  await rig.time.advanceThrough(Promise.all(owners.map(({ ended }) => ended)))
+  await rig.time.advanceThrough(Promise.all([...owners, ...others].map(({ ended }) => ended)))
 
   const notFound = { type: 'end', status: 'not-found', result: undefined, position: 'end' }
   for (const { events } of others) assert.deepEqual(events, [notFound])
   for (const { events } of owners) assert.deepEqual(events.slice(1), [notFound])
+})
+
+test('a watch that opens just before its run starts follows that run', async () => {
+  await using rig = await openWatchRig()
+  const chat = declareRetried(rig)
+  await rig.addWorker({ workflows: [chat] })
+  const early = collect(rig.client.workflows.watch(chat, 'a'))
+  await rig.time.advance(100, 20)
+  await rig.workflows.start(chat, 'a')
+  await rig.time.advanceThrough(early.ended)
+
+  assert.equal(early.text(), 'abcd')
 })
 
 test('a watch outlasts an outage of the database', async () => {

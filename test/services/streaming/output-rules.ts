@@ -205,7 +205,7 @@ export function testOutputRules(deploy: (system: System) => Promise<Deployment>)
     const { position } = live
     await live.take()
     await app.sql(`update hf.job set expires_at = now() where ${runOf('reused')}`)
-    assert.deepEqual(await readAll('reused'), ['not-found'])
+    assert.deepEqual(await readAll('reused', position), ['reload', 'not-found'])
     scripts.set('reused', writing('new'))
     await (await connect('POST', 'reused', { 'idempotency-key': 'later' })).take()
     assert.deepEqual(await readAll('reused', position), ['reload', 'new', 'completed'])
@@ -217,9 +217,17 @@ export function testOutputRules(deploy: (system: System) => Promise<Deployment>)
     assert.deepEqual(await readAll('private', { 'x-tenant': 'two' }), ['not-found'])
   })
 
+  test('a query that opens just before its run starts follows that run', async () => {
+    const early = await connect('GET', 'late')
+    const taken = early.take()
+    await app.sql('select pg_sleep(0.2)')
+    await (await start('late', writing('a'))).take()
+    assert.deepEqual(await taken, ['a', 'completed'])
+  })
+
   test('a command that is refused, or that maps its chunks, starts and streams nothing', async () => {
     assert.equal((await send('POST', 'wrong?mistake=refuse')).status, 422)
     assert.equal((await send('POST', 'wrong?mistake=map')).status, 500)
-    assert.deepEqual(await readAll('wrong'), ['not-found'])
+    assert.deepEqual(await app.sql(`select from hf.job where ${runOf('wrong')}`), [])
   })
 }

@@ -14,6 +14,9 @@ const PROXY_DIRECTIVES = [
   'proxy_set_header X-Forwarded-Proto $scheme;',
 ]
 
+/** The header tells an nginx in front of this one not to buffer either. */
+const UNBUFFERED = ['proxy_buffering off;', 'proxy_pass_header X-Accel-Buffering;']
+
 /** Returns a file to include in a `server` block. @throws HF_USAGE (effect none) */
 export function generateNginxRoutes(system: System): string {
   const { basePath } = system.http
@@ -56,9 +59,9 @@ function directivesOf(
 /** nginx would store bodies on its disk, an upload even before it has been authorized. */
 function streamingDirectivesOf(operations: ProxyPath['operations']): readonly string[] {
   const uploads = operations.flatMap(({ http }) => http?.upload ?? [])
-  if (uploads.length === 0) return operations.some(isStreamed) ? ['proxy_buffering off;'] : []
+  if (uploads.length === 0) return operations.some(isStreamed) ? UNBUFFERED : []
   return [
-    'proxy_buffering off;',
+    ...UNBUFFERED,
     'proxy_request_buffering off;',
     `client_max_body_size ${Math.max(...uploads.map(uploadBodyBytesMax))};`,
     `proxy_read_timeout ${60 + Math.ceil(Math.max(...uploads.map(uploadTimeoutMs)) / 1_000)}s;`,
