@@ -11,7 +11,7 @@ export default {
   workspaces: {
     '.': {
       entry: [
-        'src/core/base/modules/node-version-check.ts',
+        'src/core/base/modules/{node-version-check,bundled-require}.ts',
         'src/core/db/pglite/worker.ts',
         'src/extensions/kafka/client/history.ts',
         'src/extensions/kafka/client/topic-admin.ts',

@@ -13,7 +13,8 @@ import { buildConsole } from '../packages/console/build.ts'
 import { emitModules, type PackageModules } from './emit-modules.ts'
 import { collectPackagedDocs, createRuntimeGuide } from './packaged-docs.ts'
 
-const VERSION_CHECK = 'core/base/modules/node-version-check'
+/** The entry points load these modules before any other. */
+const PRELUDE = ['core/base/modules/node-version-check', 'core/base/modules/bundled-require']
 
 const RELATIVE_IMPORT = /(?:from |import\(|import |declare module )['"](\.[^'"]+)\.[jt]s['"]/g
 const COMMENTS = /^ *\/\*\*(?:(?!\*\/).)*\*\/\n/gms
@@ -30,7 +31,7 @@ const RUNTIME: PackageModules = {
     'cli/main',
     'extensions/kafka/client/history',
     'extensions/kafka/client/topic-admin',
-    VERSION_CHECK,
+    ...PRELUDE,
     'core/db/pglite/worker',
   ],
   dualEntryPoints: [
@@ -49,9 +50,9 @@ const RUNTIME: PackageModules = {
     minifyInternalExports: true,
     // `holdfast/clocks` also runs in browsers.
     intro: ({ name, isEntry }) =>
-      isEntry && !['clocks', VERSION_CHECK].includes(name)
-        ? `require("./${posix.relative(posix.dirname(name), VERSION_CHECK)}.js");`
-        : '',
+      (isEntry && !['clocks', ...PRELUDE].includes(name) ? PRELUDE : [])
+        .map((each) => `require("./${posix.relative(posix.dirname(name), each)}.js");`)
+        .join('\n'),
   },
 }
 

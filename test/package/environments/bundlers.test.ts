@@ -28,8 +28,7 @@ test('a CommonJS bundle from esbuild runs', async () => {
 })
 
 test('an ES module bundle from esbuild runs', async () => {
-  const banner = `const require = process.getBuiltinModule('module').createRequire(import.meta.url);`
-  await project.run(`${ESBUILD} --format=esm --banner:js="${banner}" --outfile=out/main.mjs`)
+  assert.equal(await project.run(`${ESBUILD} --format=esm --outfile=out/main.mjs 2>&1`), '')
 
   await checkBundle('main.mjs')
 })
