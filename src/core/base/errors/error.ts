@@ -92,9 +92,19 @@ export class HoldfastError extends Error {
   }
 }
 
+/** Next.js bundles several copies of the class, and one copy can receive the errors of another. */
+const BRAND = Symbol.for('holdfast.error')
+Object.defineProperty(HoldfastError.prototype, BRAND, { value: true })
+
 /** Returns true if `value` is a `HoldfastError` and, if `code` is given, has that code. */
 export function isHoldfastError(value: unknown, code?: Code): value is HoldfastError {
-  return value instanceof HoldfastError && (code === undefined || value.code === code)
+  const isKnown = value instanceof HoldfastError || isFromOtherCopy(value)
+  return isKnown && (code === undefined || value.code === code)
+}
+
+/** A copy of another version can have codes that this catalog lacks. */
+function isFromOtherCopy(value: unknown): value is HoldfastError {
+  return isError(value) && BRAND in value && 'code' in value && isCode(value.code)
 }
 
 /** Maximum depth to which a `cause` chain is followed. */

@@ -1,4 +1,4 @@
-/** State that belongs to the process. Two bundles can each contain Holdfast, and share the application's SQL client. */
+/** State that belongs to the process. Each bundle, and each hot reload, can have its own copy of Holdfast. */
 
 /** Returns the value that the first copy of Holdfast has created under `name`. If its shape changes, rename it. */
 export function processState<T>(name: string, create: () => T): T {

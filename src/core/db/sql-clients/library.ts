@@ -5,6 +5,7 @@
  * connection where a library exposes it. The library's placeholders, hooks and result mapping then do not apply.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
+import { processState } from '../../base/world/process-state.ts'
 import type { LibrarySchema } from '../schema-choice.ts'
 import { currentTransaction, isDetached } from '../transaction-context.ts'
 import type { JsonStatement } from './json-rows.ts'
@@ -80,7 +81,7 @@ export function assertMayConnect(library: string): void {
   })
 }
 
-const guarded = new WeakSet<object>()
+const guarded = processState('guarded-clients', () => new WeakSet<object>())
 
 /** Implements `guard` for a library that obtains each connection with one method. */
 export function guardMethod<K extends string>(

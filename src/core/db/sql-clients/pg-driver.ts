@@ -72,7 +72,8 @@ const PG_ENTRY = /[\\/]node_modules[\\/]pg[\\/]lib[\\/]index\.js$/
 
 const BEGIN = /^\s*(?:begin|start transaction)\b/i
 
-const ignore = (): void => undefined
+/** All copies share this listener, so that a client has it only once. */
+const ignore = processState('pg-error-listener', () => (): void => undefined)
 
 /** Observes one copy of the package. It can be repeated. */
 export function observePg(pg: unknown): void {

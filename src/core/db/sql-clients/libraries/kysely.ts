@@ -1,4 +1,5 @@
 /** Kysely. It queues the statements of a transaction, but its COMMIT and ROLLBACK bypass that queue. */
+import { processState } from '../../../base/world/process-state.ts'
 import { notOpenError } from '../commit-guard.ts'
 import { assertMayConnect, type Callback, kindIf, type Library } from '../library.ts'
 import { expectMembers, hasMethods, intercept, member, method, replaceMethod } from '../members.ts'
@@ -44,8 +45,10 @@ interface Observed {
   gate: StatementGate | undefined
 }
 
-const guarded = new WeakSet<object>()
-const observed = new WeakMap<object, Observed>()
+const { guarded, observed } = processState('kysely', () => ({
+  guarded: new WeakSet<object>(),
+  observed: new WeakMap<object, Observed>(),
+}))
 
 const executorOf = (value: unknown): typeof EXECUTOR =>
   expectMembers(NAME, expectMembers(NAME, value, CLIENT).getExecutor(), EXECUTOR)

@@ -1,4 +1,5 @@
 /** `pg`. TypeORM, Knex, Sequelize and Drizzle also run on its connections, and use its sender and its gate. */
+import { processState } from '../../../base/world/process-state.ts'
 import { isDetached } from '../../transaction-context.ts'
 import { notOpenError } from '../commit-guard.ts'
 import { guardMethod, kindIf, type Library, type Send } from '../library.ts'
@@ -59,10 +60,11 @@ type Client = typeof CLIENT
 
 const UNPARSED = { getTypeParser: () => String }
 
-const watches = new WeakMap<object, TransactionWatch>()
-
-/** The check of the transaction that has last held each client. */
-const checks = new WeakMap<object, (text: string, values: unknown) => void>()
+const { watches, checks } = processState('pg', () => ({
+  watches: new WeakMap<object, TransactionWatch>(),
+  /** The check of the transaction that has last held each client. */
+  checks: new WeakMap<object, (text: string, values: unknown) => void>(),
+}))
 
 /** A client is a pool, and a transaction is one connection after BEGIN. */
 export const pg: Library = {

@@ -14,6 +14,7 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterMicrotasks } from '../../../base/world/node.ts'
+import { processState } from '../../../base/world/process-state.ts'
 import { outsideTransaction } from '../../transaction-context.ts'
 import { notOpenError } from '../commit-guard.ts'
 import { hasEnding } from '../control-statements.ts'
@@ -107,12 +108,14 @@ interface Observed {
   readonly turns: Map<unknown, Promise<void>>
 }
 
-const observed = new WeakMap<object, Observed>()
-
-/**
- * The limits for the transaction that a function of the application is opening (prisma-timeout-interrupts-no-request).
- */
-const opening = new AsyncLocalStorage<{ readonly limits: ClientLimits; isApplied: boolean }>()
+const { observed, opening } = processState('prisma', () => ({
+  observed: new WeakMap<object, Observed>(),
+  /**
+   * The limits for the transaction that a function of the application is opening
+   * (prisma-timeout-interrupts-no-request).
+   */
+  opening: new AsyncLocalStorage<{ readonly limits: ClientLimits; isApplied: boolean }>(),
+}))
 
 /** Thrown by `gate` if a function has begun its transaction before the engine was observed, as its first call does. */
 export class PrismaLimitsError extends Error {}
