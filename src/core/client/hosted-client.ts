@@ -21,11 +21,13 @@ export interface HostedWorker {
  *
  * @param source - The options with which the workers have started.
  * @param find - Returns the worker with a name, or without one the worker whose database `respondOnce` uses.
+ * @param isReplaced - True if a reload has stopped the worker's work, but not its client.
  */
 export function createHostedClient(
   application: Application,
   source: SchemaOptions,
   find: (name: string | undefined) => HostedWorker,
+  isReplaced: () => boolean = () => false,
 ): Holdfast {
   const workerOf = (subject: Subject): HostedWorker => find(serviceOfSubject(application, subject))
   const callsByWorker = new Map<HostedWorker, DatabaseCalls>()
@@ -46,7 +48,7 @@ export function createHostedClient(
     autocommit: (subject, work) => work(callsOf(subject).autocommit),
     awaitCommits: (subject) => workerOf(subject).runtime.database.awaitCommits?.(),
     withDatabase: async (work) => work(find(undefined).runtime.database),
-    isDraining: (subject) => workerOf(subject).runtime.shutdown?.deadline !== undefined,
+    isDraining: (subject) => workerOf(subject).runtime.shutdown?.deadline !== undefined && !isReplaced(),
     onOverride: (subject) => workerOf(subject).overrides.refresh(),
     onTelemetry: (subject, event) => workerOf(subject).runtime.onTelemetry(event),
   })

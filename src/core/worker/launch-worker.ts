@@ -35,6 +35,8 @@ export interface LaunchedWorker {
   inspect(): Promise<WorkerSnapshot>
   /** Stops the worker. Only the first call can choose the time that running jobs get. */
   drain(graceMs?: number): Promise<void>
+  /** Like `drain`, but leaves the database open. */
+  stopWork(): Promise<void>
 }
 
 /** Starts a worker. If that fails, it closes the database. @throws the errors of `startWorker`. */
@@ -53,11 +55,18 @@ export async function launchWorker(work: Work, platform: LaunchPlatform): Promis
     phase = next
     worker.runtime.onTelemetry({ type: 'lifecycle', service: work.name, phase, detail })
   }
-  const stop = async (graceMs: number): Promise<void> => {
+  const finishWork = async (graceMs: number): Promise<readonly string[]> => {
     shutdown.deadline = Deadline.in(world.clock, graceMs)
     enterPhase('draining', `running jobs get ${graceMs} ms`)
     await Promise.all([worker.stopLoops(), worker.stopRelay()])
-    const unclosed = await dependencies.close()
+    return dependencies.close()
+  }
+  let finishing: Promise<readonly string[]> | undefined
+  const stopWork = async (): Promise<void> => {
+    await (finishing ??= finishWork(platform.shutdownGraceMs))
+  }
+  const stop = async (graceMs: number): Promise<void> => {
+    const unclosed = await (finishing ??= finishWork(graceMs))
     await worker.close()
     enterPhase('stopped', describeStop(unclosed))
   }
@@ -75,7 +84,7 @@ export async function launchWorker(work: Work, platform: LaunchPlatform): Promis
     await Promise.allSettled([drain()])
     throw error
   }
-  return { worker, inspect: () => worker.inspect(phase), drain }
+  return { worker, inspect: () => worker.inspect(phase), drain, stopWork }
 }
 
 async function migrateAndActivate(worker: Worker): Promise<MigrateResult> {

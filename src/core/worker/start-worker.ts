@@ -22,6 +22,7 @@ import { withoutActiveSpan } from '../telemetry/process/application-sdk.ts'
 import { readWorkerConfig, readWorkerSettings, type WorkerConfig } from './worker-config.ts'
 import { findWorkerSimulator } from './simulated-worker.ts'
 import { openObservers } from './observers.ts'
+import { findStarter, replaceEarlierWorkers, type Starter } from './reloaded-workers.ts'
 import { reportError } from '../telemetry/report-error.ts'
 import type { LaunchedWorker, LaunchPlatform } from './launch-worker.ts'
 import { loadDriver, openApplicationDatabase } from '../client/open-database.ts'
@@ -125,6 +126,8 @@ export const WORKER_OPTIONS: readonly string[] = [
  * the schema `hf` there, and opens no port. The database can be the coordinator of a Citus cluster. Any number of
  * processes can run the same worker.
  *
+ * If `NODE_ENV` is `development` and a hot reload repeats the call, the earlier worker stops taking work.
+ *
  * @throws HF_CONFIG_INVALID, HF_DECLARATION_INVALID, HF_DB_*, HF_MIGRATION_* (effect none)
  * @example
  * const welcome = job({ name: 'welcome', input: z.email(), run: ({ input }) => console.log(input) })
@@ -134,7 +137,8 @@ export const WORKER_OPTIONS: readonly string[] = [
 export async function startWorker(options: WorkerOptions): Promise<RunningWorker> {
   assertNoSurplus('startWorker', arguments.length, 1)
   assertKnownOptions('startWorker', options, WORKER_OPTIONS)
-  return withoutActiveSpan(() => intercept(options, start))
+  const starter = findStarter()
+  return withoutActiveSpan(() => intercept(options, (given) => start(given, starter)))
 }
 
 /** Starts a worker in place of `startWorker`, by calling `proceed`. */
@@ -150,7 +154,7 @@ export function interceptWorker(interceptor: WorkerInterceptor): void {
   intercept = interceptor
 }
 
-async function start(options: WorkerOptions): Promise<RunningWorker> {
+async function start(options: WorkerOptions, starter: Starter | undefined): Promise<RunningWorker> {
   const work = defineWork(options)
   if (!hasWork(work))
     throw new HoldfastError('HF_CONFIG_INVALID', {
@@ -174,6 +178,7 @@ async function start(options: WorkerOptions): Promise<RunningWorker> {
   // A process that only enqueues does not load the engines.
   const { launchWorker } = await import('./launch-worker.ts')
   try {
+    const onStarted = starter && (await replaceEarlierWorkers(starter, address, options, resources))
     const observers = await openObservers(work, config, { ...options, environment }, resources)
     const { onTelemetry } = observers.telemetry
     const database = await openWorkerDatabase(address, config, (error) =>
@@ -181,7 +186,8 @@ async function start(options: WorkerOptions): Promise<RunningWorker> {
     )
     const launched = await launchWorker(work, { ...common, ...observers.telemetry, ...database })
     observers.observe(launched)
-    return { ...toRunningWorker(launched, options, resources), adminOrigin: observers.adminOrigin }
+    const running = toRunningWorker(launched, options, resources, onStarted)
+    return { ...running, adminOrigin: observers.adminOrigin }
   } catch (error) {
     await resources.disposeAsync()
     throw error
@@ -210,6 +216,7 @@ function toRunningWorker(
   launched: LaunchedWorker,
   source: WorkerOptions,
   resources: AsyncDisposableStack,
+  onStarted?: (retire: () => Promise<void>) => void,
 ): RunningWorker {
   const { worker } = launched
   const { work } = worker.runtime
@@ -221,8 +228,13 @@ function toRunningWorker(
     }
   }
   let draining: Promise<void> | undefined
+  let retiring: Promise<void> | undefined
+  // Next.js evaluates a module separately for pages and for routes, so the client of a replaced worker can still be in
+  // use. Its pool closes the connections once it is not.
+  onStarted?.(() => (retiring ??= launched.stopWork().finally(() => resources.disposeAsync())))
+  const isReplaced = (): boolean => retiring !== undefined && draining === undefined
   return {
-    ...createHostedClient({ name: work.name, works: [work] }, source, () => worker),
+    ...createHostedClient({ name: work.name, works: [work] }, source, () => worker, isReplaced),
     inspect: () => launched.inspect(),
     settle: (options) => worker.settle(options),
     async drain(options) {

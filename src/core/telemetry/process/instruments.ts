@@ -20,6 +20,7 @@ import { type ApplicationLogger, createApplicationLog } from './application-log.
 import { findRegistrations } from './application-sdk.ts'
 import { createErrorHook, type ErrorListener } from './error-hook.ts'
 import { JoiningTracer } from './joining-tracer.ts'
+import { withStaleCodeWarning } from './stale-code.ts'
 import { StdoutLog } from './stdout-log.ts'
 
 /** Where the errors, log lines and spans of a process go. */
@@ -124,7 +125,7 @@ export class Instruments {
       if (event.type === 'error') this.errorHook?.(event)
       return onTelemetry?.(event)
     }
-    this.onTelemetry = logsEvents ? withEventLog(next, this.logs, nodeClock) : next
+    this.onTelemetry = withStaleCodeWarning(logsEvents ? withEventLog(next, this.logs, nodeClock) : next)
     for (const detail of this.#settings.ignored) this.#warnAboutVariable(detail)
   }
 

@@ -1,0 +1,2 @@
+/** The test edits this file. */
+export const TEXT = 'edit 0'
