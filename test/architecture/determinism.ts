@@ -101,6 +101,7 @@ const REAL_IO_TEST_FILES: ReadonlySet<string> = new Set([
   'test/dev/sim/real-connections.slow.test.ts',
   'test/dev/testing/timers.slow.test.ts',
   'test/extensions/event-sourcing/projections/reads-during-rebuild.pg.test.ts',
+  'test/package/environments/nextjs.test.ts',
   'test/services/public-port/capacity.test.ts',
   'test/services/public-port/client-headers.test.ts',
   'test/services/public-port/request-targets.pg.test.ts',

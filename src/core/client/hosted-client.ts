@@ -48,7 +48,8 @@ export function createHostedClient(
     autocommit: (subject, work) => work(callsOf(subject).autocommit),
     awaitCommits: (subject) => workerOf(subject).runtime.database.awaitCommits?.(),
     withDatabase: async (work) => work(find(undefined).runtime.database),
-    isDraining: (subject) => workerOf(subject).runtime.shutdown?.deadline !== undefined && !isReplaced(),
+    isDraining: (subject) =>
+      workerOf(subject).runtime.shutdown?.deadline !== undefined && !isReplaced(),
     onOverride: (subject) => workerOf(subject).overrides.refresh(),
     onTelemetry: (subject, event) => workerOf(subject).runtime.onTelemetry(event),
   })

@@ -12,7 +12,13 @@ import { UNASSIGNED_BUCKET } from '../db/tables/buckets.ts'
 import { outsideTransaction } from '../db/transaction-context.ts'
 import { toSnapshot } from '../operate/search/job-snapshots.ts'
 import type { Job } from '../model/jobs/job.ts'
-import { END_POSITION, isNotFound, START_POSITION, type WatchEvent, type WatchOptions } from '../model/watch.ts'
+import {
+  END_POSITION,
+  isNotFound,
+  START_POSITION,
+  type WatchEvent,
+  type WatchOptions,
+} from '../model/watch.ts'
 import type { Schema } from '../model/schema.ts'
 import { classifyError } from '../queue/classify-error.ts'
 import { JOB_LOOKUP, type JobState, readJobChanges, type WatchedRow } from '../watch/job-changes.ts'

@@ -20,7 +20,10 @@ export async function fetchBody(
 }
 
 /** Yields the body. @throws HF_REQUEST_MALFORMED if it has been read already, or if `ended` aborts first. */
-export async function* fetchChunks(request: Request, ended: AbortSignal): AsyncGenerator<Uint8Array> {
+export async function* fetchChunks(
+  request: Request,
+  ended: AbortSignal,
+): AsyncGenerator<Uint8Array> {
   if (request.bodyUsed) throw alreadyReadError()
   if (ended.aborted) throw truncatedError(0)
   const reader = request.body?.getReader()

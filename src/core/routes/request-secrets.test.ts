@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { digestOf } from './exchange.ts'
+import { digestOf } from './compared-body.ts'
 import { mayHoldSecret } from './request-secrets.ts'
 
 const check = (body: unknown): boolean => mayHoldSecret(new URLSearchParams(), body)

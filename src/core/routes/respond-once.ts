@@ -80,7 +80,9 @@ export type RespondOnce = <Target extends object, Db extends object>(
     readonly tx: TransactionOf<Db>
   }) => PromiseLike<RouteResponse> | RouteResponse,
 ) => Promise<
-  Target extends { readonly newResponse: unknown } | { readonly bodyUsed: boolean } ? Response : void
+  Target extends { readonly newResponse: unknown } | { readonly bodyUsed: boolean }
+    ? Response
+    : void
 >
 
 /** Runs a function with the client's own database, once that has been checked. The client of a test has none. */

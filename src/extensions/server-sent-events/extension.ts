@@ -65,10 +65,7 @@ export const serverSentEventsExtension: ServiceExtension = {
         ...(hasOutput && { onRunOutput: (id) => runs.notify([id]) }),
         storeEventStream: storeWatch,
         async *openEventStream(context, request) {
-          for await (const text of withHeartbeats(
-            openTexts(context, request),
-            context.world,
-          ))
+          for await (const text of withHeartbeats(openTexts(context, request), context.world))
             yield Buffer.from(text)
         },
       },

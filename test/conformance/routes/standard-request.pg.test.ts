@@ -101,18 +101,21 @@ test('the handler does not run for a body that is too large, or whose client has
   assert.equal(await countOrders(), 0)
 })
 
+/** The first call of the handler runs `statement`. */
+const signUp = (status: number, statement = '') => {
+  let calls = 0
+  return createRoute(async (_request, tx) => {
+    if ((calls += 1) === 1) await tx.query(statement)
+    const headers = new Headers({ 'x-middleware-set-cookie': 'secret=1' })
+    for (const name of ['secret', 'locale']) headers.append('set-cookie', `${name}=${calls}`)
+    return new Response(null, { status, headers })
+  }).respond
+}
+
+const cookiesOf = async (respond: ReturnType<typeof signUp>): Promise<string[]> =>
+  (await respond(post())).headers.getSetCookie()
+
 test('only the response of the call that commits has its cookies, and none is stored', async () => {
-  const signUp = (status: number, statement = '') => {
-    let calls = 0
-    return createRoute(async (_request, tx) => {
-      if ((calls += 1) === 1) await tx.query(statement)
-      const headers = new Headers({ 'x-middleware-set-cookie': 'secret=1' })
-      for (const name of ['secret', 'locale']) headers.append('set-cookie', `${name}=${calls}`)
-      return new Response(null, { status, headers })
-    }).respond
-  }
-  const cookiesOf = async (respond: ReturnType<typeof signUp>): Promise<string[]> =>
-    (await respond(post())).headers.getSetCookie()
   const committing = signUp(201)
 
   assert.deepEqual(await cookiesOf(committing), ['secret=1', 'locale=1'])

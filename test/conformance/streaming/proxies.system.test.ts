@@ -20,8 +20,8 @@ function proxyTo({ origin }: Pick<Nginx, 'origin'>): Promise<Nginx> {
 }
 
 test('behind two nginx proxies, an event arrives while its stream is open', async (t) => {
-  const server = createServer(async (_request, res) => {
-    const { status, headers, body } = await toServerSentEvents(neverEnding())
+  const { status, headers, body } = await toServerSentEvents(neverEnding())
+  const server = createServer((_request, res) => {
     res.writeHead(status, Object.fromEntries(headers))
     pipeline(Readable.from(body ?? []), res, () => {})
   })

@@ -32,14 +32,15 @@ async function watch(origin: string, id: string): Promise<string> {
   return (await fetch(`${origin}/greetings/${id}`)).text()
 }
 
+const summarize = async (response: Response): Promise<unknown[]> => [
+  response.status,
+  await response.text(),
+  response.headers.get('idempotency-replayed'),
+  response.headers.getSetCookie(),
+]
+
 /** Checks `respondOnce`, `watch`, the cron route and the console. No worker runs the greetings yet. */
 async function checkRoutes(origin: string, url: string): Promise<void> {
-  const summarize = async (response: Response): Promise<unknown[]> => [
-    response.status,
-    await response.text(),
-    response.headers.get('idempotency-replayed'),
-    response.headers.getSetCookie(),
-  ]
   const first = await greet(origin, 'a')
   assert.deepEqual(await summarize(first), [201, '{"to":"Ada"}', null, ['session=secret; Path=/']])
   assert.deepEqual(await summarize(await greet(origin, 'a')), [201, '{"to":"Ada"}', 'true', []])

@@ -5,6 +5,7 @@
  * also affects `pg` and `pino`, so Holdfast cannot avoid it by changing its own imports.
  */
 try {
+  // oxlint-disable-next-line import/no-unassigned-import -- The call only tests `require`.
   require('node:module')
 } catch {
   const { createRequire } = process.getBuiltinModule('node:module')

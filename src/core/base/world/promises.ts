@@ -38,7 +38,7 @@ function onRejection(error: unknown): void {
   if (handler !== undefined || process.listenerCount('unhandledRejection') > 1) return
   process.off('unhandledRejection', onRejection)
   rejections.isListening = false
-  // Node.js now applies its default to the error.
+  // oxlint-disable-next-line promise/no-promise-in-callback -- Node.js now applies its default to the error.
   void Promise.reject(error)
 }
 

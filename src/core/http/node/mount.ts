@@ -14,7 +14,13 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import type { HoldfastError } from '../../base/errors/error.ts'
 import { afterIo, nodeTimers } from '../../base/world/node.ts'
 import type { IncomingRequest, WireHandler, WireResponse } from '../../base/world/network.ts'
-import { alreadyReadError, fetchBody, fetchChunks, tooLargeError, truncatedError } from '../request-body.ts'
+import {
+  alreadyReadError,
+  fetchBody,
+  fetchChunks,
+  tooLargeError,
+  truncatedError,
+} from '../request-body.ts'
 import { markStreaming, toWebStream, writeStream } from './streamed-bodies.ts'
 import { verifiedPeers } from './verified-peer.ts'
 

@@ -125,7 +125,9 @@ export class Instruments {
       if (event.type === 'error') this.errorHook?.(event)
       return onTelemetry?.(event)
     }
-    this.onTelemetry = withStaleCodeWarning(logsEvents ? withEventLog(next, this.logs, nodeClock) : next)
+    this.onTelemetry = withStaleCodeWarning(
+      logsEvents ? withEventLog(next, this.logs, nodeClock) : next,
+    )
     for (const detail of this.#settings.ignored) this.#warnAboutVariable(detail)
   }
 

@@ -62,7 +62,9 @@ function listWebpackModules(bundle: string): readonly string[] {
 }
 
 function sourcesOf({ sources = [], sections = [] }: SourceMapJson): readonly string[] {
-  const files = sources.flatMap((url) => (url?.startsWith('file:') === true ? fileURLToPath(url) : []))
+  const files = sources.flatMap((url) =>
+    url?.startsWith('file:') === true ? fileURLToPath(url) : [],
+  )
   return [...files, ...sections.flatMap(({ map }) => sourcesOf(map))]
 }
 
