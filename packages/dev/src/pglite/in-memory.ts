@@ -500,7 +500,8 @@ export class PgliteMemory {
 }
 
 async function create(files: Blob | undefined): Promise<PGlite> {
-  const { PGlite } = await importPglite()
+  // The runtime's declarations are CommonJS, so they name another declaration of the same class.
+  const { PGlite }: typeof import('@electric-sql/pglite') = Object(await importPglite())
   const settings = Object.entries(SETTINGS).flatMap(([name, value]) => ['-c', `${name}=${value}`])
   const options = {
     startParams: [...PGlite.defaultStartParams, ...settings],
