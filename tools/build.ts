@@ -39,6 +39,8 @@ const RUNTIME: PackageModules = {
     'services/sql-clients/drizzle',
     'services/sql-clients/kysely',
   ],
+  // The webpack inside Next.js cannot parse `using`.
+  target: 'es2025',
   define: {
     SOURCES_HASH,
     // An application may bundle the runtime into an ES module, which has no `__filename`. Its main file is the best guess.

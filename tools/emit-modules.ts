@@ -30,6 +30,8 @@ export interface PackageModules {
    * and `dirname`.
    */
   readonly define: Readonly<Record<string, string>>
+  /** The syntax of the output. @defaultValue all that Node.js has */
+  readonly target?: string
   readonly output: OutputOptions
 }
 
@@ -52,7 +54,7 @@ export async function emitModules(modules: PackageModules): Promise<void> {
 
 /** Returns the names that each entry point exports. */
 async function emitCommonJs(
-  { folder, define, output }: PackageModules,
+  { folder, define, target = TARGET, output }: PackageModules,
   entryPoints: readonly string[],
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8'))
@@ -69,7 +71,7 @@ async function emitCommonJs(
     plugins: [inlineSql],
     preserveEntrySignatures: 'strict',
     experimental: { chunkOptimization: { avoidRedundantChunkLoads: false } },
-    transform: { target: TARGET, define },
+    transform: { target, define },
     // A warning can mean that a member of `import.meta` has no replacement.
     onLog: (level, log, handle) => handle(level === 'warn' ? 'error' : level, log),
   })
