@@ -13,6 +13,9 @@
  *     results would otherwise pile up in memory.
  *   completions-are-independent: Each completion has its own fence. One that a claim has not applied, for whatever
  *     reason, takes its slot back and is repeated alone.
+ *   late-leases-hold-their-names: A name is not claimed while it has a late lease that the worker may not take over
+ *     yet. Otherwise a backlog of items that kill their process could kill each new worker before it has counted a
+ *     crash. If another name kills it meanwhile, that name gets late leases too.
  */
 import { drainMicrotasks } from '../base/world/promises.ts'
 import { currentContext, runInContext } from '../telemetry/context.ts'
@@ -80,7 +83,7 @@ interface Part {
   readonly slots: number
 }
 
-const NOTHING_POLLED: Polled = { timersFromMs: 0, overdue: null, heldAccounts: [] }
+const NOTHING_POLLED: Polled = { timersFromMs: 0, overdue: null, heldAccounts: [], lateNames: [] }
 
 /** The lines and the slots of one worker. */
 export class Claimer<Item extends ClaimedItem> {
@@ -243,9 +246,12 @@ export class Claimer<Item extends ClaimedItem> {
   /** Returns the lines of the next claim. */
   #selectParts(): readonly Part[] {
     const nowMs = this.#nowMs
-    const mayClaim = this.#freeSlots > 0 && this.#owner.polled() !== undefined
+    const polled = this.#owner.polled()
+    const mayClaim = this.#freeSlots > 0 && polled !== undefined
     const slotsOf = (line: Line): number =>
-      mayClaim && line.dueMs <= nowMs ? Math.max(0, line.freeSlots) : 0
+      mayClaim && line.dueMs <= nowMs && !polled.lateNames.includes(line.queue.name)
+        ? Math.max(0, line.freeSlots)
+        : 0
     const due = this.#lines
       .filter((line) => !line.group.isInFlight && (line.hasWrites || slotsOf(line) > 0))
       .toSorted((one, other) => one.usedSlots - other.usedSlots || one.servedBy - other.servedBy)

@@ -36,7 +36,7 @@ interface KeyEnds {
 }
 
 /** What a claim needs from the last poll. */
-export type Polled = Pick<Poll, 'timersFromMs' | 'overdue' | 'heldAccounts'>
+export type Polled = Pick<Poll, 'timersFromMs' | 'overdue' | 'heldAccounts' | 'lateNames'>
 
 /** A completion that waits for the next claim. */
 export interface PendingCompletion {

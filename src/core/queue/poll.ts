@@ -48,10 +48,10 @@ export interface Poll {
   /** Those among them whose leases had expired. */
   readonly expired: readonly ExpiredItem[]
   /**
-   * True if `mayTakeOver` was false, and the lease of an item that this worker is not running has
-   * expired or is about to.
+   * The names of the items that this worker is not running, and whose leases have expired or are about to. It is empty
+   * if `mayTakeOver` was true.
    */
-  readonly hasLateLeases: boolean
+  readonly lateNames: readonly string[]
   /** Where the next poll's scans can begin. Nothing that it may wake is due earlier, except in `overdue`. */
   readonly timersFromMs: number
   /** The span of the earlier timers and leases, without its end (overdue-timers-pin-no-scan). */
@@ -105,7 +105,7 @@ const dueTimersSql = (kind: WorkTable): string =>
 
 const LATE_UNTIL = `now() + interval '${RENEWAL_MS_MAX} ms'`
 
-/** Has the leases that have expired or are about to, unless this worker is running their items. */
+/** Has each name's first lease that has expired or is about to, unless this worker is running its item. */
 const lateLeasesSql = (kind: WorkTable): string =>
   timersSql(
     { table: kind.table },
@@ -182,7 +182,11 @@ const pollSql = memoize(
       from woken
       where was_leased
     ) as expired,
-    not $5 and exists (select from ${lateLeasesSql(kind)}) as "hasLateLeases",
+    (
+      select coalesce(json_agg(distinct name), '[]')
+      from ${lateLeasesSql(kind)}
+      where not $5
+    ) as "lateNames",
     ${epochMs(OVERDUE_UNTIL)} as "timersFromMs",
     (
       select json_build_object(

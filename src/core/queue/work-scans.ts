@@ -52,7 +52,7 @@ export function timersSql({ table, hasQuotaLines }: TimerKind, scan: TimerScan):
   const { from, isInRange, condition, limit = '1', order = '' } = scan
   const firstSql = (column: string, selects: string): string => `
     lateral (
-      select ctid as address, status, owner, ${column} as due_at
+      select ctid as address, name, status, owner, ${column} as due_at
       from hf.${table} as item
       where name = wanted
         and ${selects}

@@ -84,7 +84,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   }
   #id = ''
   /** What the last successful poll has found. */
-  #polled: Polled = { timersFromMs: -Infinity, overdue: null, heldAccounts: [] }
+  #polled: Polled = { timersFromMs: -Infinity, overdue: null, heldAccounts: [], lateNames: [] }
   /** The monotonic time at which that poll began. */
   #polledMs = Infinity
   /** The monotonic time at which a poll has last failed. */
@@ -123,7 +123,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     })
     this.#claimer = new Claimer(context, kind, {
       id: () => this.#id,
-      polled: () => (this.isAwaitingTakeover || this.#isDraining ? undefined : this.#polled),
+      polled: () => (this.#knowsLateLeases && !this.#isDraining ? this.#polled : undefined),
       lostClaims: this.#lostClaims,
       spawn: (task) => this.#loop.spawn(task),
       run: (claimed) => inRootContext(context, () => this.#runAll(claimed)),
@@ -191,12 +191,14 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     return this.#endedAttempts
   }
 
-  /**
-   * True until a poll has been allowed to take over expired leases, which counts their crashes. Nothing is claimed
-   * meanwhile. Otherwise a backlog of items that kill their process could kill each new worker before that.
-   */
+  /** True until a poll has been allowed to take over expired leases, which counts their crashes. */
   get isAwaitingTakeover(): boolean {
-    return this.#dueMs.takeover > this.#polledMs || this.#polledMs === Infinity
+    return !this.#knowsLateLeases || this.#polled.lateNames.length > 0
+  }
+
+  /** False after a start or an outage, until a poll has succeeded (late-leases-hold-their-names in `claimer.ts`). */
+  get #knowsLateLeases(): boolean {
+    return this.#dueMs.takeover < Infinity && this.#polledMs < Infinity
   }
 
   get #nowMs(): number {
@@ -268,9 +270,10 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       })
       this.#polled = found
       this.#polledMs = startedMs
-      due.takeover = found.hasLateLeases
-        ? Math.min(due.takeover, this.#nowMs + RENEWAL_MS_MAX)
-        : -Infinity
+      due.takeover =
+        found.lateNames.length > 0
+          ? Math.min(due.takeover, this.#nowMs + RENEWAL_MS_MAX)
+          : -Infinity
       const dueInMs = found.wokenCount >= BATCH_ROWS ? 0 : (found.dueInMs ?? POLL_MS)
       due.poll = Math.min(due.poll, this.#nowMs + Math.max(dueInMs, POLL_MS_MIN))
       // A lease that was last renewed before an outage is taken over within this time after it.

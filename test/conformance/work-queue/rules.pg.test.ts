@@ -569,6 +569,22 @@ function crashes(open: Open, { table }: Driver): void {
     rig.assertStarted('a')
   })
 
+  test('late-leases-hold-their-names: a new worker starts the items of other names at once', async () => {
+    await using rig = await open()
+    await rig.enqueue('a')
+    rig.assertStarted('a')
+    rig.kill()
+    await rig.time.advance(16 * SECOND)
+    await rig.enqueue('held')
+    await rig.enqueue('free', undefined, 'other')
+
+    await rig.addWorker()
+    await rig.time.advance(SECOND, 4)
+    rig.assertStarted('free')
+    await rig.time.advance(SECOND)
+    assert.deepEqual(rig.takeStarted().toSorted(), ['a', 'held'])
+  })
+
   test('only crashes in a row count', async () => {
     await using rig = await open()
     await rig.enqueue('a')

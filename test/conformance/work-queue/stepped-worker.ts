@@ -57,7 +57,7 @@ export class SteppedWorker {
     this.#waitingLines = this.#lines.map(
       ({ queue, group }) => new Line(runtime, queue, waitingLineOf(queue.name), group),
     )
-    this.#polled = { timersFromMs: leasesFromMs, overdue: null, heldAccounts: [] }
+    this.#polled = { timersFromMs: leasesFromMs, overdue: null, heldAccounts: [], lateNames: [] }
   }
 
   /** Completes some of its jobs, and claims up to `slots` from these lines. Returns the jobs that have started. */
