@@ -5,6 +5,7 @@
  * stop or repeat work.
  */
 import { hash } from 'node:crypto'
+import type { Statement } from '../db/connection.ts'
 import type { Database } from '../db/database.ts'
 import { IS_UNRECORDED_SQL } from '../db/emptied-schema.ts'
 import { queryWithRelaySettings } from '../db/planner-settings.ts'
@@ -41,8 +42,15 @@ const HEARTBEAT = `
     and not (${IS_UNRECORDED_SQL})
   on conflict do nothing ${sqlTag('job-poll')}`
 
-/** Creates the loop that confirms that this process runs these jobs. It wakes no idle worker. */
-export function createHeartbeat(context: Runtime, jobs: readonly Job[]): BackgroundWorker {
+/**
+ * Creates the loop that confirms that this process runs these jobs. It wakes no idle worker. The statements that
+ * `listOthers` returns share the round trip of each heartbeat.
+ */
+export function createHeartbeat(
+  context: Runtime,
+  jobs: readonly Job[],
+  listOthers: () => readonly Statement[],
+): BackgroundWorker {
   const { database, work } = context
   const versions = JSON.stringify(Object.fromEntries(jobs.map((job) => [job.name, job.version])))
   const declared = [work.name, versions, encodeLimits(context, jobs)]
@@ -53,6 +61,7 @@ export function createHeartbeat(context: Runtime, jobs: readonly Job[]): Backgro
     async step() {
       const [added] = await queryWithRelaySettings(database, [
         { text: HEARTBEAT, params, isPlannedOnce: true },
+        ...listOthers(),
       ])
       // If the row was missing, a truncation or a restore may have removed the declarations too.
       if (added?.rowCount === 1) await database.queryAll([declareStatement(jobs, 'add-missing')])

@@ -278,8 +278,9 @@ export class Claimer<Item extends ClaimedItem> {
     )
   }
 
-  /** Sends one claim, and starts its items. @throws HF_DB_* */
-  async #claim(selected: readonly Part[]): Promise<void> {
+  /** Sends one claim, and runs its items. A guess that finds none keeps no worker awake. @throws HF_DB_* */
+  async #claim(selected: readonly Part[]): Promise<'busy' | 'idle'> {
+    const isGuess = selected.every(({ line }) => line.isGuess)
     const polled = this.#owner.polled() ?? NOTHING_POLLED
     const completions = takeCompletions(selected)
     // completions-keep-their-slots
@@ -336,10 +337,11 @@ export class Claimer<Item extends ClaimedItem> {
       }
       items.set(line, own)
     }
-    if (items.size === 0) return
+    if (items.size === 0) return isGuess ? 'idle' : 'busy'
     const facts = { owner: request.owner, nowMs: result.nowMs, sentMs }
     const later = unread.size === 0 ? undefined : this.#readLarge(unread, facts)
     await this.#owner.run({ sentMs, items, later })
+    return 'busy'
   }
 
   /** Enforces waiting-claims-leave-slots. Only the claim of a single line waits for a lock. */

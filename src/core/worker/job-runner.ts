@@ -37,6 +37,7 @@ export function createJobRunner(
   const statistics = runtime.settings && new StatisticsRecorder(runtime, jobs)
   const worker = createJobWorker(runtime, calls, engine, jobs, statistics, createRunAttempt)
   const scheduler = new JobScheduler(runtime, engine, jobs)
-  const loops = combineWorkers([worker, scheduler, createHeartbeat(runtime, jobs)])
+  const heartbeat = createHeartbeat(runtime, jobs, () => statistics?.listRenewals() ?? [])
+  const loops = combineWorkers([worker, scheduler, heartbeat])
   return { jobs, worker, scheduler, statistics, loop: statistics?.around(loops) ?? loops }
 }

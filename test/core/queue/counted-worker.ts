@@ -1,5 +1,5 @@
 /**
- * One worker in virtual time, with a single connection to PostgreSQL, so that its reads can be counted.
+ * One worker in virtual time, by default with a single connection to PostgreSQL, so that its reads can be counted.
  */
 import type { Job, Workflow } from 'holdfast'
 import { service } from 'holdfast/services'
@@ -18,15 +18,16 @@ export async function startCountedWorker(
   {
     jobConcurrency,
     workflows = [],
-  }: { jobConcurrency?: number | undefined; workflows?: Workflow[] } = {},
+    poolSize = 1,
+  }: { jobConcurrency?: number | undefined; workflows?: Workflow[]; poolSize?: number } = {},
 ) {
-  const pool = connectPostgres({ url: await freshPostgresUrl('virtual jobs'), poolSize: 1 })
+  const pool = connectPostgres({ url: await freshPostgresUrl('virtual jobs'), poolSize })
   const time = new VirtualTime(pool)
   await time.install()
   const process = time.createProcess()
   const db = openDatabase(process.connections, process.world)
   const declared = service(media, database, { jobs, workflows, handlers: {} })
-  await startHost(declared, process, [], { worker: { jobConcurrency } })
+  await startHost(declared, process, [], { worker: { jobConcurrency, name: 'counted' } })
   await time.settle()
   const selectNumber = async (text: string): Promise<number> =>
     Number((await db.query(`select (${text}) as value`)).rows[0]?.['value'])
@@ -38,6 +39,7 @@ export async function startCountedWorker(
   }
   return {
     time,
+    process,
     db,
     jobs: holdfast.in(db).jobs,
     selectNumber,

@@ -7,6 +7,8 @@
  *   counts-are-never-added-twice: Nothing is added twice. A write that fails is not repeated, so it loses its counts,
  *     as a crash does. A sample restores those of the endings (`endings.ts`).
  *   sample-periods-never-overlap: The periods of the stored samples do not overlap, however many workers there are.
+ *   idle-workers-seldom-sample: A worker that counts and finds nothing takes a sample only every few minutes. No chart
+ *     is late because of that, since the console takes its own sample of the time since.
  */
 import { assert } from '../../base/errors/assert.ts'
 import { uuid } from '../../base/world/random.ts'
@@ -26,7 +28,7 @@ import { RECORD_DEPLOY, RECORD_PROCESS } from './processes.ts'
 import type { AttemptStatistics } from '../../jobs/statistics.ts'
 import { takeSample, toObservations } from './sample.ts'
 
-const SAMPLE = { intervalMs: 25_000, budget: 100_000 }
+const SAMPLE = { intervalMs: 25_000, idleIntervalMs: 300_000, budget: 100_000 }
 
 /** Nothing more is counted while this many intervals wait in memory. */
 const PENDING_MAX = 10_000
@@ -106,6 +108,8 @@ export class StatisticsRecorder implements AttemptStatistics {
   /** The database's clock minus that of this process. */
   #skewMs = 0
   #isRegistered = false
+  /** The monotonic time until which a step does nothing, unless there are counts (idle-workers-seldom-sample). */
+  #idleUntilMs = -Infinity
   /** The latest step or flush. They run one after the other. */
   #writing: Promise<void> | undefined
 
@@ -143,6 +147,11 @@ export class StatisticsRecorder implements AttemptStatistics {
     await this.#loop.stop()
   }
 
+  /** Returns the statements that confirm that this process is live. The worker's heartbeat sends them. */
+  listRenewals(): readonly Statement[] {
+    return this.#isRegistered ? [asPeriodic(this.#recordProcess)] : []
+  }
+
   /** Stores what has been counted. It reports a failure instead of throwing it. */
   flush(): Promise<void> {
     return this.#inTurn(() => this.#write([]))
@@ -173,6 +182,15 @@ export class StatisticsRecorder implements AttemptStatistics {
     return this.#pending.size >= PENDING_MAX
   }
 
+  get #program(): readonly unknown[] {
+    return [this.#context.settings?.release ?? null, this.#names]
+  }
+
+  get #recordProcess(): Statement {
+    const params = [...this.#program, this.#id, this.#context.settings?.name]
+    return { text: RECORD_PROCESS, params }
+  }
+
   #inTurn(work: () => Promise<void>): Promise<void> {
     this.#writing = Promise.resolve(this.#writing)
       .then(work)
@@ -181,14 +199,18 @@ export class StatisticsRecorder implements AttemptStatistics {
   }
 
   async #step(): Promise<void> {
-    const { database, settings, world } = this.#context
-    const program = [settings?.release ?? null, this.#names]
+    const { database, shutdown, world } = this.#context
+    // The heartbeat stops when a drain begins.
+    const isDraining = shutdown?.deadline !== undefined
+    if (this.#pending.size === 0 && !isDraining && world.clock.monotonicMs() < this.#idleUntilMs)
+      return
     const [claim] = await this.#query([
       { text: CLAIM_SAMPLE, params: [] },
-      ...(this.#isRegistered ? [] : [{ text: RECORD_DEPLOY, params: program }]),
-      { text: RECORD_PROCESS, params: [...program, this.#id, settings?.name] },
+      ...(this.#isRegistered ? [] : [{ text: RECORD_DEPLOY, params: this.#program }]),
+      ...(this.#isRegistered && !isDraining ? [] : [this.#recordProcess]),
     ])
     this.#isRegistered = true
+    this.#idleUntilMs = world.clock.monotonicMs() + SAMPLE.idleIntervalMs
     assert(claim !== undefined, 'each statement has a result')
     // The statement determines the row type.
     const { fromMs, toMs } = claim.rows[0] as { fromMs: number | null; toMs: number }
@@ -202,6 +224,8 @@ export class StatisticsRecorder implements AttemptStatistics {
   /** Writes the pending counts, followed by other statements. */
   async #write(others: readonly Statement[]): Promise<void> {
     const minutes = this.#pending.take()
+    if (minutes.length > 0)
+      this.#idleUntilMs = this.#context.world.clock.monotonicMs() + SAMPLE.intervalMs
     const intervals = Object.values(PERIODS).flatMap(({ widthMs, length }) => {
       const set = new IntervalSet(widthMs)
       for (const each of minutes) if (each.atMs > this.#nowMs - widthMs * length) set.add(each)
@@ -213,13 +237,10 @@ export class StatisticsRecorder implements AttemptStatistics {
   }
 
   #query(statements: readonly Statement[]): Promise<readonly Rows<unknown>[]> {
-    return queryWithRelaySettings(
-      this.#context.database,
-      statements.map(({ text, params = [] }) => ({
-        text: `${text} ${sqlTag('job-poll')}`,
-        params,
-        isPlannedOnce: true,
-      })),
-    )
+    return queryWithRelaySettings(this.#context.database, statements.map(asPeriodic))
   }
+}
+
+function asPeriodic({ text, params = [] }: Statement): Statement {
+  return { text: `${text} ${sqlTag('job-poll')}`, params, isPlannedOnce: true }
 }

@@ -107,14 +107,16 @@ export class BackgroundLoop implements BackgroundWorker {
     await pause(this.#context.world, ms, this.#stopping.signal)
   }
 
-  /** Lets a task run beside the steps. Its failure is reported, its end wakes the loop, and `stop` waits for it. */
+  /**
+   * Lets a task run beside the steps. Its failure is reported, and `stop` waits for it. Its end wakes the loop, unless
+   * it resolves to `'idle'`, because it has only looked for work and found none.
+   */
   spawn(task: Promise<unknown>): void {
-    const tracked = task
-      .catch((error: unknown) => this.report(error))
-      .finally(() => {
-        this.#tasks.delete(tracked)
-        this.wake()
-      })
+    const onEnded = (result: unknown): void => {
+      this.#tasks.delete(tracked)
+      if (result !== 'idle') this.wake()
+    }
+    const tracked = task.catch((error: unknown) => this.report(error)).then(onEnded)
     this.#tasks.add(tracked)
   }
 

@@ -20,10 +20,10 @@ import type { Wakeup } from '../../base/async/wakeup.ts'
 
 const IDLE_AFTER_MS = 5_000
 
-/** With the two heartbeats every 10 seconds, this stays below one statement every 2 seconds. */
+/** With the heartbeats every 10 seconds, this stays below one round trip every 2 seconds. */
 const PROBE_MS = 4_000
 
-/** The delay after a probe is at least this multiple of its duration, up to `PROBE_MS_MAX`. */
+/** The delay after a probe is at least this multiple of its time on the server, up to `PROBE_MS_MAX`. */
 const DELAY_FACTOR = 20
 const PROBE_MS_MAX = 15_000
 
@@ -88,6 +88,12 @@ interface Sleeper {
   readonly wakeup: Wakeup
 }
 
+/** What a probe has found for one sleeper, and how long the server had worked on the probe by then. */
+interface Finding {
+  readonly dueInMs: number | null
+  readonly serverMs: number
+}
+
 class Probe {
   readonly #database: Database
   readonly #world: Timing
@@ -116,17 +122,17 @@ class Probe {
   }
 
   async #run(): Promise<void> {
-    const { clock } = this.#world
     const sleepers = [...this.#sleepers]
-    const startedMs = clock.monotonicMs()
     this.#isRunning = true
-    const dueInMs = await this.#query(sleepers).catch(() => sleepers.map(() => 0))
+    const findings = await this.#query(sleepers).catch(() =>
+      sleepers.map(() => ({ dueInMs: 0, serverMs: 0 })),
+    )
     this.#isRunning = false
-    const durationMs = clock.monotonicMs() - startedMs
-    let delayMs = Math.min(Math.max(PROBE_MS, DELAY_FACTOR * durationMs), PROBE_MS_MAX)
+    const serverMs = findings.at(-1)?.serverMs ?? 0
+    let delayMs = Math.min(Math.max(PROBE_MS, Math.ceil(DELAY_FACTOR * serverMs)), PROBE_MS_MAX)
     for (const sleeper of this.#sleepers) {
       const index = sleepers.indexOf(sleeper)
-      const ms = dueInMs[index] ?? Infinity
+      const ms = findings[index]?.dueInMs ?? Infinity
       if (index < 0) delayMs = 0
       else if (ms <= 0) sleeper.wakeup.signal()
       else delayMs = Math.min(delayMs, Math.ceil(ms))
@@ -134,16 +140,17 @@ class Probe {
     this.#schedule(delayMs)
   }
 
-  async #query(sleepers: readonly Sleeper[]): Promise<readonly (number | null)[]> {
+  async #query(sleepers: readonly Sleeper[]): Promise<readonly Finding[]> {
     const params: unknown[] = []
     const times = sleepers.map(({ dueAt }) => dueAt((value) => `$${params.push(value)}`))
     // Subtracting the timestamps themselves would fail for an infinite one.
     const text = `
-      select (extract(epoch from due_at)::float8 - extract(epoch from now())::float8) * 1000 as ms
+      select (extract(epoch from due_at)::float8 - extract(epoch from now())::float8) * 1000 as "dueInMs",
+        extract(epoch from clock_timestamp() - now())::float8 * 1000 as "serverMs"
       from unnest(array[${times.join(', ')}]::timestamptz[]) with ordinality as each(due_at, place)
       order by place`
     const [result] = await this.#database.queryAll([{ text, params, isStandalone: true }])
     // The query determines the row type.
-    return ((result?.rows ?? []) as readonly { ms: number | null }[]).map(({ ms }) => ms)
+    return (result?.rows ?? []) as readonly Finding[]
   }
 }
