@@ -190,8 +190,6 @@ export function createHoldfast(backend: Backend): Holdfast {
       watch: watch.jobs,
       enqueue: single.enqueue.bind(single),
       async enqueueMany(job, entries) {
-        if (entries.some?.((each) => each.tenant !== entries[0]?.tenant))
-          return jobs.enqueueMany(job, entries)
         return single.enqueueMany(job, entries).catch((error: unknown) => {
           if (error instanceof TransactionNeededError) return jobs.enqueueMany(job, entries)
           throw error

@@ -7,7 +7,7 @@
 -- enqueue is one statement although it can need several snapshots, and the server keeps its plans behind any pooler.
 --
 -- "entries" is an array of NewJob, and the arguments before it are the columns that those share. "on_duplicate" is null
--- if no entry has a unique key.
+-- if no entry has a unique key. If "job_tenant" and "job_account" are null, the "tenant" of each entry stands for both.
 create or replace function hf.enqueue_jobs(
   job_name text, job_tenant text, job_version int, job_context jsonb, job_parent jsonb,
   job_retention_ms float8, job_account text, entries json, on_duplicate text
@@ -31,14 +31,15 @@ begin
       name, tenant, version, parent, retention_ms, account, id, key, priority, input, enqueued_at,
       context, status, wake_at
     )
-    select job_name, job_tenant, job_version, job_parent, job_retention_ms, job_account, id, key, priority, input::json,
-      moment,
+    select job_name, coalesce(job_tenant, tenant), job_version, job_parent, job_retention_ms,
+      coalesce(job_account, tenant), id, key, priority, input::json, moment,
       job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
       case when due_at > moment then 'scheduled' else 'ready' end,
       greatest(due_at, moment) + position * interval '1 microsecond'
     from
       json_to_recordset(entries) as given(
-        id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text
+        id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text,
+        tenant text
       ),
       lateral (select coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 ms') as due_at) as due;
     return '{}';
@@ -50,8 +51,8 @@ begin
       name, tenant, version, parent, retention_ms, account, id, key, priority, input, enqueued_at,
       context, status, wake_at, unique_key
     )
-    select job_name, job_tenant, job_version, job_parent, job_retention_ms, job_account, id, key, priority, input::json,
-      moment,
+    select job_name, coalesce(job_tenant, tenant), job_version, job_parent, job_retention_ms,
+      coalesce(job_account, tenant), id, key, priority, input::json, moment,
       job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
       case when due_at > moment then 'scheduled' else 'ready' end,
       greatest(due_at, moment) + position * interval '1 microsecond',
@@ -59,7 +60,7 @@ begin
     from
       json_to_recordset(entries) as given(
         id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text,
-        unique_key text
+        tenant text, unique_key text
       ),
       lateral (select coalesce(to_timestamp(at_ms / 1000), moment + in_ms * interval '1 ms') as due_at) as due
     on conflict (unique_key, (started_at is null)) where unique_key is not null and expires_at is null
@@ -97,8 +98,9 @@ begin
 
   -- These statements have later snapshots, which include a job that has started during the insert.
   for holder in
-    select unique_key, holders ->> unique_key as id, holders ->> unique_key = id as is_new
-    from json_to_recordset(entries) as given(id text, unique_key text)
+    select unique_key, coalesce(job_tenant, tenant) as tenant, holders ->> unique_key as id,
+      holders ->> unique_key = id as is_new
+    from json_to_recordset(entries) as given(id text, tenant text, unique_key text)
     where unique_key is not null
   loop
     select id, is_canceled or IS_HELD as may_not_finish into earlier
@@ -112,7 +114,7 @@ begin
         and current_setting('transaction_isolation') <> 'read committed' then
         -- This snapshot may hide a started job. A conflict with that job raises a serialization failure.
         insert into hf.job (name, tenant, id, status, unique_key, started_at)
-        values (job_name, job_tenant, md5(holder.id)::uuid, 'canceled', holder.unique_key, moment)
+        values (job_name, holder.tenant, md5(holder.id)::uuid, 'canceled', holder.unique_key, moment)
         on conflict do nothing;
         delete from hf.job
         where unique_key = holder.unique_key

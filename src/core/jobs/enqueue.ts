@@ -91,6 +91,7 @@ interface NewJob {
 
 /** A job whose input waits outside the heap until its statement is sent, if it belongs to a large batch. */
 interface HeldJob extends Omit<NewJob, 'input'> {
+  readonly tenant: string
   readonly input: string | Buffer | undefined
 }
 
@@ -117,7 +118,6 @@ export async function enqueueJobs(
       `enqueueMany takes an array of at most ${ENTRIES_MAX} jobs. Call it for each part`,
     )
   const rows: HeldJob[] = []
-  const byTenant = new Map<string, { readonly access: JobAccess; readonly rows: HeldJob[] }>()
   let totalBytes = 0
   for (const entry of entries) {
     const own = forTenant(access, entry.tenant, jobValues)
@@ -130,25 +130,19 @@ export async function enqueueJobs(
       )
     const isLarge = totalBytes > STATEMENT_BYTES_MAX
     if (isLarge && access.isAutocommit === true) throw new TransactionNeededError()
-    const row = {
+    rows.push({
       ...checked,
+      tenant: own.principal?.tenant ?? '',
       input: isLarge && input !== undefined ? Buffer.from(input) : input,
       idempotency_key: idempotencyKeys[rows.length],
-    }
-    rows.push(row)
-    const tenant = own.principal?.tenant ?? ''
-    const group = byTenant.getOrInsertComputed(tenant, () => ({ access: own, rows: [] }))
-    group.rows.push(row)
+    })
   }
+  const isAsked = access.job.run === undefined && hasDuplicates(rows)
+  const onDuplicate = isAsked ? await readOnDuplicate(access) : access.job.onDuplicate
+  const distinct = withoutDuplicates(onDuplicate, rows)
   const holders = new Map<string | undefined, string>()
-  // The tenants are sorted, so that two batches cannot deadlock.
-  for (const [, group] of [...byTenant].toSorted(([one], [other]) => (one < other ? -1 : 1))) {
-    const isAsked = access.job.run === undefined && hasDuplicates(group.rows)
-    const onDuplicate = isAsked ? await readOnDuplicate(access) : access.job.onDuplicate
-    const distinct = withoutDuplicates(onDuplicate, group.rows)
-    for (const part of totalBytes > STATEMENT_BYTES_MAX ? splitByBytes(distinct) : [distinct])
-      for (const [key, id] of await insert(group.access, part, parent)) holders.set(key, id)
-  }
+  for (const part of totalBytes > STATEMENT_BYTES_MAX ? splitByBytes(distinct) : [distinct])
+    for (const [key, id] of await insert(access, part, parent)) holders.set(key, id)
   const enqueued = rows.map((row) => {
     const id = holders.get(row.unique_key) ?? row.id
     return { id, isNew: id === row.id }
@@ -221,8 +215,9 @@ async function readOnDuplicate({ job, executor }: JobAccess): Promise<string> {
   return rows[0]?.mode ?? job.onDuplicate
 }
 
-/** Applies `onDuplicate` within a batch. The result is sorted, so that two batches cannot deadlock. */
-function withoutDuplicates(onDuplicate: string, rows: readonly HeldJob[]): HeldJob[] {
+/** Applies `onDuplicate` within a batch. Unique keys are sorted, so that two batches cannot deadlock. */
+function withoutDuplicates(onDuplicate: string, rows: readonly HeldJob[]): readonly HeldJob[] {
+  if (rows.every((row) => row.unique_key === undefined)) return rows
   const byKey = new Map<string, HeldJob>()
   for (const row of rows) {
     const key = keyOf(row)
@@ -230,18 +225,24 @@ function withoutDuplicates(onDuplicate: string, rows: readonly HeldJob[]): HeldJ
     if (first === undefined) byKey.set(key, row)
     else if (onDuplicate === 'replace') byKey.set(key, { ...row, id: first.id })
   }
-  return [...byKey.values()].toSorted((one, other) => (keyOf(one) < keyOf(other) ? -1 : 1))
+  return [...byKey.values()].toSorted(byTenantAndKey)
+}
+
+/** Version 0.4 locks in this order too. */
+function byTenantAndKey(one: HeldJob, other: HeldJob): number {
+  if (one.tenant !== other.tenant) return one.tenant < other.tenant ? -1 : 1
+  return keyOf(one) < keyOf(other) ? -1 : 1
 }
 
 /**
  * Yields the rows of each statement. The jobs of a later statement start later, so the parts follow the order of the
  * batch. Rows with unique keys stay sorted by those instead, so that two batches cannot deadlock.
  */
-function* splitByBytes(rows: readonly HeldJob[]): Generator<readonly NewJob[]> {
+function* splitByBytes(rows: readonly HeldJob[]): Generator<readonly HeldJob[]> {
   const ordered = rows.some((row) => row.unique_key !== undefined)
     ? rows
     : rows.toSorted((one, other) => one.position - other.position)
-  let part: NewJob[] = []
+  let part: HeldJob[] = []
   let partBytes = 0
   for (const row of ordered) {
     const bytes = Buffer.byteLength(row.input ?? '')
@@ -262,6 +263,10 @@ async function insert(
   rows: readonly HeldJob[],
   parent: JobParent | undefined,
 ): Promise<ReadonlyMap<string | undefined, string>> {
+  const [first] = rows
+  if (first === undefined) return new Map()
+  // Only code without a user can name other tenants, so nothing else differs between them.
+  const tenant = rows.every((row) => row.tenant === first.tenant) ? first.tenant : null
   const context = JSON.stringify({
     traceparent: trace && formatTraceparent(trace),
     principal: storedPrincipalOf(principal),
@@ -269,22 +274,21 @@ async function insert(
   })
   const shared = [
     job.name,
-    principal?.tenant ?? '',
+    tenant,
     job.version,
     context,
     parent ? JSON.stringify(parent) : null,
     job.retentionMs,
-    accountNameOf(principal) ?? '',
+    principal?.id === undefined ? tenant : accountNameOf(principal),
   ]
-  noteStarted(principal?.tenant, rows)
+  if (tenant === null) for (const row of rows) noteStarted(row.tenant, [row])
+  else noteStarted(tenant, rows)
   const hasKeys = rows.some((row) => row.unique_key !== undefined)
   const params = [...shared, JSON.stringify(rows), hasKeys ? job.onDuplicate : null]
   const text = job.run === undefined ? ENQUEUE_AS_DECLARED : ENQUEUE
   if (defer !== undefined && !hasKeys && rows.length === 1)
     return defer({ text, params, isPlannedOnce: true }).then(() => new Map())
-  const result = await executor
-    .query<{ holders: string }>(text, params)
-    .catch(explainMissingFunction)
+  const result = await executor.query<{ holders: string }>(text, params).catch(explainOldTables)
   assert(result.rows[0] !== undefined, 'the function returns one row')
   return new Map(Object.entries<string>(JSON.parse(result.rows[0].holders)))
 }
@@ -313,9 +317,13 @@ const ENQUEUE_AS_DECLARED = `
   ) as declared
   where ${PRODUCER_CONDITION}`
 
-/** Each client reports the SQLSTATE in its own way, but all keep the server's message, which lists the types. */
-function explainMissingFunction(cause: unknown): never {
-  const missing = /\.enqueue_jobs\(text, text, integer,|\.job_declaration"/
+/**
+ * Each client reports the SQLSTATE in its own way, but all keep the server's message. It names the missing function or
+ * table, or the column that the function of version 0.4 leaves null in a batch of several tenants.
+ */
+function explainOldTables(cause: unknown): never {
+  const missing =
+    /\.enqueue_jobs\(text, text, integer,|\.job_declaration"|column "tenant" of relation "job"/
   if (!missing.test(String(Object(cause).cause ?? cause))) throw cause
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: "the tables of jobs have not been migrated to this process's version of Holdfast",

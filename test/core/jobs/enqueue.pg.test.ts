@@ -56,8 +56,10 @@ for (const query of ['', '?schema=app'])
       await assertOne((tx) => producer.in(tx).workflows.start(trial, name))
       for (const each of [mail, latest, sweep])
         await assertOne((tx) => producer.in(tx).jobs.enqueue(each, 1, { uniqueKey: 'k' }))
+      const batch = ['acme', 'bolt'].map((tenant) => ({ input: 1, tenant }))
+      await assertOne((tx) => producer.in(tx).jobs.enqueueMany(mail, batch))
     }
-    assert.equal((await client.query(`table ${query ? 'hf_app' : 'hf'}.job`)).rowCount, 5 * 3 + 3)
+    assert.equal((await client.query(`table ${query ? 'hf_app' : 'hf'}.job`)).rowCount, 5 * 5 + 3)
   })
 
 test('a remembered schema is not used once the search path has changed', async () => {
