@@ -4,8 +4,10 @@
  * Invariants:
  *   unfit-code-parks-the-run: A worker never advances or compensates a run that its code does not fit. It parks the run
  *     unchanged, and the queue offers it again, so that another release can take it.
- *   new-code-must-fit-runs: Every start is checked. It is refused if it would park a run of its sample, and the code of
- *     that run's workflow is new (`starts.ts`). Runs that are already parked never count.
+ *   new-code-must-fit-runs: A start is refused if it would park a run of its sample, and the code of that run's
+ *     workflow is new (`starts.ts`). Runs that are already parked never count.
+ *   checked-release-replays-nothing: A start takes no sample if the previous one had the same `HOLDFAST_RELEASE` and
+ *     the same workflows. It could not be refused.
  *   known-code-can-start-again: Code that may have started before can start again, in any combination of workflows. It
  *     parks and reports such runs at once.
  *   releases-check-only-declared-workflows: A starting release checks and parks only the names and versions that it
@@ -31,7 +33,7 @@ import type { Journal } from './journal.ts'
 import { CANNOT_CONTINUE, IS_PARKED_SQL } from './parking.ts'
 import { type PendingEvent, pendingEventsSql } from './pending-events.ts'
 import { Replay, type ReplaySource } from './replay.ts'
-import { isNewCode, recordStart, type RunVersion, SAVED_BY_SQL } from './starts.ts'
+import { findChecked, isNewCode, recordStart, type RunVersion, SAVED_BY_SQL } from './starts.ts'
 import { selectArchive, toJournal } from './stored-journal.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 import { quoteStoredId } from '../runtime/tenant-id.ts'
@@ -415,7 +417,11 @@ const OFFER_PARKED = `
 export async function admitRelease(context: Runtime): Promise<string | undefined> {
   const { database, work, settings, onTelemetry } = context
   if (work.workflows.length === 0) return undefined
-  const { unfit, fitted } = await checkRelease(database, work, settings?.release)
+  const checked = await findChecked(database, work.workflows, settings?.release)
+  const { unfit, fitted } =
+    checked === undefined
+      ? await checkRelease(database, work, settings?.release)
+      : { unfit: [], fitted: checked }
   const startId = await recordStart(database, fitted, settings?.release)
   const jobs = work.workflows.map(({ job }) => job)
   await database.query(OFFER_PARKED, [

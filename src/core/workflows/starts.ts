@@ -10,6 +10,8 @@
  *
  * A function that is not deterministic can fail 2 and 3 although it is unchanged. They therefore count only if
  * `HOLDFAST_RELEASE` is new or not set, and only while another worker of the workflow is alive.
+ *
+ * Starts with the same text and the same `HOLDFAST_RELEASE` count as one, because later ones replay no runs.
  */
 import { hash } from 'node:crypto'
 import type { Database } from '../db/database.ts'
@@ -62,6 +64,19 @@ const SELECT_STARTS = `
   order by started_at desc
   limit ${STARTS_MAX}`
 
+/** Selects the runs of each latest start that has the release `$2`. `$1` has the names and the sources as JSON. */
+const SELECT_CHECKED = `
+  select given.name, latest.runs
+  from json_to_recordset($1::text::json) as given(name text, source text),
+    lateral (
+      select source, release, runs
+      from hf.workflow_start
+      where name = given.name
+      order by started_at desc
+      limit 1
+    ) as latest
+  where (latest.source, latest.release) = (given.source, $2::text)`
+
 /** Records a start. `$1` has the name, the source and the runs of each workflow as JSON, and `$2` the release. */
 const RECORD = `
   with given as (
@@ -112,10 +127,31 @@ export async function isNewCode(
   const params = [workflow.job.name, sourceOf(workflow)]
   const { rows: starts } = await database.query<Start>(SELECT_STARTS, params)
   if (starts[0]?.hasWorker === false || starts.length === STARTS_MAX) return false
-  for (const start of starts)
-    if (start.release === release || (!unfitStarts.has(start.id) && (await fits(start.runs))))
+  if (starts.some((start) => start.release === release)) return false
+  for (const same of Map.groupBy(starts, (start) => start.release ?? start).values())
+    if (!same.some(({ id }) => unfitStarts.has(id)) && (await fits(same[0]?.runs ?? [])))
       return false
   return true
+}
+
+/**
+ * Returns the recorded runs of each workflow if the release has been checked, and no other code of these workflows has
+ * started since. Without a `release`, nothing shows that the code is the same. @throws HF_DB_*
+ */
+export async function findChecked(
+  database: Database,
+  workflows: readonly Workflow[],
+  release: string | undefined,
+): Promise<ReadonlyMap<Workflow, readonly RunVersion[]> | undefined> {
+  if (release === undefined) return undefined
+  const given = workflows.map((each) => ({ name: each.job.name, source: sourceOf(each) }))
+  const { rows } = await database.query<{ name: string; runs: readonly RunVersion[] }>(
+    SELECT_CHECKED,
+    [JSON.stringify(given), release],
+  )
+  if (rows.length < workflows.length) return undefined
+  const runsByName = new Map(rows.map(({ name, runs }) => [name, runs]))
+  return new Map(workflows.map((each) => [each, runsByName.get(each.job.name) ?? []]))
 }
 
 /** Records a start, with some runs that each workflow's code fits, and returns its ID. */

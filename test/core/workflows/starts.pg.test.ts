@@ -53,6 +53,36 @@ describe('starts', () => {
     await rig.start([second], 'v1')
   })
 
+  test('checked-release-replays-nothing: a named release replays runs only after other code has started', async (t) => {
+    const rig = await openDeploys(t)
+    let executions = 0
+    const input = z.string().refine(() => (executions += 1))
+    const counted = withSteps('a w', { input })
+    const replays = async (release: string): Promise<boolean> => {
+      executions = 0
+      await (await rig.start([counted], release)).drain()
+      return executions > 0
+    }
+    await rig.begin(counted, 'r1')
+
+    for (const [release, expected] of [
+      ['v1', true],
+      ['v1', false],
+      ['v2', true],
+      ['v1', true],
+    ] as const)
+      assert.equal(await replays(release), expected)
+  })
+
+  test('a breaking change outside `run` is also refused after a start that has replayed nothing', async (t) => {
+    const rig = await openDeploys(t)
+    await (await rig.start([first], 'v1')).workflows.start(first, 'r1')
+    await rig.until('r1', 'scheduled')
+    await rig.start([first], 'v1')
+
+    await assert.rejects(rig.start([second], 'v2'), REFUSED)
+  })
+
   test('one workflow is rolled back beside a new one, and only a lasting misfit is an error', async (t) => {
     const rig = await openDeploys(t)
     await rig.begin(first, 'r1')
