@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import { JournalCache } from './journal-cache.ts'
 import { toJournal } from './stored-journal.ts'
 
-const saved = { id: 'a', commits: 3, checkpoint: '{"cycle":0,"hasArchive":true}' }
+const saved = { id: 'a', enqueuedAtMs: 1, commits: 3, checkpoint: '{"cycle":0,"hasArchive":true}' }
 
 const journalOf = (output: string) =>
   toJournal(
@@ -13,18 +13,19 @@ const journalOf = (output: string) =>
 
 test('a journal is returned only if its row has not changed', () => {
   const cache = new JournalCache()
-  const sizes = [{}, { commits: 4 }, { checkpoint: '{"cycle":1}' }].map((change) => {
+  const changes = [{}, { commits: 4 }, { checkpoint: '{"cycle":1}' }, { enqueuedAtMs: 2 }]
+  const sizes = changes.map((change) => {
     cache.keep(saved, journalOf('1'))
     return cache.take({ ...saved, ...change })?.size
   })
 
-  assert.deepEqual(sizes, [1, undefined, undefined])
+  assert.deepEqual(sizes, [1, undefined, undefined, undefined])
 })
 
 test('a full cache drops its oldest journal', () => {
   const cache = new JournalCache()
   const journal = journalOf('1'.repeat(12 * 1024 * 1024))
-  const all = ['a', 'b', 'c'].map((id) => ({ id, commits: 3, checkpoint: saved.checkpoint }))
+  const all = ['a', 'b', 'c'].map((id) => ({ ...saved, id }))
   for (const each of all) cache.keep(each, journal)
 
   assert.deepEqual(

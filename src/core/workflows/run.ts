@@ -303,9 +303,9 @@ export class WorkflowAttempt implements WorkAttempt {
       } else if (!mustRefresh) committed = await this.#transact(transaction)
       saved = committed ?? (await this.#save())
     }
-    const { id, checkpoint, next_status: status } = saved.save.row
-    if (status === 'ready')
-      this.#engine.journals.keep({ id, checkpoint, commits: this.#commits }, this.#journal)
+    const { checkpoint, next_status: status } = saved.save.row
+    if (status === 'ready' || saved.next.kind === 'suspend')
+      this.#engine.journals.keep({ ...claimed, checkpoint, commits: this.#commits }, this.#journal)
     if (status === 'completed') {
       const events = this.#leftOver ?? this.#inbox.events
       if (events.length > 0)
