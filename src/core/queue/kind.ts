@@ -184,6 +184,8 @@ export interface Outcome {
     | 'failed'
     | 'canceled'
     | undefined
+  /** The time until the timer of a `scheduled` item. By default, it may be due at once. */
+  readonly dueInMs?: number
   /** True if it counts against the circuit breaker of its key. */
   readonly isFailure: boolean
   /**

@@ -391,7 +391,8 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     let outcome: Outcome | undefined
     try {
       outcome = await this.#leases.run(attempt, line.queue, claimedMs)
-      if (outcome.status === 'scheduled') {
+      // The regular polls find a later timer in time.
+      if (outcome.status === 'scheduled' && (outcome.dueInMs ?? 0) < 2 * POLL_MS) {
         this.#dueMs.poll = Math.min(this.#dueMs.poll, this.#nowMs + POLL_MS_MIN)
         this.#loop.wake()
       }

@@ -303,7 +303,7 @@ export class WorkflowAttempt implements WorkAttempt {
       } else if (!mustRefresh) committed = await this.#transact(transaction)
       saved = committed ?? (await this.#save())
     }
-    const { checkpoint, next_status: status } = saved.save.row
+    const { checkpoint, next_status: status, wake_ms: wakeMs = Infinity } = saved.save.row
     if (status === 'ready' || saved.next.kind === 'suspend')
       this.#engine.journals.keep({ ...claimed, checkpoint, commits: this.#commits }, this.#journal)
     if (status === 'completed') {
@@ -314,6 +314,7 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     return {
       status,
+      dueInMs: wakeMs - this.#now().latestMs,
       isFailure: this.#lastResult === 'failed',
       hasAdvanced: this.#lastResult === 'advanced',
     }

@@ -62,6 +62,14 @@ test('a run reads no journal after its waits, and each replay gets the results a
   assert.equal(await rig.result(), '1.0 1.1 1.2 1.3')
 })
 
+test('a wait whose timeout is far away causes no poll', async () => {
+  await using rig = await startChat(1)
+
+  await rig.talk(TURNS)
+
+  assert.equal(rig.countSent('"wokenCount"'), 0)
+})
+
 test('a run reads its journal again once another process has written to its row', async () => {
   await using rig = await startChat(1)
   await rig.talk(1)
