@@ -6,6 +6,7 @@ import { nodeClock, nodeRandom } from '../base/world/node.ts'
 import type { World } from '../base/world/world.ts'
 import type { Executor } from '../db/connection.ts'
 import type { WaitContext } from '../operate/search/waits.ts'
+import type { ChangeFeed } from '../jobs/change-feed.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { Application, WorkerDeclarations } from '../runtime/work.ts'
 import type { TelemetryEvent } from '../telemetry/events.ts'
@@ -52,6 +53,8 @@ export interface Backend {
   readonly onOverride?: (subject: Subject) => Promise<void>
   /** True once the worker of a subject has begun to shut down, which ends its watches. @defaultValue never */
   readonly isDraining?: (subject: Subject) => boolean
+  /** Tells `wait` and `watch` about changes before their next poll. @defaultValue they only poll */
+  readonly feedOf?: (subject: Subject) => ChangeFeed | undefined
   /** How `wait` and `watch` let time pass. @defaultValue in real time, with one poll for all waits */
   readonly waits?: WaitContext
   readonly onTelemetry?: ((subject: Subject, event: TelemetryEvent) => void) | undefined

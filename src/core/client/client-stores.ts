@@ -123,7 +123,7 @@ export function openStores(
 
 /** Creates the members that a transaction does not have. */
 export function createOwnVerbs(
-  { application, awaitCommits, onOverride, waits }: Backend,
+  { application, awaitCommits, feedOf, onOverride, waits }: Backend,
   run: Run,
 ): {
   readonly jobs: Pick<JobClient, 'wait' | 'overview' | 'override'>
@@ -143,7 +143,8 @@ export function createOwnVerbs(
       const world = { clock: nodeClock, timers: nodeTimers }
       const subject = subjectOf(application, jobs, values)
       const watcher =
-        watchers.get(subject.service) ?? new EndWatcher(world, executorOf(run, subject))
+        watchers.get(subject.service) ??
+        new EndWatcher(world, executorOf(run, subject), () => feedOf?.(subject))
       watchers.set(subject.service, watcher)
       return watcher
     }

@@ -21,6 +21,7 @@ import { type Emitted, outboxOf, type OwnOutbox } from '../events/outbox/own-out
 import { ApplicationOutbox, captureEvent } from '../events/outbox/application-outbox.ts'
 import { OUTBOX_CHANNEL } from '../events/outbox/writer.ts'
 import { createJobWriter, type WithJob } from './job-verbs.ts'
+import { DUE_SOON } from '../queue/kind.ts'
 import { JOBS_CHANNEL, TransactionNeededError } from '../jobs/enqueue.ts'
 import { jobValues } from '../jobs/values.ts'
 import { createWorkflowWriter, type WithWorkflow } from './workflow-verbs.ts'
@@ -298,6 +299,7 @@ function jobsWith(
           for (const id of ids) report({ type: 'job', service, job: job.name, id, change, traceId })
           return executor.ensureNotified()
         },
+        onDueSoon: () => executor.notify(job.name + DUE_SOON),
       })
     })
   }

@@ -23,6 +23,7 @@ import { WORKER } from '../model/worker-name.ts'
 import type { Application, WorkerDeclarations } from '../runtime/work.ts'
 import { guardListener } from '../telemetry/guard-listener.ts'
 import type { TelemetryListener } from '../telemetry/events.ts'
+import { ChangeFeed } from '../jobs/change-feed.ts'
 import { type DatabaseSource, locateDatabase, type PoolSettings } from './application-pool.ts'
 import { ConfiguredSchema, TEST_SCHEMA } from './configured-schema.ts'
 import { DatabaseCalls } from './database-calls.ts'
@@ -153,6 +154,7 @@ export function connectApplication(
           await awaitCommitsOf(subject, placeOwn(calls.autocommit))
       })
     },
+    feedOf: () => (inTest() === undefined ? own.feed : undefined),
     withDatabase: (work) =>
       inTest() === undefined
         ? use({ service: undefined }, (_, database) => work(database))
@@ -178,6 +180,8 @@ interface Opened {
 
 /** The client's own connections. */
 class OwnDatabase {
+  /** Set once the connections are open, which the first read of a wait or a watch causes. */
+  feed: ChangeFeed | undefined
   readonly #options: ConnectOptions
   readonly #inProgress = new Set<Promise<unknown>>()
   #opened: Promise<Opened> | undefined
@@ -236,6 +240,7 @@ class OwnDatabase {
     const connections = await connectIdle('`connect`', this.#options, { poolSize: POOL_SIZE })
     const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
     const database = await openApplicationDatabase(connections, world)
+    this.feed = new ChangeFeed({ database, world })
     return { database, calls: new DatabaseCalls(database, POOL_SIZE - 1) }
   }
 }

@@ -2,6 +2,7 @@
  * The client of a process that runs a worker or services. It uses their pools.
  */
 import { SchemaLookup } from '../db/schema-lookup.ts'
+import { ChangeFeed } from '../jobs/change-feed.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { WatchedOverrides } from '../operate/overrides/watcher.ts'
 import type { Application } from '../runtime/work.ts'
@@ -40,6 +41,9 @@ export function createHostedClient(
     callsByWorker.set(worker, calls)
     return calls
   }
+  const feeds = new Map<HostedWorker, ChangeFeed>()
+  const feedOf = (subject: Subject): ChangeFeed =>
+    feeds.getOrInsertComputed(workerOf(subject), ({ runtime }) => new ChangeFeed(runtime))
   const lookup = new SchemaLookup(new ConfiguredSchema(application, source))
   return createHoldfast({
     application,
@@ -48,6 +52,7 @@ export function createHostedClient(
     autocommit: (subject, work) => work(callsOf(subject).autocommit),
     awaitCommits: (subject) => workerOf(subject).runtime.database.awaitCommits?.(),
     withDatabase: async (work) => work(find(undefined).runtime.database),
+    feedOf,
     isDraining: (subject) =>
       workerOf(subject).runtime.shutdown?.deadline !== undefined && !isReplaced(),
     onOverride: (subject) => workerOf(subject).overrides.refresh(),

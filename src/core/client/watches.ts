@@ -100,7 +100,7 @@ class Watches {
   readonly #jobs: Watcher<JobState>
   readonly #runs: Watcher<RunPage>
 
-  constructor({ transact, awaitCommits, isDraining, waits }: Backend, subject: Subject) {
+  constructor({ transact, awaitCommits, feedOf, isDraining, waits }: Backend, subject: Subject) {
     const world = waits?.world ?? { clock: nodeClock, timers: nodeTimers }
     const query: WatchedDatabase['query'] = async (statement) => {
       if (isDraining?.(subject) === true)
@@ -114,8 +114,9 @@ class Watches {
       if (rows.length > 0) await awaitCommits?.(subject)
       return rows
     }
-    this.#jobs = createWatcher(JOB_LOOKUP, world, query)
-    this.#runs = createWatcher(RUN_LOOKUP, world, query)
+    const database = { clock: world.clock, query, findFeed: () => feedOf?.(subject) }
+    this.#jobs = createWatcher(JOB_LOOKUP, world, database)
+    this.#runs = createWatcher(RUN_LOOKUP, world, database)
   }
 
   async *readJob(job: Job, key: RowKey, ended: Abort): AsyncGenerator<WatchEvent> {
@@ -210,7 +211,7 @@ function toRow([name, tenant, id]: RowKey): WatchedRow {
 function createWatcher<Result>(
   lookup: Lookup,
   world: Pick<World, 'clock' | 'timers'>,
-  query: WatchedDatabase['query'],
+  database: WatchedDatabase,
 ): Watcher<Result> {
   const watcher = new Watcher<Result>(lookup)
   const wakeup = new Wakeup()
@@ -230,9 +231,7 @@ function createWatcher<Result>(
     isPolling = false
   }
   const start = AsyncResource.bind(() => void outsideTransaction(poll))
-  const step = watcher.createStep({ clock: world.clock, query }, () =>
-    isPolling ? wakeup.signal() : start(),
-  )
+  const step = watcher.createStep(database, () => (isPolling ? wakeup.signal() : start()))
   return watcher
 }
 

@@ -62,8 +62,12 @@ export class Producer implements Executor {
 
   /** Requests a notification for all names, unless a statement with `PRODUCER_CONDITION` has requested one. */
   async ensureNotified(): Promise<void> {
-    if (!this.#hasNotified)
-      await this.#write(`select 1 as sent where ${PRODUCER_CONDITION}`, [], '')
+    if (!this.#hasNotified) await this.notify('')
+  }
+
+  /** Requests a notification with a statement of its own. */
+  async notify(payload: string): Promise<void> {
+    await this.#write(`select 1 as sent where ${PRODUCER_CONDITION}`, [], payload)
   }
 
   async #write<Row>(text: string, params: readonly unknown[], payload: string): Promise<Rows<Row>> {

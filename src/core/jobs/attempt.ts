@@ -673,6 +673,7 @@ export class Attempt implements WorkAttempt {
       progress: (progress) => {
         this.#progress = encodeProgress(progress)
         this.hasNewProgress = true
+        this.#slot.onProgress(claimed.id)
       },
       complete: (work, options) => this.#endings.add(new Completion(work, options)),
       ...this.#endings.context,

@@ -1,6 +1,7 @@
 /**
  * Opens jobs in the transactions of a worker, and wakes the workers after their commits.
  */
+import { Announcer } from '../db/announcer.ts'
 import type { Executor } from '../db/connection.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
 import type { Transaction } from '../db/database.ts'
@@ -13,12 +14,11 @@ import { currentActor, currentContext, currentPrincipal } from '../telemetry/con
 import { type JobAccess, JOBS_CHANNEL } from './enqueue.ts'
 import type { CallerStore, StoreTransaction } from './store.ts'
 import { jobValues } from './values.ts'
+import { WatchedWork } from './watched-work.ts'
+import { DUE_SOON } from '../queue/kind.ts'
 import { quoteOwner } from '../model/worker-name.ts'
 
-/** Wakes the workers of all processes for each of the names in `$1`. */
-const NOTIFY = `select pg_notify('${JOBS_CHANNEL}', name)::text from unnest($1::text[]) as name`
-
-/** A process sends at most one `NOTIFY` in this time. The names that become ready meanwhile share the next one. */
+/** A process sends at most one notification in this time. The names that become ready meanwhile share the next one. */
 const NOTIFY_MS = 20
 
 const { invalidValue } = jobValues
@@ -31,13 +31,13 @@ export interface LocalWorker {
 
 /** The jobs of one database. */
 export class JobEngine {
+  readonly watched: WatchedWork
   #worker: LocalWorker | undefined
-  readonly #context: Runtime
-  readonly #unsentNames = new Set<string>()
-  #notifiedMs = -Infinity
+  readonly #announcer: Announcer
 
   constructor(context: Runtime) {
-    this.#context = context
+    this.watched = new WatchedWork(context)
+    this.#announcer = new Announcer(context, JOBS_CHANNEL, NOTIFY_MS)
   }
 
   /** Makes the jobs that this process enqueues or cancels reach its own worker at once. */
@@ -62,6 +62,7 @@ export class JobEngine {
       ...openJob(context, frameworkExecutor(tx), reference),
       defer: (statement) => tx.frameworkDefer(statement),
       onChange: this.#tellAfterCommit(context, tx, reference.name),
+      onDueSoon: () => tx.afterCommit(() => this.#announcer.send(reference.name + DUE_SOON)),
     }
   }
 
@@ -71,31 +72,27 @@ export class JobEngine {
     return (change, ids) =>
       tx.afterCommit(() => {
         for (const id of ids) context.onTelemetry({ type: 'job', ...subject, id, change, traceId })
-        if (change === 'enqueued') this.announce(job)
-        else this.#worker?.onCanceled()
+        if (change === 'canceled') this.announceCancellation()
+        else if (ids.length === 0) this.announceToRunning(job)
+        else this.announce(job)
       })
   }
 
   /** Wakes the workers after a commit that has made jobs ready. */
   announce(name: string): void {
-    const { database, world } = this.#context
-    if (this.#worker?.onReady(name) === true || database.isServer !== true) return
-    const isScheduled = this.#unsentNames.size > 0
-    this.#unsentNames.add(name)
-    if (isScheduled) return
-    const waitMs = this.#notifiedMs + NOTIFY_MS - world.clock.monotonicMs()
-    if (waitMs > 0) world.timers.after(waitMs, () => this.#notify())
-    else this.#notify()
+    if (this.#worker?.onReady(name) !== true) this.#announcer.send(name)
   }
 
-  #notify(): void {
-    const { database, world } = this.#context
-    const names = [...this.#unsentNames]
-    this.#unsentNames.clear()
-    this.#notifiedMs = world.clock.monotonicMs()
-    // A failed notification is ignored. The next poll finds the jobs anyway, and reports a failure of the
-    // database.
-    database.query(NOTIFY, [names]).catch(() => undefined)
+  /** Like `announce`, for a change that may also concern a run that any worker has, such as an event. */
+  announceToRunning(name: string): void {
+    this.#worker?.onReady(name)
+    this.#announcer.send(name)
+  }
+
+  /** Tells the workers after a commit that may have canceled running jobs. */
+  announceCancellation(): void {
+    this.#worker?.onCanceled()
+    this.#announcer.send('')
   }
 }
 

@@ -54,6 +54,8 @@ export interface JobAccess {
   readonly placeKey?: (key: string) => void
   /** Tells the workers. `ids` omits jobs that were only replaced, or that are still running. */
   onChange(change: 'enqueued' | 'canceled', ids: readonly string[]): Promise<void> | void
+  /** Tells the workers about a job whose delay ends before they would poll. */
+  onDueSoon?(): Promise<void> | void
 }
 
 /** The step of a workflow that has started a job or a run. */
@@ -99,6 +101,9 @@ interface HeldJob extends Omit<NewJob, 'input'> {
 export class TransactionNeededError extends Error {}
 
 const { checkKey, checkUniqueKey, invalidValue, serializeBounded } = jobValues
+
+/** An idle worker finds a later job in time by itself (probes-find-outside-work in `idle-backoff.ts`). */
+const SOON_MS = 5_000
 
 const ENTRIES_MAX = 10_000
 const BATCH_BYTES_MAX = 67_108_864
@@ -151,7 +156,13 @@ export async function enqueueJobs(
     'enqueued',
     enqueued.flatMap(({ id, isNew }) => (isNew ? id : [])),
   )
+  if (rows.some((row) => isDueSoon(row, access))) await access.onDueSoon?.()
   return enqueued
+}
+
+function isDueSoon({ in_ms, at_ms }: HeldJob, { world }: JobAccess): boolean {
+  const delayMs = at_ms === undefined ? (in_ms ?? 0) : at_ms - world.clock.wallMs()
+  return delayMs > 0 && delayMs <= SOON_MS
 }
 
 /** Validates an entry. @throws HF_JOB_INVALID (effect none) */

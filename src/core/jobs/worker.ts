@@ -95,10 +95,12 @@ export function createJobWorker(
   const worker = new QueueWorker<ClaimedJob>(context, {
     ...JOB_TABLE,
     channel: JOBS_CHANNEL,
+    watched: engine.watched,
     slots: slots ?? defaultSlots(perInstance),
     queues: declared.map((job) => toQueue(context, job)),
     createAttempt(claimed, slot) {
       const { name, bucket } = claimed
+      engine.watched.onChanged(claimed.id)
       const job = jobs.get(name)
       assert(job !== undefined, 'only declared jobs are claimed')
       const shared = job.service === undefined ? withPlainSql : context
@@ -115,7 +117,9 @@ export function createJobWorker(
       return createRunAttempt(options, slot)
     },
     onEnded(claimed, { status }) {
-      const { name, parent } = claimed
+      const { name, parent, id } = claimed
+      if (status === 'ready' || status === 'scheduled') engine.watched.onChanged(id)
+      else engine.watched.onEnded(id)
       if (claimed.context.follower !== undefined && status !== 'ready' && status !== 'scheduled')
         void wakeFollower(context, claimed).then(() => engine.announce(name))
       if (status === 'ready') engine.announce(name)

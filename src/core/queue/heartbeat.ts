@@ -8,7 +8,14 @@ import { isHeldSql, isOwnedSql } from '../db/bucket-fence.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import { placementOf, type Runtime } from '../runtime/runtime.ts'
-import type { Lease, Outcome, QueueDefinition, WorkAttempt, WorkTable } from './kind.ts'
+import type {
+  Lease,
+  Outcome,
+  QueueDefinition,
+  WatchedItems,
+  WorkAttempt,
+  WorkTable,
+} from './kind.ts'
 import { select } from './periodic-statements.ts'
 import { storeRenewalsSql } from './renewals.ts'
 import { type GuardedKind, StallGuard } from './stall-guard.ts'
@@ -20,6 +27,8 @@ const TICK_MS = 1_000
 const IDLE_MS = 60_000
 /** The age at which a lease is renewed. An attempt that ends sooner needs no renewal. */
 const RENEW_AFTER_MS = 1_500
+/** After a look that has found nothing new, the next one waits this long. That bounds the cost of notifications. */
+const LOOK_MS = 50
 const TIMEOUT = { timeoutMs: 3_000 }
 
 /** An attempt whose lease this worker holds. */
@@ -28,6 +37,8 @@ interface Held {
   readonly queue: QueueDefinition
   /** The monotonic time at which the claim or the last successful renewal was sent. */
   confirmedMs: number
+  /** The number of wakeups that the heartbeat has last read. */
+  wakes?: number
   /** Cancels the timer, set after a failed renewal, that interrupts the attempt as `unconfirmed`. */
   cancelExpiry?: () => void
 }
@@ -39,6 +50,7 @@ const connections = new WeakMap<Database, { dedicated: Database | undefined; use
 export class LeaseKeeper {
   readonly #context: Runtime
   readonly #kind: GuardedKind
+  readonly #watched: WatchedItems | undefined
   readonly #held = new Set<Held>()
   readonly #loop: BackgroundLoop
   #dedicated: Database | undefined
@@ -46,9 +58,12 @@ export class LeaseKeeper {
   #isIdle = true
   /** True if the next step renews every lease, however recent, to find cancellations. */
   #isUrgent = false
+  /** A look is a step before its time, which reads every item. `isDue` is true once its pause has passed. */
+  readonly #look = { isRequested: false, isDue: false, notBeforeMs: -Infinity }
 
-  constructor(context: Runtime, kind: GuardedKind) {
+  constructor(context: Runtime, kind: GuardedKind & { readonly watched?: WatchedItems }) {
     this.#context = context
+    this.#watched = kind.watched
     this.#kind = kind
     this.#loop = new BackgroundLoop(context, {
       name: `${kind.table} heartbeat`,
@@ -103,6 +118,22 @@ export class LeaseKeeper {
     this.#loop.wake()
   }
 
+  /**
+   * Looks for the wakeups of a queue's items soon, because a notification has named it. For an empty name, it also
+   * looks for cancellations.
+   */
+  look(name: string): void {
+    if (this.#look.isRequested) return
+    const isMeant = ({ attempt, queue }: Held): boolean =>
+      name === '' || (queue.name === name && 'onWakes' in attempt)
+    if (this.#held.values().some(isMeant)) this.#requestLook()
+  }
+
+  /** See `Slot.onProgress`. Progress that nobody watches waits for the next step. */
+  readonly onProgress = (id: string): void => {
+    if (!this.#look.isRequested && this.#watched?.has(id) === true) this.#requestLook()
+  }
+
   /** Renews the leases that are due, without waiting for the next step. It never rejects. */
   async renewDue(): Promise<void> {
     await this.#step().catch((error: unknown) => this.#loop.report(error))
@@ -127,14 +158,33 @@ export class LeaseKeeper {
     this.#stallGuard?.extend(databases, this.#held.size)
   }
 
+  #requestLook(): void {
+    const { clock, timers } = this.#context.world
+    const begin = (): void => {
+      this.#look.isDue = true
+      this.#loop.wake()
+    }
+    this.#look.isRequested = true
+    const waitMs = this.#look.notBeforeMs - clock.monotonicMs()
+    if (waitMs > 0) timers.after(waitMs, begin)
+    else begin()
+  }
+
   async #step(): Promise<number> {
     const { database, world } = this.#context
     this.#stallGuard?.onBeat()
     const dueMs = this.#isUrgent ? Infinity : world.clock.monotonicMs() - RENEW_AFTER_MS
     const isDue = (each: Held): boolean => each.attempt.hasNewProgress || each.confirmedMs <= dueMs
     const due = [...this.#held].filter(isDue)
-    const watched = [...this.#held].filter((each) => !isDue(each) && 'onWakes' in each.attempt)
+    const isLook = this.#look.isDue
+    const watched = [...this.#held].filter(
+      (each) => !isDue(each) && (isLook || 'onWakes' in each.attempt),
+    )
     this.#isUrgent = false
+    if (isLook) {
+      this.#look.isRequested = this.#look.isDue = false
+      this.#look.notBeforeMs = world.clock.monotonicMs() + LOOK_MS
+    }
     const moved =
       due.length + watched.length === 0
         ? []
@@ -170,7 +220,8 @@ export class LeaseKeeper {
   ): Promise<readonly Held[]> {
     const { clock, timers } = this.#context.world
     const sentMs = clock.monotonicMs()
-    for (const { attempt } of due) attempt.hasNewProgress = false
+    const progressed = due.map(({ attempt }) => attempt).filter((each) => each.hasNewProgress)
+    for (const attempt of progressed) attempt.hasNewProgress = false
     const all = [...due, ...watched]
     const leases = all.map(({ attempt }) => attempt.lease)
     const reports = await renew(database, this.#kind, leases, due.length).catch(
@@ -179,6 +230,7 @@ export class LeaseKeeper {
         return undefined
       },
     )
+    for (const { lease } of progressed) this.#watched?.onChanged(lease.id)
     for (const [index, held] of all.entries()) {
       const { state, wakes = 0 } = reports?.[index] ?? {}
       if (state === 'elsewhere' || !this.#held.has(held)) continue
@@ -186,6 +238,8 @@ export class LeaseKeeper {
       if (index < due.length && (state === 'held' || state === 'canceled'))
         held.confirmedMs = sentMs
       if (state === 'held') held.attempt.onWakes?.(wakes)
+      if (state === 'canceled' || wakes > (held.wakes ?? 0)) this.#look.notBeforeMs = -Infinity
+      held.wakes = wakes
       if (state === 'lost' || state === 'canceled') held.attempt.interrupt(state)
       const leftMs = Math.max(
         0,

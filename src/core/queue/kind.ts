@@ -49,10 +49,22 @@ export interface QueueDefinition extends QueueLimits {
 /** A name and the version of it that a worker declares. */
 export type DeclaredQueue = Pick<QueueDefinition, 'name' | 'version'>
 
+/** Follows a queue's name in a notification about an item that is due before an idle worker polls again. */
+export const DUE_SOON = ' due'
+
+/** Knows which items are watched, and tells their watchers. */
+export interface WatchedItems {
+  has(id: string): boolean
+  /** Called when an item's progress has been saved. */
+  onChanged(id: string): void
+}
+
 /** A kind of work, as one worker runs it. */
 export interface WorkKind<Item extends ClaimedItem> extends WorkTable {
-  /** The channel on which other processes announce ready items. */
+  /** The channel on which other processes announce changes. `worker.ts` describes the payloads. */
   readonly channel: string
+  /** The items whose progress someone waits for. @defaultValue none */
+  readonly watched?: WatchedItems
   readonly queues: readonly QueueDefinition[]
   /** The most items that the worker runs at once, of all queues together. @defaultValue no limit */
   readonly slots?: number
@@ -78,6 +90,8 @@ export interface Slot {
    */
   readonly complete: (json: string) => Promise<boolean>
   readonly functions: FunctionHost
+  /** Call it with the item's ID after setting `hasNewProgress`. */
+  readonly onProgress: (id: string) => void
   /** Renews the lease if that is due. Resolves to true if no other worker can have taken the item. */
   readonly confirmLease: () => Promise<boolean>
   /** The permit that the claim has counted, if the item has waited for a quota. Settle it before `started` resolves. */

@@ -8,8 +8,9 @@
  * time, as after a long transaction, a failover or the move of a bucket. A sweep scans from the
  * beginning, so sweeps guarantee progress. Other polls and notifications only reduce latency.
  *
- * A notification names the queue that has new items. An empty one means any queue, and that other
- * commits may have sent none. The worker then looks at all queues, at doubling intervals.
+ * A notification names the queue that has new items, or wakeups for running ones. With `DUE_SOON`, it has a new timer.
+ * An empty one means any change in any queue, such as a cancellation, and that other commits may have sent none. The
+ * worker then looks at all queues, at doubling intervals.
  */
 import { uuid } from '../base/world/random.ts'
 import { inRootContext } from '../runtime/attempt-scope.ts'
@@ -29,6 +30,7 @@ import type {
   WorkAttempt,
   WorkKind,
 } from './kind.ts'
+import { DUE_SOON } from './kind.ts'
 import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
 import type { Line, Polled } from './line.ts'
 import { LostClaims } from './lost-claims.ts'
@@ -220,6 +222,8 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   }
 
   #onNotification(name: string): void {
+    if (name.endsWith(DUE_SOON)) return this.#onDueSoon(name.slice(0, -DUE_SOON.length))
+    this.#leases.look(name)
     if (name === '') {
       this.#notifiedMs.empty = this.#dueMs.look = this.#nowMs
       this.#loop.wake()
@@ -227,6 +231,12 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       this.#notifiedMs.named = this.#nowMs
       this.onReady(name)
     }
+  }
+
+  #onDueSoon(name: string): void {
+    if (!this.#kind.queues.some((queue) => queue.name === name)) return
+    this.#dueMs.poll = Math.min(this.#dueMs.poll, this.#polledMs + POLL_MS_MIN)
+    this.#loop.wake()
   }
 
   /** Returns the time until the next step. `hasSlept` is true if the loop was suspended as idle. */
@@ -358,6 +368,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
           onReturned: this.#pacing.onReturned,
           onOverdue: () => this.#onOverdue(line, item),
         },
+        onProgress: this.#leases.onProgress,
         confirmLease: () => this.#leases.confirm(attempt),
         permits: quota && {
           quota,

@@ -172,6 +172,19 @@ export function toPosition(given: string | null | undefined): string {
 /** Yields the changes of a run, until it has ended or `ended` aborts. */
 export async function* readRunChanges(
   watcher: Watcher<RunPage>,
+  run: WatchedRun,
+  options: Omit<WaitRequest, 'isLikely'>,
+): AsyncGenerator<RunChange> {
+  const unfollow = watcher.follow(run)
+  try {
+    yield* readPages(watcher, run, options)
+  } finally {
+    unfollow()
+  }
+}
+
+async function* readPages(
+  watcher: Watcher<RunPage>,
   { output, after, ...row }: WatchedRun,
   options: Omit<WaitRequest, 'isLikely'>,
 ): AsyncGenerator<RunChange> {

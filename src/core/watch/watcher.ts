@@ -1,8 +1,8 @@
 /**
  * Polls for the changes that watches and event streams wait for, with one statement for all of them.
  *
- * A stream says what it has seen, and the statement compares that with the database. There is no
- * notification to lose, so failovers, moves and connection poolers need no special handling.
+ * A stream says what it has seen, and the statement compares that with the database. A notification only makes that
+ * happen sooner, so failovers, moves and connection poolers need no special handling.
  *
  * Invariants:
  *   one-watcher-statement-per-shard: A watcher runs one statement at a time on each shard, and none while nothing
@@ -20,6 +20,7 @@ import { isOwnedSql } from '../db/bucket-fence.ts'
 import type { Statement } from '../db/connection.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { sqlTag } from '../db/statement-tags.ts'
+import type { ChangeFeed } from '../jobs/change-feed.ts'
 import { ResultBudget } from './result-budget.ts'
 
 /** A poll of all waits takes at most this part of the time, within these intervals. */
@@ -64,6 +65,8 @@ export interface WatchedDatabase {
   readonly clock: Clock
   /** Runs a statement with plans that use indexes. It resolves once what has committed with its rows is visible. */
   query(statement: Statement): Promise<readonly FoundRow[]>
+  /** @defaultValue its changes are found only by polls */
+  findFeed?(): ChangeFeed | undefined
   /** @defaultValue it has every bucket */
   hasBucket?(bucket: number): boolean
   /** Called if it has turned out not to own a bucket. */
@@ -85,6 +88,7 @@ export class Watcher<Result> {
   readonly #text: string
   readonly #waits = new Map<string, Wait<Result>>()
   readonly #wakers: (() => void)[] = []
+  readonly #databases: WatchedDatabase[] = []
   /** The IDs that this process has changed since the last step. */
   readonly #changed = new Set<string>()
 
@@ -145,6 +149,13 @@ export class Watcher<Result> {
     return listener.promise
   }
 
+  /** Looks a job or a run up whenever its worker announces a change, until the returned function is called. */
+  follow({ id, bucket }: Pick<Wanted, 'id' | 'bucket'>): () => void {
+    const database = this.#databases.find((each) => each.hasBucket?.(bucket) !== false)
+    const follower = { id, isEndOnly: false, onChange: () => this.notify([id]) }
+    return database?.findFeed?.()?.follow(follower) ?? (() => undefined)
+  }
+
   /** True if nothing waits. */
   get isIdle(): boolean {
     return this.#waits.size === 0
@@ -172,6 +183,7 @@ export class Watcher<Result> {
     const budget = new ResultBudget()
     let nextPollMs = 0
     this.#wakers.push(wake)
+    this.#databases.push(database)
     return async () => {
       const startedMs = clock.monotonicMs()
       const isPoll = startedMs >= nextPollMs

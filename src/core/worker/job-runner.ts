@@ -38,6 +38,6 @@ export function createJobRunner(
   const worker = createJobWorker(runtime, calls, engine, jobs, statistics, createRunAttempt)
   const scheduler = new JobScheduler(runtime, engine, jobs)
   const heartbeat = createHeartbeat(runtime, jobs, () => statistics?.listRenewals() ?? [])
-  const loops = combineWorkers([worker, scheduler, heartbeat])
+  const loops = combineWorkers([worker, scheduler, heartbeat, engine.watched])
   return { jobs, worker, scheduler, statistics, loop: statistics?.around(loops) ?? loops }
 }

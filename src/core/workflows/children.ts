@@ -257,7 +257,7 @@ export async function stopDescendants(
 ): Promise<Cancellation> {
   const read = await readDescendants(queryIn(tx), keys)
   const cancellation = await cancelDescendants(queryIn(tx), read, options)
-  for (const name of cancellation.names) tx.afterCommit(() => engine.jobs.announce(name))
+  for (const name of cancellation.names) tx.afterCommit(() => engine.jobs.announceToRunning(name))
   return cancellation
 }
 

@@ -54,6 +54,7 @@ export class WorkflowEngine {
 
   /** Call it when this process has written to a run's output stream. */
   onOutput(id: string): void {
+    this.jobs.watched.onChanged(id)
     for (const each of this.#context.hooks ?? []) each.onRunOutput?.(id)
   }
 
@@ -67,7 +68,8 @@ export class WorkflowEngine {
         if (change !== undefined)
           for (const id of ids)
             context.onTelemetry({ type: 'workflow', ...subject, id, change, detail, traceId })
-        this.jobs.announce(access.workflow.job.name)
+        if (change === 'started') this.jobs.announce(access.workflow.job.name)
+        else this.jobs.announceToRunning(access.workflow.job.name)
       })
     const query = async <Row>(
       text: string,

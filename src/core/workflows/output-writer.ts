@@ -21,7 +21,8 @@ import { measureBytes, type Serialized } from '../model/serialization/serialize.
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { withShortLockWaits } from '../jobs/lock-waits.ts'
 
-const BATCH_MS = 50
+/** How long chunks are gathered. While someone watches, the first after a pause is sent at once. */
+const BATCH_MS = { usual: 50, watched: 10 }
 const CHUNKS_MAX = 100_000
 const CHUNK_BYTES_MAX = 16_384
 const UNSAVED_BYTES_MAX = 67_108_864
@@ -103,6 +104,7 @@ export interface OutputOptions {
   readonly lease: Lease
   /** Repeats a write while the database is unavailable. */
   readonly persist: <T>(write: () => Promise<T>) => Promise<T>
+  readonly isWatched: () => boolean
   readonly onSaved: () => void
 }
 
@@ -113,6 +115,7 @@ export class OutputWriter {
   #writing: Promise<void> = Promise.resolve()
   #last: number | undefined
   #unsavedBytes = 0
+  #flushedMs = -Infinity
 
   constructor(options: OutputOptions) {
     this.#options = options
@@ -182,11 +185,17 @@ export class OutputWriter {
     this.#batch ??= {
       chunks: [],
       saved: Promise.withResolvers(),
-      cancelTimer: timers.after(BATCH_MS, () => this.#flush()),
+      cancelTimer: timers.after(this.#gatherMs(), () => this.#flush()),
     }
     this.#batch.chunks.push(chunk)
     this.#unsavedBytes += chunk.data.length
     return this.#batch
+  }
+
+  #gatherMs(): number {
+    const { runtime, isWatched } = this.#options
+    if (!isWatched()) return BATCH_MS.usual
+    return Math.max(0, this.#flushedMs + BATCH_MS.watched - runtime.world.clock.monotonicMs())
   }
 
   /** Removes a step's chunks from the batch that has not been sent. */
@@ -203,6 +212,7 @@ export class OutputWriter {
     const batch = this.#batch
     if (batch === undefined) return
     batch.cancelTimer()
+    this.#flushedMs = this.#options.runtime.world.clock.monotonicMs()
     batch.saved.promise.catch(() => undefined)
     this.#writing = this.#writing.then(async () => {
       if (this.#batch !== batch) return

@@ -121,11 +121,13 @@ export class WorkflowAttempt implements WorkAttempt {
   readonly #retrier: WriteRetrier
   readonly #permits: RunPermits
   readonly #shouldYield: Slot['shouldYield']
+  readonly #onProgress: Slot['onProgress']
   readonly #start = Promise.withResolvers<void>()
   readonly #wakeup = new Wakeup()
   readonly #progress = new RunProgress((progress) => {
     this.lease = { ...this.lease, progress }
     this.hasNewProgress = true
+    this.#onProgress(this.lease.id)
   })
   /** A monotonic time after the claim. */
   readonly #receivedMs: number
@@ -188,6 +190,7 @@ export class WorkflowAttempt implements WorkAttempt {
     this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
     this.#retrier = new WriteRetrier(runtime, runId)
     this.#shouldYield = slot.shouldYield
+    this.#onProgress = slot.onProgress
     this.#permits = new RunPermits(slot.permits, (quota, request) =>
       this.#retrier.persist(() => slot.takePermits(quota, request)),
     )
@@ -196,6 +199,7 @@ export class WorkflowAttempt implements WorkAttempt {
       workflow,
       lease: this.lease,
       persist: (write) => this.#retrier.persist(write),
+      isWatched: () => engine.jobs.watched.has(id),
       onSaved: () => engine.onOutput(id),
     })
     // The keys of a run include its start time, so that they differ from those of an earlier run with the same ID.

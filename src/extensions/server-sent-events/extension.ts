@@ -10,6 +10,7 @@ import type { ServiceExtension } from '../../services/host/service-extension.ts'
 import type { Service } from '../../services/model/service.ts'
 import { CHANNEL_LOOKUP, channelEvents, type Page } from './channel-events.ts'
 import { JOB_LOOKUP, type JobState } from '../../core/watch/job-changes.ts'
+import { ChangeFeed } from '../../core/jobs/change-feed.ts'
 import { jobEvents } from './job-events.ts'
 import { openPushScope } from './push.ts'
 import { purge, PUSH_MIGRATIONS } from './tables.ts'
@@ -70,8 +71,9 @@ export const serverSentEventsExtension: ServiceExtension = {
         },
       },
       createLoop() {
-        const loops = [createWatchLoop(host, channels), createWatchLoop(host, jobs)]
-        if (hasOutput) loops.push(createWatchLoop(host, runs))
+        const feed = new ChangeFeed(host)
+        const loops = [createWatchLoop(host, channels, feed), createWatchLoop(host, jobs, feed)]
+        if (hasOutput) loops.push(createWatchLoop(host, runs, feed))
         if (runsBackground(host.role)) loops.push(createPurgeLoop(host))
         return { ...combineWorkers(loops), startsInEveryRole: true }
       },
@@ -89,6 +91,7 @@ function eventRoutesOf({ contract }: Service): readonly (EventRoute & { readonly
 function createWatchLoop<Result>(
   context: ServiceContext,
   watcher: Watcher<Result>,
+  feed: ChangeFeed,
 ): BackgroundLoop {
   const { database, shards, shard, world } = context
   const watched: WatchedDatabase = {
@@ -97,6 +100,7 @@ function createWatchLoop<Result>(
       const read = queryByIndex<FoundRow>(database, statement)
       return (await whenVisible(database, read, ({ rows }) => rows.length > 0)).rows
     },
+    findFeed: () => feed,
     hasBucket: (bucket) => (shards?.routeOf(bucket) ?? shard) === shard,
     onMisrouted: () => void shards?.refresh(),
   }

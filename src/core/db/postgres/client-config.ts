@@ -42,7 +42,7 @@ const URL_SETTINGS = new Set([
 /** `pg` connects without TLS for any other value of PGSSLMODE. */
 const SSL_MODES = /^(?:disable|allow|prefer|require|verify-ca|verify-full|no-verify|)$/
 
-/** @throws HF_CONFIG_INVALID (effect none) */
+/** `driver` has the options of the application's pool. @throws HF_CONFIG_INVALID (effect none) */
 export function toClientConfig(
   url: string,
   driver: ClientConfig = {},

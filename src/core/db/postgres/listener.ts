@@ -11,7 +11,7 @@
  */
 import { Wakeup } from '../../base/async/wakeup.ts'
 import { qualify } from '../framework-schema.ts'
-import { nodeTimers } from '../../base/world/node.ts'
+import { afterUnref } from '../../base/world/node.ts'
 import { sleep } from '../../base/world/wait.ts'
 import type { PgConnection } from './connection.ts'
 
@@ -20,6 +20,9 @@ const RECONNECT_DELAY_MS = 2_000
 
 /** The interval between checks that the connection is still alive, in milliseconds. */
 const LIVENESS_CHECK_MS = 1_000
+
+/** A client that has watched something must not keep its process alive. */
+const TIMERS = { after: afterUnref }
 
 interface Subscriber {
   readonly channel: string
@@ -66,7 +69,7 @@ export class Listener {
         // listener-never-gives-up: ignored, because the pool's other connections or `ListenConnector` report the
         // failure.
       }
-      await sleep(nodeTimers, RECONNECT_DELAY_MS, stop).catch(() => undefined)
+      await sleep(TIMERS, RECONNECT_DELAY_MS, stop).catch(() => undefined)
     }
   }
 
@@ -79,7 +82,7 @@ export class Listener {
     while (connection.isAlive && !stop.aborted) {
       const next = [...this.#subscribers].find((each) => !served.has(each))
       if (next === undefined) {
-        await this.#changed.wait(nodeTimers, LIVENESS_CHECK_MS)
+        await this.#changed.wait(TIMERS, LIVENESS_CHECK_MS)
         continue
       }
       await connection.script(`listen "${nameOf(next)}"`)

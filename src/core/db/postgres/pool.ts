@@ -122,7 +122,7 @@ class PostgresPool implements ConnectionPool {
   }
 
   listen(channel: string, onNotification: (payload: string) => void): () => void {
-    return this.#listener.add(channel, onNotification)
+    return this.#isClosed ? () => undefined : this.#listener.add(channel, onNotification)
   }
 
   openDedicated(): ConnectionPool {

@@ -1,7 +1,7 @@
 /**
  * Waits until jobs or runs have ended. A wait holds no connection.
  *
- * The end of work sends no notification, because that would make the commits of all workers wait for each other.
+ * A client's waits learn of an end from its `ChangeFeed`, and poll in case that notification is lost.
  */
 import { exponentialBackoffMs } from '../../base/async/exponential-backoff.ts'
 import { Wakeup } from '../../base/async/wakeup.ts'
@@ -10,6 +10,7 @@ import { type Duration, durationMs } from '../../base/time/duration.ts'
 import type { World } from '../../base/world/world.ts'
 import type { Executor } from '../../db/connection.ts'
 import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
+import type { ChangeFeed } from '../../jobs/change-feed.ts'
 import { currentContext } from '../../telemetry/context.ts'
 
 /** The primary key of a row of `hf.job`. */
@@ -88,13 +89,19 @@ export class EndWatcher implements WaitContext {
   readonly world: WaitContext['world']
   readonly seesAllEnds = true
   readonly #executor: Executor
+  readonly #findFeed: () => ChangeFeed | undefined
   readonly #waits = new Map<Wakeup, RowKey>()
   readonly #idle = new Wakeup()
   #polls = 0
   #isPolling = false
 
-  constructor(world: WaitContext['world'], executor: Executor) {
+  constructor(
+    world: WaitContext['world'],
+    executor: Executor,
+    findFeed: () => ChangeFeed | undefined,
+  ) {
     this.world = world
+    this.#findFeed = findFeed
     this.#executor = executor
   }
 
@@ -102,7 +109,10 @@ export class EndWatcher implements WaitContext {
     this.#waits.set(wakeup, key)
     this.#polls = 0
     if (!this.#isPolling) void this.#poll()
+    const follower = { id: key[2], isEndOnly: true, onChange: () => wakeup.signal() }
+    const unfollow = this.#findFeed()?.follow(follower)
     return () => {
+      unfollow?.()
       this.#waits.delete(wakeup)
       if (this.#waits.size === 0) this.#idle.signal()
     }
