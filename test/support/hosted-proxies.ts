@@ -12,7 +12,7 @@ import { startPgBouncer } from './pgbouncer.ts'
 export interface HostedProxy extends AsyncDisposable {
   /** Returns the URL that reaches the same database through the proxy. */
   through(url: string): string
-  /** If set, it receives what each client sends. The proxy answers with the error that it returns, and closes. */
+  /** If set, it receives what each client sends. The proxy responds with the error that it returns, and closes. */
   intercept: ((sent: string) => ErrorFields | undefined) | undefined
 }
 
@@ -34,7 +34,8 @@ interface Behavior {
 }
 
 /**
- * Supavisor passes on no setting of the startup, and gives all its own errors the severity FATAL and the code XX000.
+ * Supavisor gives its own errors the severity FATAL and the code XX000. Of the settings of the startup, it passes on
+ * only the search path, and this imitation not even that.
  * In transaction mode, a real PgBouncer shares the server connections, and prepares named statements on each.
  */
 export async function startSupavisor(

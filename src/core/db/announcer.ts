@@ -7,7 +7,7 @@
  * Invariants:
  *   first-announcement-is-immediate: After a quiet time, a payload is sent at once. Those that follow within the
  *     interval share the next statement.
- *   lost-announcement-only-delays: Nothing depends on a notification. Whoever listens also polls.
+ *   lost-announcement-only-delays: Nothing depends on a notification. Every listener also polls.
  */
 import type { World } from '../base/world/world.ts'
 import type { Database } from './database.ts'
@@ -21,7 +21,7 @@ export class Announcer {
   readonly #world: Pick<World, 'clock' | 'timers'>
   readonly #text: string
   readonly #intervalMs: number
-  readonly #unsent = new Set<string>()
+  readonly #pending = new Set<string>()
   #sentMs = -Infinity
 
   constructor(
@@ -38,8 +38,8 @@ export class Announcer {
   /** Does nothing on an embedded database, which no other process can open. */
   send(payload: string): void {
     if (this.#database.isServer !== true) return
-    const isScheduled = this.#unsent.size > 0
-    this.#unsent.add(this.#unsent.size < PAYLOADS_MAX ? payload : '')
+    const isScheduled = this.#pending.size > 0
+    this.#pending.add(this.#pending.size < PAYLOADS_MAX ? payload : '')
     if (isScheduled) return
     const waitMs = this.#sentMs + this.#intervalMs - this.#world.clock.monotonicMs()
     if (waitMs > 0) this.#world.timers.after(waitMs, () => this.#flush())
@@ -47,8 +47,8 @@ export class Announcer {
   }
 
   #flush(): void {
-    const payloads = [...this.#unsent]
-    this.#unsent.clear()
+    const payloads = [...this.#pending]
+    this.#pending.clear()
     this.#sentMs = this.#world.clock.monotonicMs()
     // lost-announcement-only-delays: the next poll finds the change, and reports a failure of the database.
     this.#database.query(this.#text, [payloads]).catch(() => undefined)

@@ -1,17 +1,19 @@
 /**
  * Tells a process when a worker has changed a job or a run that it watches or waits for.
  *
- * The process asks for the ID of each such row on one channel, and the workers answer on another (`watched-work.ts`).
- * A job that nobody asks for therefore causes no notification. A request that is lost, or that a worker has started too
- * late to hear, only leaves the change to the next poll.
+ * The process asks for the ID of each such row on one channel, and the workers respond on another (`watched-work.ts`).
+ * A job that no process asks for therefore causes no notification. A request that is lost, or that a worker has started
+ * too late to receive, only leaves the change to the next poll.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { World } from '../base/world/world.ts'
 import { Announcer } from '../db/announcer.ts'
 import type { Database } from '../db/database.ts'
 
-/** The payload is the ID of a row of `hf.job`, followed by `END_ONLY` if only its end matters. */
+/** The payload is the ID of a row of `hf.job`. */
 export const REQUESTS_CHANNEL = 'hf.watches'
+
+/** Follows the ID in a request if only the row's end matters. */
 export const END_ONLY = ' end'
 
 /** The payload is the ID of a row that has changed, or empty if any may have. */
@@ -46,7 +48,7 @@ export class ChangeFeed {
   readonly #followers = new Map<string, Set<Follower>>()
   #unlisten: (() => void) | undefined
   /** Behind a pooler, nothing ever arrives, and so nothing is requested. */
-  #hasHeard = false
+  #isConnected = false
 
   constructor(host: FeedHost) {
     this.#host = host
@@ -59,7 +61,7 @@ export class ChangeFeed {
     const ofRow = this.#followers.getOrInsertComputed(id, () => new Set()).add(follower)
     outsideRequests(() => {
       if (this.#unlisten === undefined) this.#listen()
-      if (this.#hasHeard) this.#request(follower)
+      if (this.#isConnected) this.#request(follower)
     })
     return () => {
       if (ofRow.delete(follower) && ofRow.size === 0) this.#followers.delete(id)
@@ -73,15 +75,15 @@ export class ChangeFeed {
 
   /** The pool also passes an empty payload each time that it has connected. */
   #onChange(id: string): void {
-    if (!this.#hasHeard) for (const follower of this.#all()) this.#request(follower)
-    this.#hasHeard = true
+    if (!this.#isConnected) for (const follower of this.#all()) this.#request(follower)
+    this.#isConnected = true
     for (const { onChange } of id === '' ? this.#all() : (this.#followers.get(id) ?? [])) onChange()
   }
 
   #renewLater(): void {
     this.#host.world.timers.afterUnref?.(RENEW_MS, () => {
       if (this.#followers.size === 0) return this.#stop()
-      if (this.#hasHeard) for (const follower of this.#all()) this.#request(follower)
+      if (this.#isConnected) for (const follower of this.#all()) this.#request(follower)
       this.#renewLater()
     })
   }
@@ -89,7 +91,7 @@ export class ChangeFeed {
   #stop(): void {
     this.#unlisten?.()
     this.#unlisten = undefined
-    this.#hasHeard = false
+    this.#isConnected = false
   }
 
   #request({ id, isEndOnly }: Follower): void {

@@ -2,7 +2,7 @@
  * Announces the changes that a worker makes to the jobs and runs that some process has asked for (`change-feed.ts`).
  *
  * Invariants:
- *   unwatched-work-is-silent: A change of a row that nobody has asked for sends nothing.
+ *   unwatched-work-is-silent: A change of a row that no process has asked for sends nothing.
  */
 import { Announcer } from '../db/announcer.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
@@ -21,7 +21,7 @@ const REQUESTS_MAX = 20_000
 /** A request outlasts one lost renewal. */
 const REQUEST_MS = 2.5 * RENEW_MS
 
-/** The requests that one worker has heard. */
+/** The requests that one worker has received. */
 export class WatchedWork implements BackgroundWorker {
   readonly #host: FeedHost
   readonly #changes: Announcer

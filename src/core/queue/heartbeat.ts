@@ -129,7 +129,7 @@ export class LeaseKeeper {
     if (this.#held.values().some(isMeant)) this.#requestLook()
   }
 
-  /** See `Slot.onProgress`. Progress that nobody watches waits for the next step. */
+  /** See `Slot.onProgress`. Progress that is not watched waits for the next step. */
   readonly onProgress = (id: string): void => {
     if (!this.#look.isRequested && this.#watched?.has(id) === true) this.#requestLook()
   }

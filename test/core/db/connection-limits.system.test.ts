@@ -1,5 +1,6 @@
 /** A pool shares the connections that the server allows, and gives back those that it does not use. */
 import assert from 'node:assert/strict'
+import { Socket } from 'node:net'
 import { test, type TestContext } from 'node:test'
 import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
 import { freshPostgresUrl } from '../../support/databases.ts'
@@ -78,7 +79,7 @@ test('refusal-pauses-opening: a full server does not get an attempt from every c
   assert.ok(attempts <= 3 + (performance.now() - startMs) / 1_000, `${attempts} attempts`)
 })
 
-test('unused-connections-are-closed: a pool that nobody closes keeps no connection', async () => {
+test('unused-connections-are-closed: a pool that is never closed keeps no connection', async () => {
   const url = await freshPostgresUrl()
   const count = `select from pg_stat_activity where datname = current_database() and application_name = 'holdfast'`
 
@@ -112,4 +113,64 @@ test('full-server-makes-callers-wait: a dedicated pool, which renews leases, bor
   t.after(() => dedicated.close())
 
   assert.deepEqual(await Promise.all([runTogether(pool, 10), runTogether(dedicated, 3)]), [10, 3])
+})
+
+test('full-server-makes-callers-wait: the place of a discarded connection goes to a caller that was refused', async (t) => {
+  const url = await freshPostgresUrl()
+  await using proxy = await startSupavisor(url, { mode: 'session', clientsMax: 1 })
+  const pool = connectPostgres({ url: proxy.through(url) })
+  t.after(() => pool.close())
+  const held = await pool.acquire(WAIT_MS)
+  const waiting = runTogether(pool, 2)
+  await assert.rejects(pool.acquire(300), { code: 'HF_DB_UNREACHABLE' })
+
+  held.release({ broken: true })
+
+  assert.equal(await waiting, 2)
+})
+
+test('a dedicated pool that has to borrow goes ahead of the callers that wait', async (t) => {
+  const url = await freshPostgresUrl()
+  await using proxy = await startSupavisor(url, { mode: 'session', clientsMax: 1 })
+  const pool = connectPostgres({ url: proxy.through(url), poolSize: 1 })
+  const dedicated = pool.openDedicated?.() ?? assert.fail()
+  t.after(() => Promise.all([pool.close(), dedicated.close()]))
+  const held = await pool.acquire(WAIT_MS)
+  const order: string[] = []
+  const served = Object.entries({ pool, dedicated }).map(([name, each]) =>
+    runTogether(each, 1).then(() => order.push(name)),
+  )
+  await eventually(() => pool.usage?.().waiting === 2)
+
+  held.release({ broken: false })
+
+  await Promise.all(served)
+  assert.deepEqual(order, ['dedicated', 'pool'])
+})
+
+test('a pool that is closed during a call opens no connection for it', async () => {
+  const pool = connectPostgres({ url: await freshPostgresUrl() })
+
+  const acquired = assert.rejects(pool.acquire(WAIT_MS), { message: /the pool is closed/ })
+
+  await Promise.all([pool.close(), acquired])
+})
+
+test("unneeded-openings-end: an attempt leaves a pooler's queue when no caller needs it", async (t) => {
+  const url = await freshPostgresUrl()
+  await using pooler = await startPgBouncer([url], 'session', ['default_pool_size = 1'])
+  const sockets: Socket[] = []
+  const stream = () => sockets[sockets.push(new Socket()) - 1]
+  const pool = connectPostgres({ url: pooler.through(url), driver: { stream } })
+  t.after(() => pool.close())
+  const held = await pool.acquire(WAIT_MS)
+  const count = sockets.length
+  const second = pool.acquire(3_600_000)
+  await eventually(() => sockets.length > count)
+  held.release({ broken: false })
+
+  const taken = await second
+
+  await eventually(() => sockets[count]?.destroyed === true)
+  taken.release({ broken: false })
 })

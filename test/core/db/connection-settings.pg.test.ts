@@ -203,3 +203,14 @@ test("the application's driver and server settings do not affect Holdfast's stat
   await client.query('begin')
   assert.deepEqual((await toExecutor(client).query('select 1 as n')).rows, [{ n: 1 }])
 })
+
+test("a URL's lock_timeout does not apply to a migration that builds an index concurrently", async (t) => {
+  const url = `${await freshPostgresUrl()}?lock_timeout=1000`
+  const database = openDatabase(connectPostgres({ url, poolSize: 1 }), world)
+  t.after(() => database.close())
+  const check = `do $$ begin assert current_setting('lock_timeout') = '0'; end $$`
+
+  await database.runStandalone?.(check, { timeoutMs: 30_000 })
+
+  assert.deepEqual((await database.query('show lock_timeout')).rows, [{ lock_timeout: '1s' }])
+})

@@ -50,10 +50,14 @@ for (const client of ['its own', "the application's"]) {
     stack.defer(() => worker.drain())
 
     // A server whose messages are translated has other words for the severity.
-    for (const S of ['FATAL', 'ERROR', 'ВАЖНО']) {
+    for (const [S, statement] of [
+      ['FATAL', /marked/],
+      ['ВАЖНО', /marked/],
+      ['ERROR', /assert_job_held/],
+    ] as const) {
       starts = 0
       proxy.intercept = (sent) => {
-        if (!sent.includes('marked')) return undefined
+        if (!statement.test(sent)) return undefined
         proxy.intercept = undefined
         return { S, C: 'XX000', M: '(ECHECKOUTTIMEOUT) no connection is free' }
       }
@@ -126,8 +130,20 @@ test('the options that are meant for a proxy do not reach the server, and the ot
 
     assert.deepEqual(rows, [{ path: 'preview', role: 'postgres' }], url)
   }
-  const misspelled = open(stack, { url: withOptions(supavisor, 'search_path=preview') })
-  await assert.rejects(misspelled.query(SETTINGS), { code: 'HF_CONFIG_INVALID', fix: /-c name/ })
+  for (const options of [
+    'search_path=a',
+    'currentSchema=a',
+    `'-csearch_path=a'`,
+    '-c serach_path=a',
+  ]) {
+    const misspelled = open(stack, { url: withOptions(supavisor, options) })
+
+    await assert.rejects(
+      misspelled.query(SETTINGS),
+      { message: /unknown form|serach_path/ },
+      options,
+    )
+  }
 })
 
 test('a role in the options applies if the proxy passes it on', async () => {
@@ -160,7 +176,8 @@ test('a listening URL is trusted if its proxy gives each client a session', asyn
   for (const proxy of [startNeonProxy(direct), startSupavisor(direct, { mode: 'session' })]) {
     const listen = { url: stack.use(await proxy).through(direct), onError: assert.ifError }
     const payloads: string[] = []
-    open(stack, { url, listen }).listen?.('hf.jobs', (payload) => payloads.push(payload))
+    const driver = { options: 'reference=shop' }
+    open(stack, { url, listen, driver }).listen?.('hf.jobs', (payload) => payloads.push(payload))
     await eventually(() => payloads.length > 0)
 
     await queryOnce(direct, `notify "hf.jobs", 'mail'`)

@@ -1,5 +1,5 @@
 /**
- * A change reaches whoever waits for it through a notification. The long timers of these processes never fire, so no
+ * A change reaches the process that waits for it through a notification. The long timers of these processes never fire, so no
  * poll and no heartbeat can deliver it instead.
  */
 import assert from 'node:assert/strict'
@@ -30,7 +30,7 @@ const timersUpTo = (msMax: number): Timers => ({
 
 const world = { ...realWorld, timers: timersUpTo(100) }
 
-/** Starts a worker, and a client with connections of its own. `heard` has every notification of the two channels. */
+/** Starts a worker, and a client with connections of its own. `received` has every notification of the two channels. */
 async function start(stack: AsyncDisposableStack, declarations: Parameters<typeof defineWork>[0]) {
   const url = await freshPostgresUrl('workflows')
   const connections = connectPostgres({ url })
@@ -46,8 +46,8 @@ async function start(stack: AsyncDisposableStack, declarations: Parameters<typeo
   const observer = new Client(url)
   await observer.connect()
   stack.defer(() => observer.end())
-  const heard: string[] = []
-  observer.on('notification', ({ channel, payload }) => heard.push(`${channel} ${payload}`))
+  const received: string[] = []
+  observer.on('notification', ({ channel, payload }) => received.push(`${channel} ${payload}`))
   await observer.query('listen "hf.watches"; listen "hf.changes"')
   const listening = `select from pg_stat_activity where datname = current_database() and query = 'listen "hf.watches"'`
   await eventually(async () => (await observer.query(listening)).rowCount === 1)
@@ -63,7 +63,7 @@ async function start(stack: AsyncDisposableStack, declarations: Parameters<typeo
     feedOf: () => feed,
     waits: { world },
   })
-  return { client, watching, feed, calls, observer, heard }
+  return { client, watching, feed, calls, observer, received }
 }
 
 test('a cancellation reaches a running job', async () => {
@@ -142,7 +142,7 @@ test('output, progress and the end reach a watcher in another process', async ()
     id: (id) => id,
     output: z.string(),
     run: (w) =>
-      w.step('answer', async ({ write, progress }) => {
+      w.step('reply', async ({ write, progress }) => {
         await pause()
         write('token')
         await pause()
@@ -150,13 +150,13 @@ test('output, progress and the end reach a watcher in another process', async ()
         await pause()
       }),
   })
-  const { client, watching, heard } = await start(stack, { workflows: [chat] })
+  const { client, watching, received } = await start(stack, { workflows: [chat] })
   await client.workflows.start(chat, 'a')
   const seen: string[] = []
   const watched = (async () => {
     for await (const event of watching.workflows.watch(chat, 'a')) seen.push(JSON.stringify(event))
   })()
-  await eventually(() => heard.some((each) => each.startsWith('hf.watches')))
+  await eventually(() => received.some((each) => each.startsWith('hf.watches')))
 
   for (const expected of ['token', '"done":1', '"type":"end"']) {
     proceed.resolve()
@@ -173,13 +173,13 @@ test('unwatched-work-is-silent: only the end of an awaited job is announced', as
     name: 'work',
     run: ({ progress }) => proceed.promise.then(() => progress({ done: 1, total: 2 })),
   })
-  const { client, feed, calls, observer, heard } = await start(stack, { jobs: [work] })
+  const { client, feed, calls, observer, received } = await start(stack, { jobs: [work] })
   const other = await client.jobs.enqueue(work, null)
   const { id } = await client.jobs.enqueue(work, null)
   const never = { ...world, timers: timersUpTo(-1) }
   const wakeup = new Wakeup()
   stack.defer(new EndWatcher(never, calls.autocommit, () => feed).watch(['work', '', id], wakeup))
-  await eventually(() => heard.length > 0)
+  await eventually(() => received.length > 0)
   // The first signal says that the feed has connected.
   await wakeup.wait(nodeTimers, 60_000)
 
@@ -188,6 +188,6 @@ test('unwatched-work-is-silent: only the end of an awaited job is announced', as
   assert.equal(await wakeup.wait(nodeTimers, 60_000), true)
   await eventually(async () => (await client.jobs.get(work, other.id))?.status === 'completed')
   await observer.query(`notify "hf.changes", 'last'`)
-  await eventually(() => heard.includes('hf.changes last'))
-  assert.deepEqual(heard, [`hf.watches ${id} end`, `hf.changes ${id}`, 'hf.changes last'])
+  await eventually(() => received.includes('hf.changes last'))
+  assert.deepEqual(received, [`hf.watches ${id} end`, `hf.changes ${id}`, 'hf.changes last'])
 })

@@ -17,16 +17,16 @@ const chat = workflow({
   id: () => 'a',
   events: { message: z.object({}) },
   async run(w, cycles) {
-    const heard: string[] = []
+    const received: string[] = []
     for (let turn = 0; turn < TURNS; turn += 1) {
       const answer = await w.step(`answer:${turn}`, () => ({
         words: [`${cycles}.${turn}`],
         padding: 'x'.repeat(7_000),
       }))
-      heard.push(answer.words.pop() ?? 'nothing')
+      received.push(answer.words.pop() ?? 'nothing')
       await w.wait(`message:${turn}`, 'message', { timeout: '1h', match: () => true })
     }
-    return cycles > 1 ? w.again(cycles - 1) : heard.join(' ')
+    return cycles > 1 ? w.again(cycles - 1) : received.join(' ')
   },
 })
 

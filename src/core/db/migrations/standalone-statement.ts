@@ -11,11 +11,11 @@ import { databaseError } from '../sqlstate.ts'
  */
 const LIFT_OWN_TIMEOUT = `
   select set_config(name, '0', false) from pg_settings
-  where name = 'statement_timeout' and source = 'client'`
+  where name in ('statement_timeout', 'lock_timeout') and source = 'client'`
 
 const SEARCH_PATH = `select current_schemas(false)::text as path`
 
-/** Runs the statement without the connection's default timeout, and releases the connection. */
+/** Runs the statement without the connection's default timeouts, and releases the connection. */
 export async function runStandalone(
   pooled: PooledConnection,
   text: string,
@@ -25,9 +25,9 @@ export async function runStandalone(
   try {
     if (!isQualified) await assertSameSearchPath(pooled)
     const [lifted] = await pooled.runAll([{ text: LIFT_OWN_TIMEOUT, params: [] }])
-    isLifted = lifted?.rows.length === 1
+    isLifted = (lifted?.rows.length ?? 0) > 0
     await pooled.runAll([{ text, isStandalone: true }])
-    if (isLifted) await pooled.runAll([{ text: 'reset statement_timeout' }])
+    if (isLifted) await pooled.runAll([{ text: 'reset statement_timeout; reset lock_timeout' }])
     pooled.release()
   } catch (error) {
     await pooled.rollback({ discard: isLifted })

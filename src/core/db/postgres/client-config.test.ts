@@ -46,7 +46,7 @@ const PRINTED = {
     `postgresql://app:word@${AZURE}?sslmode=require`,
     `postgres://app%40shop:word@${AZURE}?ssl=true`,
     `postgres://app@shop:word@${AZURE}?sslmode=require&application_name=shop`,
-    `postgresql://${AZURE}?user=app&password=word&sslmode=require&statement_timeout=900`,
+    `postgresql://${AZURE}?user=app@shop&password=word&sslmode=require&statement_timeout=900`,
   ],
 }
 
@@ -151,16 +151,30 @@ test('security-parameters-are-never-ignored: any other is refused by its name', 
     'require_auth=scram-sha-256',
     'channelBinding=require',
     'channel_binding=required',
+    'ssl',
+    'sslmode:require',
+    'tlsInsecure=false',
   ]) {
-    const message = pair.includes(';') ? /would be ignored/ : RegExp(`\`${pair.split('=')[0]}\``)
+    const message = RegExp(`\`${pair.split('=')[0]}\``)
 
-    await assert.rejects(fromUrl(`postgres://db/shop?a=b&${pair}`), { message, fix: /sslmode|&/ })
+    await assert.rejects(fromUrl(`postgres://db/shop?a=b&${pair}`), { message, fix: /sslmode/ })
   }
   for (const url of [
     'postgres://db/shop&sslmode=require',
     'postgres://db/shop?a=b?sslmode=require',
+    'postgres://db/shop?a=b%26sslmode=require',
+    'postgres://db/shop?a=b#1&sslmode=require',
   ])
     await assert.rejects(fromUrl(url), { code: 'HF_CONFIG_INVALID', message: /would be ignored/ })
+})
+
+test('the variables about TLS apply to the host that the variables name, and to no other', async (t) => {
+  setVariables(t, { PGHOST: 'db', PGSSLMODE: 'verify-full', PGSSLROOTCERT: 'LICENSE' })
+
+  assert.match(Object((await fromUrl('postgres://')).ssl).ca, /Apache License/)
+  assert.equal((await fromUrl('postgres://other/shop')).ssl, true)
+  process.env['PGREQUIREAUTH'] = 'scram-sha-256'
+  await assert.rejects(fromUrl('postgres://'), { message: /`require_auth`/ })
 })
 
 test('a pool or a variable whose request for TLS pg would misread is refused', async (t) => {

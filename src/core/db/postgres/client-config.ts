@@ -42,13 +42,24 @@ const URL_SETTINGS = new Set([
 /** `pg` connects without TLS for any other value of PGSSLMODE. */
 const SSL_MODES = /^(?:disable|allow|prefer|require|verify-ca|verify-full|no-verify|)$/
 
+/** The variables of libpq about security that `pg` does not read, and their parameters. */
+const TLS_VARIABLES = {
+  PGSSLROOTCERT: 'sslrootcert',
+  PGSSLCERT: 'sslcert',
+  PGSSLKEY: 'sslkey',
+  PGSSLCRL: 'sslcrl',
+  PGREQUIRESSL: 'requiressl',
+  PGREQUIREAUTH: 'require_auth',
+  PGGSSENCMODE: 'gssencmode',
+}
+
 /** `driver` has the options of the application's pool. @throws HF_CONFIG_INVALID (effect none) */
 export function toClientConfig(
   url: string,
   driver: ClientConfig = {},
   credentials?: DatabaseCredentials,
 ): OwnClientConfig {
-  const parsed = parseUrl(url)
+  const parsed = parseUrl(withTlsVariables(url, driver))
   const binding = readChannelBinding(parsed['channel_binding'])
   const config: OwnClientConfig = {
     fallback_application_name: 'holdfast',
@@ -77,6 +88,18 @@ export function decidesTls({ ssl }: ClientConfig): boolean {
 /** Adds TLS without a check of the certificate, like libpq's `sslmode=require`. */
 export function withTls(config: OwnClientConfig): OwnClientConfig {
   return { ...config, ssl: { rejectUnauthorized: false } }
+}
+
+/** If the variables name the host and decide about TLS, they describe this connection and not some other database. */
+function withTlsVariables(url: string, driver: ClientConfig): string {
+  const { env } = process
+  const given = Object.entries(TLS_VARIABLES).filter(([variable]) => env[variable])
+  if (given.length === 0 || driver.ssl !== undefined) return url
+  const { host, ssl } = parseUrl(url)
+  if (host || ssl !== undefined) return url
+  const parameters = new URLSearchParams({ sslmode: env['PGSSLMODE'] ?? '' })
+  for (const [variable, name] of given) parameters.set(name, env[variable] ?? '')
+  return `${url}${url.includes('?') ? '&' : '?'}${parameters.toString()}`
 }
 
 function readChannelBinding(given: unknown): 'require' | 'prefer' | 'disable' {

@@ -97,6 +97,7 @@ export class Connector {
       timeout.abort()
     }
     const cancel = nodeTimers.after(Math.max(1, timeoutMs), expire)
+    if (stop?.aborted === true) expire()
     stop?.addEventListener('abort', expire)
     try {
       return await Promise.race([expired, this.#open(timeout.signal)])
@@ -190,8 +191,7 @@ export class Connector {
       SELECT_SESSION_SETTINGS,
     ])
     connection.cleaner = new SessionCleaner(results.at(-1)?.rows ?? [], this.#routines)
-    const requested =
-      isPooled || !isSent ? await findMissingSettings(connection, config, isSent) : []
+    const requested = isPooled || !isSent ? await findMissingSettings(connection, config) : []
     if (requested.length > 0 && config.options) {
       const statements = [
         { text: toLocalSettings(requested).join('; ') },

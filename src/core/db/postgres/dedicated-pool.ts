@@ -13,7 +13,8 @@ const BORROW_AFTER_MS = 500
 /** A pool that says whether it has a working connection. */
 export interface InspectablePool extends Required<Pick<ConnectionPool, 'usage'>> {
   readonly hasConnection: boolean
-  readonly acquire: ConnectionPool['acquire']
+  /** An urgent caller goes ahead of those that wait. */
+  acquire(waitMsMax: number, isUrgent?: boolean): Promise<Connection>
   readonly close: ConnectionPool['close']
 }
 
@@ -38,7 +39,7 @@ async function acquireFromEither(
   const opened = own.acquire(waitMsMax)
   const early = await withTimeout(nodeTimers, BORROW_AFTER_MS, opened).catch(() => undefined)
   if (early !== undefined || own.hasConnection || !lender.hasConnection) return opened
-  const candidates = [opened, lender.acquire(deadline.remainingMs())]
+  const candidates = [opened, lender.acquire(deadline.remainingMs(), true)]
   // The server's refusal explains a failure better than the wait for the lender does.
   const first = await Promise.any(candidates).catch(() => opened)
   for (const candidate of candidates)

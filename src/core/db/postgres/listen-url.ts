@@ -38,17 +38,22 @@ export class ListenConnector {
   readonly #direct: Connector
   readonly #onError: ListenOptions['onError']
   #reportedMs = -Infinity
+  /** A failed test is not repeated before this time, because it leaves a channel on a shared server connection. */
+  #retestMs = -Infinity
 
   /** `pooled` and `options` are those of the pool. @throws HF_CONFIG_INVALID (effect none) if the URL is invalid. */
   constructor(pooled: Connector, options: ConnectionOptions, { url, onError }: ListenOptions) {
     const credentials = parseUrl(url).password ? undefined : options.credentials
+    // The pool's startup options can be meant for its pooler, and the schema comes from the pooled connection.
+    const driver = { ...options.driver, options: undefined }
     this.#pooled = pooled
-    this.#direct = new Connector({ url, credentials, driver: options.driver })
+    this.#direct = new Connector({ url, credentials, driver })
     this.#onError = onError
   }
 
   /** Returns a connection whose session has the pool's schema, which is a part of each channel's name. */
   async open(stop?: AbortSignal): Promise<PgConnection> {
+    if (nodeClock.monotonicMs() < this.#retestMs) throw wrongUrlError('its test has failed')
     // The pool's other connections report a failure of this one.
     const pooled = await this.#pooled.open(CONNECT_MS_MAX, stop)
     using ending = new DisposableStack()
@@ -64,10 +69,12 @@ export class ListenConnector {
         throw wrongUrlError(
           `${description} is not the same database as ${this.#pooled.description}`,
         )
-      if (session.isPooled && !(await receivesNotifications(direct, pooled)))
+      if (session.isPooled && !(await receivesNotifications(direct, pooled))) {
+        this.#retestMs = nodeClock.monotonicMs() + REPORT_INTERVAL_MS
         throw wrongUrlError(
           `${description} has not passed on a test notification, so it may be a pooler in transaction mode`,
         )
+      }
       direct.session = { ...session, schema: (pooled.session ?? session).schema }
       return direct
     } catch (error) {
@@ -116,7 +123,10 @@ async function receivesNotifications(
   listener.onNotification = () => arrived.resolve(true)
   await withTimeout(nodeTimers, CONNECT_MS_MAX, sender.script(`notify ${TEST_CHANNEL}`))
   const cancel = afterUnref(TEST_MS_MAX, () => arrived.resolve(false))
-  return arrived.promise.finally(cancel)
+  const hasArrived = await arrived.promise.finally(cancel)
+  // In transaction mode, this usually reaches the same server connection, because a pooler prefers the last one.
+  await withTimeout(nodeTimers, CONNECT_MS_MAX, listener.script(`unlisten ${TEST_CHANNEL}`))
+  return hasArrived
 }
 
 function wrongUrlError(detail: string): HoldfastError {

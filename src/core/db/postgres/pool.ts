@@ -6,10 +6,9 @@
  * and the server rolls the transaction back.
  *
  * Invariants, in addition to those of `core/db/connection.ts`:
- *   unused-connections-are-closed: An unused connection is closed within twice `IDLE_MS_MAX`, so a pool that nobody
- *     closes leaves nothing behind.
+ *   unused-connections-are-closed: An unused connection is closed within twice `IDLE_MS_MAX`, so a pool that is
+ *     never closed leaves nothing behind.
  */
-import { setMaxListeners } from 'node:events'
 import pg from 'pg'
 import type { Connection, ConnectionPool } from '../connection.ts'
 import { POOL_SIZE_DEFAULT } from '../connection-share.ts'
@@ -69,7 +68,7 @@ export function connectPostgres(options: PostgresOptions): ConnectionPool {
   observeLoadedPg()
   const connector = new Connector(options)
   const direct = options.listen && new ListenConnector(connector, options, options.listen)
-  return new PostgresPool(connector, options.poolSize ?? POOL_SIZE_DEFAULT, direct)
+  return new PostgresPool(connector, options.poolSize ?? POOL_SIZE_DEFAULT, { direct })
 }
 
 class PostgresPool implements ConnectionPool {
@@ -82,19 +81,25 @@ class PostgresPool implements ConnectionPool {
   readonly #inUse = new Set<PgConnection>()
   readonly #listener: Listener
   readonly #opener: Opener
-  readonly #closing = new AbortController()
+  readonly #keepsIdle: boolean
   #isClosed = false
   /** The fewest idle connections since the last sweep. That many were not needed in between. */
   #idleMin = 0
   #cancelSweep: (() => void) | undefined
 
-  constructor(connector: Connector, poolSize: number, direct?: ListenConnector) {
-    const { signal } = this.#closing
-    // Each connection that is being opened listens to it.
-    setMaxListeners(0, signal)
-    this.#listener = new Listener(() => direct?.open(signal) ?? this.#openForListening())
+  constructor(
+    connector: Connector,
+    poolSize: number,
+    { direct, keepsIdle = false }: { direct?: ListenConnector | undefined; keepsIdle?: boolean },
+  ) {
+    this.#keepsIdle = keepsIdle
+    this.#listener = new Listener(
+      () => direct?.open(this.#opener.signal) ?? this.#openForListening(),
+    )
     this.#connector = connector
-    this.#failover = new FailoverWatch((timeoutMs) => connector.open(timeoutMs, signal))
+    this.#failover = new FailoverWatch((timeoutMs) =>
+      connector.open(timeoutMs, this.#opener.signal),
+    )
     this.#opener = new Opener({
       description: connector.description,
       size: poolSize,
@@ -114,11 +119,11 @@ class PostgresPool implements ConnectionPool {
     return [...this.#idle, ...this.#inUse].some(({ isAlive }) => isAlive)
   }
 
-  async acquire(waitMsMax: number): Promise<Connection> {
+  async acquire(waitMsMax: number, isUrgent = false): Promise<Connection> {
     const deadline = Deadline.in(nodeClock, waitMsMax)
-    await this.#semaphore.acquire(waitMsMax)
+    await this.#semaphore.acquire(waitMsMax, isUrgent)
     const idle = this.#takeIdle()
-    return idle === undefined ? this.#open(deadline) : this.#checkOut(idle)
+    return idle === undefined ? this.#open(deadline, isUrgent) : this.#checkOut(idle)
   }
 
   listen(channel: string, onNotification: (payload: string) => void): () => void {
@@ -126,7 +131,8 @@ class PostgresPool implements ConnectionPool {
   }
 
   openDedicated(): ConnectionPool {
-    return createDedicatedPool(new PostgresPool(this.#connector, 1), this)
+    // If it closed its connection, other work could take that place on a full server. Its owner always closes it.
+    return createDedicatedPool(new PostgresPool(this.#connector, 1, { keepsIdle: true }), this)
   }
 
   usage(): ReturnType<Semaphore['usage']> {
@@ -140,7 +146,6 @@ class PostgresPool implements ConnectionPool {
     this.#listener.close()
     this.#semaphore.close()
     this.#opener.close()
-    this.#closing.abort()
     for (const connection of this.#idle.splice(0)) {
       this.#inUse.add(connection)
       // `end` never settles if the connection was lost without notice, so the wait below is
@@ -154,9 +159,9 @@ class PostgresPool implements ConnectionPool {
   }
 
   /** The caller must hold a slot. */
-  async #open(deadline: Deadline): Promise<Connection> {
+  async #open(deadline: Deadline, isUrgent: boolean): Promise<Connection> {
     try {
-      return await this.#opener.obtain(deadline)
+      return await this.#opener.obtain(deadline, isUrgent)
     } catch (error) {
       this.#semaphore.release()
       throw error
@@ -208,7 +213,7 @@ class PostgresPool implements ConnectionPool {
   }
 
   #scheduleSweep(): void {
-    if (this.#cancelSweep !== undefined || this.#idle.length === 0) return
+    if (this.#cancelSweep !== undefined || this.#idle.length === 0 || this.#keepsIdle) return
     this.#idleMin = this.#idle.length
     this.#cancelSweep = afterUnref(IDLE_MS_MAX, () => this.#closeUnused())
   }

@@ -3,8 +3,8 @@
  *
  * Invariants:
  *   semaphore-is-bounded: At most `slotsMax` slots are held at any time, and at most `waitersMax` callers wait.
- *   semaphore-grants-in-order: Slots are granted in the order of the requests. A caller that timed out never gets a
- *     slot.
+ *   semaphore-grants-in-order: Slots are granted in the order of the requests, except for urgent ones. A caller that
+ *     timed out never gets a slot.
  */
 import type { PoolUsage } from '../connection.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
@@ -26,7 +26,7 @@ export interface SemaphoreOptions {
 /** Limits how many database connections are in use at once. */
 export class Semaphore {
   readonly #options: SemaphoreOptions
-  readonly #waiters = new Set<Waiter>()
+  #waiters = new Set<Waiter>()
   #free: number
   #isClosed = false
 
@@ -47,12 +47,12 @@ export class Semaphore {
   }
 
   /**
-   * Acquires a slot.
+   * Acquires a slot. An urgent caller goes ahead of those that wait.
    *
    * @throws HF_DB_UNREACHABLE after `waitMsMax`, if the wait queue is full, or if the semaphore is
    *   closed.
    */
-  async acquire(waitMsMax: number): Promise<void> {
+  async acquire(waitMsMax: number, isUrgent = false): Promise<void> {
     const { waitersMax } = this.#options
     if (this.#isClosed) throw this.#unreachableError('the pool is closed')
     if (this.#free > 0) {
@@ -64,7 +64,7 @@ export class Semaphore {
         `${waitersMax} callers are already waiting for a connection, which is the limit`,
       )
     }
-    await this.#wait(waitMsMax)
+    await this.#wait(waitMsMax, isUrgent)
   }
 
   /** Releases a slot, and grants it to the caller that has waited longest. */
@@ -80,7 +80,7 @@ export class Semaphore {
     for (const waiter of this.#waiters) waiter.reject(this.#unreachableError('the pool is closed'))
   }
 
-  #wait(waitMsMax: number): Promise<void> {
+  #wait(waitMsMax: number, isUrgent: boolean): Promise<void> {
     return new Promise((resolve, reject) => {
       const dequeue = (): void => {
         cancel()
@@ -99,7 +99,8 @@ export class Semaphore {
       const { slotsMax, timers } = this.#options
       const reason = `none of its ${slotsMax} connections became free within ${Math.ceil(waitMsMax)} ms`
       const cancel = timers.after(waitMsMax, () => waiter.reject(this.#unreachableError(reason)))
-      this.#waiters.add(waiter)
+      if (isUrgent) this.#waiters = new Set([waiter, ...this.#waiters])
+      else this.#waiters.add(waiter)
     })
   }
 

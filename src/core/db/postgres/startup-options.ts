@@ -25,12 +25,11 @@ const SETTING = /^(?:-c\s*|--)(\w[\w.-]*)=(.*)$/s
 /** Another client of a pooler may have left a role on the server connection. This restores that of the startup. */
 const RESET_ROLE = `select set_config('role', null, true)`
 
-const SELECT_KNOWN = `
-  -- $1 holds names of settings. One with a dot needs no definition.
-  select name, current_setting(name, true) as value
-  from unnest($1::text[]) as name
-  where name like '%.%'
-    or current_setting(name, true) is not null`
+/** Supavisor reads these although they have the form of a setting. The server refuses any other unknown name. */
+const POOLER_SETTINGS = new Set(['reference', 'log_level', 'client_tls', 'client_ip'])
+
+/** A word for the pooler. If a misspelled search path passed as one, a preview would run the jobs of production. */
+const POOLER_WORD = /^(?![^=]*(?:schema|path))[a-z]/i
 
 /** Returns the configuration for a pooler that rejects settings. It keeps what is meant for the pooler. */
 export function withoutSettings<Config extends ClientConfig>(config: Config): Config {
@@ -42,28 +41,28 @@ export function withoutSettings<Config extends ClientConfig>(config: Config): Co
 /**
  * Returns the settings that each transaction of a connection through a pooler must apply.
  *
- * @param isSent - True if the pooler has accepted them. A name that the server does not know was then meant for it.
  * @throws HF_CONFIG_INVALID (effect none) for a switch that is no setting, and for a role that the server has not got.
  */
 export async function findMissingSettings(
   connection: PgConnection,
   config: ClientConfig,
-  isSent: boolean,
 ): Promise<Settings> {
   const timeouts = TIMEOUTS.filter((name) => Boolean(config[name])).map(
     (name) => [name, String(config[name])] as const,
   )
   const settings = splitOptions(config).flatMap(parseOption)
-  if (settings.length === 0) return timeouts
-  const [, found] = await connection.runPipelined<{ name: string; value: string | null }>([
-    { text: RESET_ROLE, params: [] },
-    { text: SELECT_KNOWN, params: [settings.map(([name]) => name)] },
-  ])
-  const known = new Map(found?.rows.map(({ name, value }) => [name, value]))
-  const role = settings.findLast(([name]) => name === 'role')
-  if (role !== undefined && role[1] !== known.get('role')) throw roleOptionError()
-  const missing = settings.filter(([name]) => name !== 'role' && (!isSent || known.has(name)))
+  const [, role] = settings.findLast(([name]) => name === 'role') ?? []
+  if (role !== undefined && role !== (await readStartupRole(connection))) throw roleOptionError()
+  const missing = settings.filter(([name]) => name !== 'role' && !POOLER_SETTINGS.has(name))
   return [...missing, ...timeouts]
+}
+
+async function readStartupRole(connection: PgConnection): Promise<string | undefined> {
+  const [, selected] = await connection.runPipelined<{ role: string }>([
+    { text: RESET_ROLE, params: [] },
+    { text: `select current_setting('role') as role`, params: [] },
+  ])
+  return selected?.rows[0]?.role
 }
 
 function splitOptions({ options = '' }: ClientConfig): readonly string[] {
@@ -74,8 +73,7 @@ function parseOption(option: string): Settings {
   const [, name, value] = SETTING.exec(option) ?? []
   if (name !== undefined && value !== undefined)
     return [[name.toLowerCase().replaceAll('-', '_'), value.replaceAll(/\\(.)/gs, '$1')]]
-  // If a search path without `-c` were ignored, a preview would run the jobs of production.
-  if (!/^(?:-|search_path=)/i.test(option)) return []
+  if (POOLER_WORD.test(option)) return []
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: "behind a connection pooler, the URL's `options` has a setting in an unknown form",
     fix: 'Write each one as `-c name=value`.',

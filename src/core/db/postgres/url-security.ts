@@ -10,24 +10,36 @@ import { HoldfastError } from '../../base/errors/error.ts'
 /** Matches the names that libpq, JDBC, Prisma and other drivers have for TLS and authentication, in any spelling. */
 const CONCERNS_SECURITY = /sl.?m|ssl|tls|gss|krb|cert|crypt|secur|scram|auth|peer|binding/i
 
-/** `pg` applies these, except the last, which `channel-binding.ts` applies. */
-const APPLIED = [
-  /^ssl=(?:true|1|no-verify)$/,
-  /^(?:sslmode|sslrootcert|sslcert|sslkey|sslnegotiation)=/,
-  /^channel_binding=(?:require|prefer)$/,
-]
+/** The values with which each parameter is applied, or asks only for what `pg` does anyway. */
+const ACCEPTED = new Map<string, RegExp>([
+  ['ssl', /^(?:true|1|0|no-verify)$/],
+  ['sslmode', /^/],
+  ['sslrootcert', /^/],
+  ['sslcert', /^/],
+  ['sslkey', /^/],
+  ['sslnegotiation', /^/],
+  ['channel_binding', /^(?:require|prefer|disable)$/],
+  ['sslaccept', /^accept_invalid_certs$/],
+  ['rejectUnauthorized', /^false$/],
+  ['gssencmode', /^(?:disable|prefer)$/],
+  ['sslcertmode', /^allow$/],
+  ['sslcompression', /^0$/],
+  ['sslsni', /^1$/],
+  ['ssl_min_protocol_version', /^TLSv1(?:\.[12])?$/],
+  ['requiressl', /^0$/],
+])
 
-/** These ask for no protection, or for what `pg` does anyway. */
-const HARMLESS = [
-  /=(?:disable|false|0|)$/,
-  /^(?:sslaccept=accept_invalid_certs|gssencmode=prefer|sslsni=1)$/,
-]
+/** With these, other drivers verify the server with the usual certificate authorities. */
+const MEANS_VERIFY_FULL = /^(?:sslrootcert=system|sslaccept=strict|rejectUnauthorized=true)$/
 
-/** With these, libpq and Prisma verify the server with the usual certificate authorities. */
-const MEANS_VERIFY_FULL = new Set(['sslrootcert=system', 'sslaccept=strict'])
+/** `pg` takes these for a request for TLS. */
+const MEANS_NO_TLS = /^ssl=(?:false|disable)$/
 
-/** A parameter after one of these characters becomes a part of the database's name or of another value. */
-const MISPLACED = /(?:^[^?]*&|\?.*\?|[;#])(?:ssl\w*|channel_binding)=/is
+/** Finds a parameter that a wrong separator has made a part of the database's name or of another value. */
+const MISPLACED = /\W(?:ssl|sslmode|sslrootcert|channel_binding)=/i
+
+/** Splits a URL after its user and password into the rest of the address, the query and the fragment. */
+const PARTS = /^((?:[^/?#]*\/\/[^/?#]*@)?)([^?#]*)(?:\?([^#]*))?(.*)$/s
 
 /**
  * Returns a URL in which `pg` understands each parameter about security.
@@ -36,23 +48,27 @@ const MISPLACED = /(?:^[^?]*&|\?.*\?|[;#])(?:ssl\w*|channel_binding)=/is
  * @throws HF_CONFIG_INVALID (effect none)
  */
 export function translateSecurityParameters(url: string, isHidden: boolean): string {
-  if (MISPLACED.test(url.slice(url.indexOf('@') + 1)))
-    throw new HoldfastError('HF_CONFIG_INVALID', {
-      detail: 'the database URL has a parameter about TLS in a place where it would be ignored',
-      fix: 'Write `?` before the first parameter, and `&` before each further one.',
-    })
-  const [, base, query] = /^([^?#]*)\?([^#]*)/s.exec(url) ?? []
-  if (query === undefined) return url
-  const pairs = query.split('&')
-  const kept = pairs.filter((pair) => !MEANS_VERIFY_FULL.has(pair))
-  for (const [name, value] of new URLSearchParams(kept.join('&'))) {
-    const isKnown = [...APPLIED, ...HARMLESS].some((each) => each.test(`${name}=${value}`))
-    if (!isKnown && CONCERNS_SECURITY.test(name)) throw unknownError(isHidden ? undefined : name)
-  }
-  // `pg` takes the text 'false' for a request for TLS. Of several values, it uses the last.
-  const translated = kept.map((pair) => (pair === 'ssl=false' ? 'ssl=0' : pair))
-  if (kept.length < pairs.length) translated.push('sslmode=verify-full')
-  return `${base}?${translated.join('&')}`
+  const [, login = '', address = '', query, fragment = ''] = PARTS.exec(url) ?? []
+  const pairs = query?.split('&') ?? []
+  const translated = pairs
+    .filter((pair) => !MEANS_VERIFY_FULL.test(pair))
+    .map((pair) => (MEANS_NO_TLS.test(pair) ? 'ssl=0' : pair))
+  // Of several values, `pg` uses the last.
+  if (translated.length < pairs.length) translated.push('sslmode=verify-full')
+  const parameters = new URLSearchParams(translated.join('&'))
+  const values = [...parameters].flatMap(([name, value]) => (name === 'password' ? [] : value))
+  if ([address, fragment, ...values].some((each) => MISPLACED.test(each))) throw misplacedError()
+  for (const [name, value] of parameters)
+    if (CONCERNS_SECURITY.test(name) && ACCEPTED.get(name)?.test(value) !== true)
+      throw unknownError(isHidden || parameters.has('password') ? undefined : name)
+  return query === undefined ? url : `${login}${address}?${translated.join('&')}`
+}
+
+function misplacedError(): HoldfastError {
+  return new HoldfastError('HF_CONFIG_INVALID', {
+    detail: 'the database URL has a parameter about TLS in a place where it would be ignored',
+    fix: 'Write `?` before the first parameter, and `&` before each further one.',
+  })
 }
 
 function unknownError(name: string | undefined): HoldfastError {

@@ -25,6 +25,8 @@ import type { ClientAdapter } from '../database.ts'
 /** The SQLSTATE of every statement in an aborted transaction. */
 export const ABORTED_SQLSTATE = '25P02'
 
+const INTERNAL_ERROR_SQLSTATE = 'XX000'
+
 /** Matches the errors of postgres.js 4 and Kysely for a COMMIT that became a ROLLBACK. Kysely has changed its message. */
 const NOTICED_ROLLBACK = /rolled back|^AbortedTransactionError/i
 
@@ -106,6 +108,9 @@ export class ClientConnection implements Connection {
   /** Like `findServerError`, with the SQLSTATE that a single server would report. */
   findServerError(thrown: unknown): Error | undefined {
     const error = findServerError(thrown)
+    // This is how a pooler reports that it ends the connection. PostgreSQL's own errors name a routine.
+    if (error?.code === INTERNAL_ERROR_SQLSTATE && Object(error).routine === undefined)
+      return undefined
     this.#adapter?.normalizeError(error)
     return error
   }
