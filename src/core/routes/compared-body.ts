@@ -17,7 +17,7 @@ export async function describeBody(request: RereadableBody, contentType: string)
   try {
     return isJson(contentType) ? JSON.parse(bytes.toString()) : digestOf(bytes)
   } catch {
-    // The route decides how to answer malformed JSON.
+    // The route decides how to respond to malformed JSON.
     return digestOf(bytes)
   }
 }

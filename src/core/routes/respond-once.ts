@@ -110,7 +110,7 @@ const slowHashes = new SlowHashQueue()
 /** These statuses invite the client to repeat the same request. */
 const TRANSIENT_STATUSES = new Set([401, 403, 408, 425, 429])
 
-/** The codes that are answered here (other-errors-reach-the-framework). */
+/** The codes that get a response here (other-errors-reach-the-framework). */
 const PROTOCOL_ERROR =
   /^HF_(?:IDEMPOTENCY_KEY_|INPUT_INVALID|BODY_TOO_LARGE|REQUEST_MALFORMED|OVERLOADED)/
 
