@@ -9,11 +9,25 @@
 import { globSync, readFileSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { transformSync } from 'esbuild'
-import { type OutputOptions, rolldown } from 'rolldown'
+import { type OutputOptions, type Plugin, rolldown } from 'rolldown'
 import { findViolations } from './check-licenses.ts'
 import { inlineSql } from './inline-sql.ts'
 
 const TARGET = 'node26'
+
+/** Matches an export with a minified name, which only other chunks read. */
+const INTERNAL_EXPORT =
+  /^(Object\.defineProperty\(exports, "[\w$]{1,2}", \{)\s+enumerable: true,\s+get: function\(\) \{\s+return (\S+);\s+\}\s+\}/gm
+
+/** Writes each of these on one line instead of six. The runtime has about 2,000. */
+const shortenInternalExports: Plugin = {
+  name: 'shorten-internal-exports',
+  generateBundle(_, files) {
+    for (const file of Object.values(files))
+      if (file.type === 'chunk' && file.fileName.startsWith('chunks/'))
+        file.code = file.code.replaceAll(INTERNAL_EXPORT, '$1 get: () => $2 }')
+  },
+}
 
 /** A module is named by its path below `src`, without the extension. */
 export interface PackageModules {
@@ -68,7 +82,7 @@ async function emitCommonJs(
     input: Object.fromEntries(entryPoints.map((name) => [name, `./src/${name}.ts`])),
     external: (id) => installed.some((name) => `${id}/`.startsWith(`${name}/`)),
     platform: 'node',
-    plugins: [inlineSql],
+    plugins: [inlineSql, shortenInternalExports],
     preserveEntrySignatures: 'strict',
     experimental: { chunkOptimization: { avoidRedundantChunkLoads: false } },
     transform: { target, define },
