@@ -21,8 +21,14 @@ import { measureBytes, type Serialized } from '../model/serialization/serialize.
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { withShortLockWaits } from '../jobs/lock-waits.ts'
 
-/** How long chunks are gathered. While someone watches, the first after a pause is sent at once. */
-const BATCH_MS = { usual: 50, watched: 10 }
+const BATCH_MS = 50
+
+/**
+ * While a run is watched, a batch follows the previous one after this time for each of its chunks, up to `BATCH_MS`. The
+ * tokens of a model are therefore sent at once, and a faster writer still causes few commits.
+ */
+const WATCHED_CHUNK_MS = 5
+
 const CHUNKS_MAX = 100_000
 const CHUNK_BYTES_MAX = 16_384
 const UNSAVED_BYTES_MAX = 67_108_864
@@ -94,7 +100,7 @@ interface Chunk {
 interface Batch {
   readonly chunks: Chunk[]
   readonly saved: PromiseWithResolvers<void>
-  readonly cancelTimer: () => void
+  cancelTimer: () => void
 }
 
 /** What a writer needs from its attempt. */
@@ -181,21 +187,32 @@ export class OutputWriter {
   }
 
   #add(chunk: Chunk): Batch {
-    const { timers } = this.#options.runtime.world
-    this.#batch ??= {
-      chunks: [],
-      saved: Promise.withResolvers(),
-      cancelTimer: timers.after(this.#gatherMs(), () => this.#flush()),
-    }
+    this.#batch ??= this.#startBatch()
     this.#batch.chunks.push(chunk)
     this.#unsavedBytes += chunk.data.length
     return this.#batch
   }
 
-  #gatherMs(): number {
+  #startBatch(): Batch {
     const { runtime, isWatched } = this.#options
-    if (!isWatched()) return BATCH_MS.usual
-    return Math.max(0, this.#flushedMs + BATCH_MS.watched - runtime.world.clock.monotonicMs())
+    const { timers } = runtime.world
+    const batch: Batch = {
+      chunks: [],
+      saved: Promise.withResolvers(),
+      cancelTimer: isWatched()
+        ? timers.after(0, () => this.#flushWhenDue(batch))
+        : timers.after(BATCH_MS, () => this.#flush()),
+    }
+    return batch
+  }
+
+  /** Sends the chunks of a watched run as soon as `WATCHED_CHUNK_MS` allows. */
+  #flushWhenDue(batch: Batch): void {
+    const { clock, timers } = this.#options.runtime.world
+    const pauseMs = Math.min(BATCH_MS, batch.chunks.length * WATCHED_CHUNK_MS)
+    const waitMs = this.#flushedMs + pauseMs - clock.monotonicMs()
+    if (waitMs > 0) batch.cancelTimer = timers.after(waitMs, () => this.#flushWhenDue(batch))
+    else this.#flush()
   }
 
   /** Removes a step's chunks from the batch that has not been sent. */
