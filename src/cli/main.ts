@@ -10,6 +10,7 @@
  */
 import { print } from './output.ts'
 import { runProgram } from './program.ts'
+import { refuseWorkers } from './refuse-workers.ts'
 
 // A write error on stdout ends the output but not the command. A closed pipe (`holdfast dev |
 // head`) is harmless. Other errors, such as a full disk, leave a truncated file and must be
@@ -17,6 +18,7 @@ import { runProgram } from './program.ts'
 process.stdout.once('error', reportOutputError).on('error', () => undefined)
 process.stderr.on('error', () => undefined)
 
+refuseWorkers(process.argv.slice(2))
 void runProgram(process.argv.slice(2))
 
 function reportOutputError({ code, message }: NodeJS.ErrnoException): void {

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { after, test } from 'node:test'
+import { spawnCli } from '../../../test/support/command-line.ts'
 import { findCompileErrors } from '../../../test/support/compile.ts'
 import {
   programScenarioTemplate,
@@ -120,4 +121,26 @@ test('a scenario without a system or programs is rejected', async () => {
   writeFileSync(`${ROOT}/nothing/day.sim.ts`, 'export const scenario = { workload: () => {} }')
 
   await assert.rejects(loadTarget(`${ROOT}/nothing/day.sim.ts`), { message: /no system\.ts/ })
+})
+
+test('a command refuses a file that starts a worker, even if it does so later', async () => {
+  const folder = createProject(
+    'starts-worker',
+    `import { job, startWorker } from 'holdfast'
+    setTimeout(() => void startWorker({ jobs: [job({ name: 'mail', run() {} })] }), 100)`,
+  )
+
+  const { code, errors } = await spawnCli(['workflows', 'check', `${folder}/system.ts`])
+
+  assert.match(errors, /calls `startWorker`, which would run real work/)
+  assert.equal(code, 2)
+})
+
+test('a command that has only the PG* variables says how to use them', async () => {
+  mkdirSync(`${ROOT}/empty`, { recursive: true })
+
+  const environment = { PGHOST: 'db', DATABASE_URL: '' }
+  const { errors } = await spawnCli(['migrate', `${ROOT}/empty`], environment)
+
+  assert.match(errors, /DATABASE_URL is not set[^]*DATABASE_URL=postgres:\/\//)
 })

@@ -40,6 +40,7 @@ const PASTED_FORMS: readonly (readonly [form: RegExp, problem: string])[] = [
   [/^psql\s/, 'is a whole `psql` command. Keep only its URL'],
   [/^["'`]/, 'includes its quotation marks'],
   [/^\s/, 'begins with a space'],
+  [/:\[YOUR[-_]PASSWORD\]@/, 'still has the placeholder for the password'],
   [/^jdbc:/i, 'is a JDBC URL. Remove `jdbc:`'],
   [/^prisma[+:]/i, "leads to Prisma's HTTP service. Use the direct TCP URL of the database"],
   [/^https?:/i, "leads to an HTTP API. Use the provider's connection string for PostgreSQL"],
@@ -87,8 +88,11 @@ function readUrl(owner: string, environment: Environment): DatabaseAddress {
   const url = readDatabaseUrl(environment, 'DATABASE_URL', problems)
   if (url !== undefined)
     return { url, credentials: () => undefined, driver: {}, applicationConnections: 0 }
+  const [detail] = problems
+  if (detail !== undefined)
+    throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix: 'Correct the variable.' })
   throw new HoldfastError('HF_CONFIG_INVALID', {
-    detail: problems[0] ?? `${owner} has no database`,
+    detail: `${owner} has no database`,
     fix: `Pass the application's \`pg.Pool\` as \`pool\`, or set DATABASE_URL. ${PG_VARIABLES_FIX}`,
   })
 }

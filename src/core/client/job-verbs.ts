@@ -15,7 +15,6 @@ import type {
 } from '../model/jobs/work-filter.ts'
 import type {
   CancelOptions,
-  EnqueueOptions,
   JobFilter,
   JobReader,
   JobReference,
@@ -26,7 +25,7 @@ import type {
 import type { Job } from '../model/jobs/job.ts'
 import { type KeyRate, resolveKeyRate } from '../model/work-queue.ts'
 import { changeJobs, type JobAction, REFUSALS } from '../operate/jobs/changes.ts'
-import { enqueueJobs, type JobAccess } from '../jobs/enqueue.ts'
+import { enqueueJobs, type JobAccess, type JobEntry } from '../jobs/enqueue.ts'
 import {
   type Call,
   checkPage,
@@ -137,8 +136,12 @@ export function createJobWriter(
     unschedule: (job, id, options) => withJob(job, (access) => unscheduleJob(access, id, options)),
     setRate: (job, key, rate) => withJob(job, (access) => setRate(access, key, rate)),
     enqueueMany: (job, entries) => withJob(job, (access) => enqueueJobs(access, entries)),
-    enqueue: (job: JobReference, input?: unknown, options?: EnqueueOptions) =>
+    enqueue: (job: JobReference, input?: unknown, options?: Partial<JobEntry>) =>
       withJob(job, async (access) => {
+        if (options?.input !== undefined)
+          throw jobValues.invalidValue(
+            '`enqueue` takes the input as its second argument, not as an option',
+          )
         const [enqueued] = await enqueueJobs(access, [{ ...options, input }])
         assert(enqueued !== undefined, 'each entry has a result')
         return enqueued

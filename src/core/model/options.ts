@@ -69,7 +69,8 @@ export function invalidDeclaration(where: string, problem: string, fix?: string)
 /** Checks a numeric option. @throws HF_DECLARATION_INVALID */
 export function assertPositiveInteger(where: string, name: string, value: number): void {
   if (Number.isSafeInteger(value) && value >= 1) return
-  throw invalidDeclaration(where, `${name} must be a positive integer, but is ${value}`)
+  const given = typeof value === 'string' ? `the string ${JSON.stringify(value)}` : value
+  throw invalidDeclaration(where, `${name} must be a positive integer, but is ${given}`)
 }
 
 /** Converts a duration to milliseconds. @throws HF_DECLARATION_INVALID with the name of the option */

@@ -149,7 +149,7 @@ export type WorkerInterceptor = (
 
 let intercept: WorkerInterceptor = (options, proceed) => proceed(options)
 
-/** Lets `holdfast dev` add its tools to a worker that an application starts. */
+/** Lets `holdfast dev` add its tools to a worker that an application starts, and lets other commands refuse it. */
 export function interceptWorker(interceptor: WorkerInterceptor): void {
   intercept = interceptor
 }

@@ -24,8 +24,8 @@ import { withShortLockWaits } from '../jobs/lock-waits.ts'
 const BATCH_MS = 50
 
 /**
- * While a run is watched, a batch follows the previous one after this time for each of its chunks, up to `BATCH_MS`. The
- * tokens of a model are therefore sent at once, and a faster writer still causes few commits.
+ * While a run is watched, a batch follows the previous one after this time for each of its chunks, up to `BATCH_MS`.
+ * The tokens of a model are therefore sent at once, and a faster writer still causes few commits.
  */
 const WATCHED_CHUNK_MS = 5
 

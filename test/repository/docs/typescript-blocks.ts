@@ -36,7 +36,7 @@ export function modulesOf({ path, text }: Source): readonly Module[] {
   )
   const toModule = (code: string, { line }: Block): Module => ({
     file: `${folder}/${FILE_NAME.exec(code)?.[1] ?? `line-${line}.ts`}`,
-    text: code,
+    text: path.endsWith('/nextjs.md') ? withExtensions(code) : code,
   })
   return blocks.flatMap((block, index) => {
     const setup = /^setup\s([\s\S]*)/.exec(block.comment)?.[1] ?? ''
@@ -48,6 +48,11 @@ export function modulesOf({ path, text }: Source): readonly Module[] {
       .trimStart()
     return [{ ...toModule(code, block), ...(block.info === 'ts' ? {} : { ignored: UNUSED }) }]
   })
+}
+
+/** Next.js resolves imports as a bundler does, and refuses the extensions that the blocks need here. */
+function withExtensions(code: string): string {
+  return code.replaceAll(/'(\.\.?\/[\w./]+)'/g, "'$1.ts'")
 }
 
 /**

@@ -161,5 +161,5 @@ function assertUnambiguous(fields: readonly string[], refuse: Refuse): void {
 /** Rewrites `5/15`, which means every 15 from 5 on, as `5-59/15`. `position` is 0 for the second. */
 function closeSteps(field: string, position: number): string {
   const last = LAST_VALUES[position]
-  return last === undefined ? field : field.replaceAll(/(?<=^|,)(\w+)\//g, `$1-${last}/`)
+  return last === undefined ? field : field.replaceAll(/(?<=^|,)(\d+|[a-z]{3})\//gi, `$1-${last}/`)
 }

@@ -19,6 +19,20 @@ import { Slots } from './slots.ts'
 import { TimeZone } from './time-zone.ts'
 import { ZONE_FIX } from './zone-names.ts'
 
+/** The remedies for what other systems accept, by the message of `croner`. */
+const FIXES: readonly (readonly [cause: RegExp, fix: string])[] = [
+  [/larger than to/, 'A range cannot wrap around. Split it, as in 22-23,0-2 or FRI-SUN,MON.'],
+  [/steps cannot be greater/, "A step must fit its field. For an interval, write every: '90m'."],
+  [
+    /name has to stand alone/,
+    'Write the name of a day or a month with three letters, such as MON.',
+  ],
+  [
+    /L and LW|dayOfWeek is not a number/,
+    'L is the last day of the month, and FRI#L its last Friday. Other uses of L are not supported.',
+  ],
+]
+
 /** The slots of a cron expression. All times are in milliseconds since the Unix epoch. */
 export class CronSlots extends Slots {
   readonly #cron: Cron
@@ -83,7 +97,9 @@ function parse(where: string, expression: string): CronPattern {
   try {
     return new CronPattern(expression)
   } catch (error) {
-    throw invalid(isError(error) ? error.message.replace('CronPattern: ', '') : 'unknown')
+    const problem = isError(error) ? error.message.replace('CronPattern: ', '') : 'unknown'
+    const [, fix] = FIXES.find(([cause]) => cause.test(problem)) ?? []
+    throw invalidCron(where, expression, problem, fix)
   }
 }
 

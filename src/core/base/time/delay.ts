@@ -32,7 +32,7 @@ export function toDueTime(delay: Delay, toError: (detail: string) => Error): Due
     if (atMs <= TIME_MS_MAX) return { atMs: Math.max(atMs, 0) }
     throw toError('a delay must end at a valid date before the year 10000')
   }
-  if (typeof delay === 'number' && delay >= TIMESTAMP_MS_MIN)
+  if (typeof delay === 'number' && Number.isFinite(delay) && delay >= TIMESTAMP_MS_MIN)
     throw toError(`a delay of ${delay} milliseconds looks like a timestamp. Pass a Date instead`)
   const ms = signedDurationMs(delay, invalid)
   if (ms <= DELAY_MS_MAX) return { inMs: Math.max(ms, 0) }

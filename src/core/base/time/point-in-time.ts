@@ -59,6 +59,7 @@ function parseTime(typed: string, toError: (detail: string) => Error): TemporalV
     .replace(/ (?=[+-]\d)/, '')
   if (/^\d{4}-\d\d-\d\d(?:[T ][\d:.]+)?$/i.test(text))
     throw invalid(`has no time zone. Write a time with an offset or a zone, ${EXAMPLE}`)
+  if (!/^[+-]?\d{4}/.test(text)) throw invalid(`is not a valid time. Write ISO 8601, ${EXAMPLE}`)
   try {
     // A local time that daylight saving time skips or repeats is refused, unless its offset decides.
     return text.endsWith(']')

@@ -55,6 +55,7 @@ export abstract class Slots {
     }
     if (slots.length > 0 && slots.length <= BACKFILL_SLOTS_MAX) return slots
     throw new HoldfastError('HF_USAGE', {
+      ...(slots.length === 0 && { fix: 'Check that `from` is before `to`, and in the past.' }),
       detail: `a backfill needs 1 to ${BACKFILL_SLOTS_MAX} past occurrences, but this period has ${slots.length === 0 ? 'none' : 'more'}`,
     })
   }

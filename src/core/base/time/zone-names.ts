@@ -8,7 +8,7 @@ import { HoldfastError } from '../errors/error.ts'
 const ABBREVIATION = /^(?!GMT$)[a-z]{2,3}T$/i
 
 /** POSIX, PostgreSQL and the `Etc` zones count these hours westward, and everyone else eastward. */
-const NAMED_OFFSET = /^(?:Etc\/)?(?:UTC|GMT) ?[+-](?!0+$)(\d\d?)(?::?(\d\d))?$/i
+const NAMED_OFFSET = /^(Etc\/)?(?:UTC|GMT) ?([+-])(?![0:]+$)(\d\d?)(?::?(\d\d))?$/i
 
 const WINDOWS_NAME = / (?:Standard|Daylight|Summer) Time$/i
 
@@ -27,9 +27,15 @@ export function assertUnambiguousZone(where: string, name: string): void {
       'is an abbreviation, which can stand for several zones, with or without daylight saving time',
     )
   if (WINDOWS_NAME.test(name)) throw refuse('is a name as Windows writes it')
-  const [, hours, minutes = '00'] = NAMED_OFFSET.exec(name) ?? []
+  const [, etc, sign, hours, minutes = '00'] = NAMED_OFFSET.exec(name) ?? []
   if (hours === undefined) return
   const offset = `${hours.padStart(2, '0')}:${minutes}`
+  const reversed = `${sign === '+' ? '-' : '+'}${offset}`
+  if (etc !== undefined)
+    throw refuse(
+      `means '${reversed}', because the Etc zones reverse the sign of an offset`,
+      `If you mean that, write '${reversed}'. Otherwise name a city, such as 'Europe/Berlin'.`,
+    )
   throw refuse(
     'is ambiguous, because POSIX and the Etc zones reverse the sign of an offset',
     `${ZONE_FIX} For a fixed offset, write '+${offset}' east of Greenwich, or '-${offset}' west of it.`,

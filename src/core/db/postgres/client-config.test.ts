@@ -189,6 +189,7 @@ test('a URL that was pasted with something around it is refused with the cause',
   for (const [text, message] of [
     [`psql 'postgresql://${NEON}'`, /a whole `psql` command/],
     [`"postgresql://${NEON}"`, /quotation marks/],
+    ['postgresql://postgres:[YOUR-PASSWORD]@db/postgres', /placeholder/],
     [`jdbc:postgresql://${RDS}`, /JDBC/],
     ['prisma+postgres://accelerate.example/?api_key=npg_x', /Prisma's HTTP service/],
     ['https://abcdefgh.supabase.example', /an HTTP API/],

@@ -23,7 +23,7 @@ const FIXES: readonly (readonly [cause: RegExp, fix: string])[] = [
   ],
   [
     /does not support SSL/,
-    'The server has no TLS. Enable it there, or remove `sslmode` from the URL.',
+    'The server has no TLS. Enable it there, or remove `sslmode` and `channel_binding` from the URL.',
   ],
   [
     /certificate/i,

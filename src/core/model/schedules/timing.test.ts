@@ -43,7 +43,8 @@ test('a time zone is stored as it is written, unless it is ambiguous', () => {
     assert.equal(resolveTiming('test', { cron: '@daily', timeZone }).timeZone, timeZone)
   for (const [message, ...zones] of [
     [/abbreviation/, 'EST', 'pst', 'BST', 'CEST'],
-    [/reverse the sign/, 'UTC+2', 'GMT-02:00', 'Etc/GMT+2'],
+    [/reverse the sign/, 'UTC+2', 'GMT-02:00'],
+    [/means '-02:00'/, 'Etc/GMT+2'],
     [/Windows/, 'W. Europe Standard Time'],
   ] as const)
     for (const timeZone of zones)
@@ -62,4 +63,15 @@ test('a stored schedule keeps its meaning, although its declaration would now be
     assert.throws(() => resolveTiming('test', { cron, timeZone }))
     assert.equal(slotsOf({ name: 'test', cron, timeZone }).nextAfter(0), minutes * MINUTE)
   }
+})
+
+test('an expression that only another system can run is refused with what to write instead', () => {
+  for (const [cron, fix] of [
+    ['cron(0/30 20-2 ? * MON-FRI *)', /22-23,0-2/],
+    ['*/90 * * * *', /every: '90m'/],
+    ['0 9 * * Monday', /three letters/],
+    ['0 15 10 L-2 * ?', /uses of L/],
+  ] as const)
+    assert.throws(() => resolveTiming('test', { cron }), { fix }, cron)
+  assert.throws(() => resolveTiming('test', { cron: 'H/15 * * * *' }), { message: /'H\/15 / })
 })
