@@ -37,8 +37,9 @@ const claim = { scope: 'call:orders.touch:c', id: 'k' }
 const DONE: HandlerResult = { status: 200, body: 'done', events: [], isRefused: false }
 const REFUSED: HandlerResult = { status: 422, body: 'refused', events: [], isRefused: true }
 const WRITE = `insert into seen (key, n) values ('k', 1)`
+/** A connection that is being opened runs statements too, but these wait for nothing. */
 const OPEN_TRANSACTIONS = `select from pg_stat_activity where datname = current_database()
-  and backend_type = 'client backend' and xact_start is not null and pid <> pg_backend_pid()`
+  and backend_type = 'client backend' and xact_start is not null and (state <> 'active' or wait_event_type = 'Lock')`
 
 const succeed: Handler = async (tx) => tx.query(WRITE).then(() => DONE)
 const refuse: Handler = async (tx) => tx.query(WRITE).then(() => REFUSED)

@@ -83,7 +83,7 @@ test('unused-connections-are-closed: a pool that is never closed keeps no connec
   const url = await freshPostgresUrl()
   const count = `select from pg_stat_activity where datname = current_database() and application_name = 'holdfast'`
 
-  await runTogether(connectPostgres({ url }), 1)
+  await runTogether(connectPostgres({ url }), 3)
 
   await eventually(async () => (await queryOnce(url, count)).length === 0)
 })

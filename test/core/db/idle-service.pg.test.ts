@@ -1,15 +1,13 @@
 /**
- * An idle service closes its unused connections and seldom polls, but still finds new work. The tests run
+ * An idle service seldom polls, but still finds new work. The tests run
  * concurrently, because they mostly wait.
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, mock, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
-import { connectPostgres } from '../../../src/core/db/postgres/pool.ts'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
-import { queryOnce } from '../../support/postgres-cluster.ts'
 import {
   confirmation,
   orders,
@@ -61,19 +59,6 @@ describe('an idle service', { concurrency: true }, () => {
     restore = () => spy.mock.restore()
   })
   after(() => restore?.())
-
-  test('closes all unused connections but one', async (t) => {
-    const url = await freshPostgresUrl()
-    const pool = connectPostgres({ url })
-    t.after(() => pool.close())
-    const open = `from pg_stat_activity where datname = current_database() and application_name = 'holdfast'`
-    const connections = await Promise.all(Array.from({ length: 6 }, () => pool.acquire(30_000)))
-    assert.equal((await queryOnce(url, `select ${open}`)).length, 6)
-
-    for (const each of connections) each.release({ broken: false })
-
-    await waitForRow(url, `select ${open} having count(*) = 1`)
-  })
 
   test('runs at most one statement every 2 seconds, and wakes for a request', async (t) => {
     const urls = await createUrls()

@@ -54,7 +54,8 @@ const PRINTED = {
 function settingsOf(client: pg.Client) {
   const { host, port, user, database, password, ssl } = client
   const { sslNegotiation, connectionParameters } = Object(client)
-  const { checkServerIdentity, ...tls } = { ...Object(ssl), key: Object(ssl).key }
+  const { ca, cert, key, rejectUnauthorized, checkServerIdentity } = Object(ssl)
+  const tls = { ca, cert, key, rejectUnauthorized }
   const { options, application_name, lock_timeout } = connectionParameters
   return {
     address: [host, port, user, database, password],
@@ -124,6 +125,8 @@ test('security-parameters-are-never-ignored: those of other drivers are applied'
     ['sslmode=verify-full&sslrootcert=system', 'sslmode=verify-full'],
     ['sslrootcert=system&sslmode=no-verify', 'sslmode=verify-full'],
     ['sslaccept=strict', 'sslmode=verify-full'],
+    ['sslaccept=strict&sslmode=no-verify', 'sslmode=verify-full'],
+    ['sslaccept=strict&sslmode=disable', 'sslmode=disable'],
     ['channel_binding=require', 'sslmode=no-verify'],
     [
       'sslmode=verify-full&sslaccept=accept_invalid_certs&gssencmode=disable',

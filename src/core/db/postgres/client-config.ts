@@ -2,6 +2,7 @@
  * Combines a URL with the options of the application's pool into the configuration of a `pg` client. As in `pg`, the
  * URL replaces the pool's options, and the `PG*` variables supply what neither has.
  */
+import type { ConnectionOptions } from 'node:tls'
 import pg, { type ClientConfig } from 'pg'
 import { HoldfastError } from '../../base/errors/error.ts'
 import type { DatabaseCredentials } from './credentials.ts'
@@ -11,6 +12,8 @@ import { parseUrl } from './url.ts'
 export interface OwnClientConfig extends ClientConfig {
   /** See `channel-binding.ts`. */
   readonly requiresChannelBinding?: boolean
+  /** True if a server that has no TLS is used without it. */
+  readonly isTlsOptional?: boolean
 }
 
 /** The statement timeout, which equals the longest deadline that a caller can have. */
@@ -76,6 +79,7 @@ export function toClientConfig(
   }
   config.options ||= process.env['PGOPTIONS']
   assertTlsSetting(config.ssl)
+  if (parsed['sslaccept'] === 'strict' && config.ssl !== false) return withVerification(config)
   return config.requiresChannelBinding === true && !decidesTls(config) ? withTls(config) : config
 }
 
@@ -88,6 +92,12 @@ export function decidesTls({ ssl }: ClientConfig): boolean {
 /** Adds TLS without a check of the certificate, like libpq's `sslmode=require`. */
 export function withTls(config: OwnClientConfig): OwnClientConfig {
   return { ...config, ssl: { rejectUnauthorized: false } }
+}
+
+/** Prisma's `sslaccept=strict` verifies the certificate. Like Prisma by default, it does not insist on TLS. */
+function withVerification(config: OwnClientConfig): OwnClientConfig {
+  const { ca, cert, key }: ConnectionOptions = Object(config.ssl)
+  return { ...config, ssl: { ca, cert, key }, isTlsOptional: !decidesTls(config) }
 }
 
 /** If the variables name the host and decide about TLS, they describe this connection and not some other database. */

@@ -5,6 +5,7 @@ import { databaseError, isKnownError } from '../sqlstate.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import { isError } from '../../base/errors/is-error.ts'
 
+const LACKS_TLS = /does not support SSL/
 const REQUIRES_TLS = /no encryption|SSL off|SSL.* required|is insecure/i
 
 /** Poolers and the driver have no code for most causes, so each pattern is matched with the code and the message. */
@@ -22,7 +23,7 @@ const FIXES: readonly (readonly [cause: RegExp, fix: string])[] = [
     'Check the user and the password, and percent-encode special characters in the URL.',
   ],
   [
-    /does not support SSL/,
+    LACKS_TLS,
     'The server has no TLS. Enable it there, or remove `sslmode` and `channel_binding` from the URL.',
   ],
   [
@@ -76,6 +77,11 @@ export function toUnreachableError(
 /** True if a server may accept the same connection with TLS. Its message can be in any language. */
 export function mayRequireTls(error: unknown): boolean {
   return codeOf(error) === '28000' || REQUIRES_TLS.test(String(error))
+}
+
+/** True if the server has declined a request for TLS. */
+export function lacksTls(error: unknown): boolean {
+  return LACKS_TLS.test(String(error))
 }
 
 /** Returns the SQLSTATE or the operating system's code of a driver's error. */

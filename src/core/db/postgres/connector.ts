@@ -21,7 +21,7 @@ import { SessionRoutines } from '../session-routines.ts'
 import { SET_KEEPALIVES } from './abandoned-transactions.ts'
 import { decidesTls, type OwnClientConfig, toClientConfig, withTls } from './client-config.ts'
 import { PgConnection } from './connection.ts'
-import { codeOf, mayRequireTls, toUnreachableError } from './connection-errors.ts'
+import { codeOf, lacksTls, mayRequireTls, toUnreachableError } from './connection-errors.ts'
 import { type CredentialsProvider, requestCredentials } from './credentials.ts'
 import { describeSession, INSPECT_SESSION, type SessionRow, toLocalSettings } from './session.ts'
 import { SELECT_SESSION_SETTINGS, SessionCleaner, type SessionSetting } from './session-cleaner.ts'
@@ -164,6 +164,7 @@ export class Connector {
     }
     if (this.#requiresTls) return open(withTls(config))
     return open(config).catch(async (refusal: unknown) => {
+      if (config.isTlsOptional === true && lacksTls(refusal)) return open({ ...config, ssl: false })
       if (decidesTls(config) || !mayRequireTls(refusal)) throw refusal
       const connection = await open(withTls(config)).catch((error: unknown) => {
         throw error instanceof pg.DatabaseError ? error : refusal

@@ -19,7 +19,7 @@ const ACCEPTED = new Map<string, RegExp>([
   ['sslkey', /^/],
   ['sslnegotiation', /^/],
   ['channel_binding', /^(?:require|prefer|disable)$/],
-  ['sslaccept', /^accept_invalid_certs$/],
+  ['sslaccept', /^(?:strict|accept_invalid_certs)$/],
   ['rejectUnauthorized', /^false$/],
   ['gssencmode', /^(?:disable|prefer)$/],
   ['sslcertmode', /^allow$/],
@@ -30,7 +30,7 @@ const ACCEPTED = new Map<string, RegExp>([
 ])
 
 /** With these, other drivers verify the server with the usual certificate authorities. */
-const MEANS_VERIFY_FULL = /^(?:sslrootcert=system|sslaccept=strict|rejectUnauthorized=true)$/
+const MEANS_VERIFY_FULL = /^(?:sslrootcert=system|rejectUnauthorized=true)$/
 
 /** `pg` takes these for a request for TLS. */
 const MEANS_NO_TLS = /^ssl=(?:false|disable)$/
