@@ -30,8 +30,8 @@ test('behind two nginx proxies, an event arrives while its stream is open', asyn
   await using outer = await proxyTo(inner)
   let received = ''
   const receive = async (): Promise<void> => {
-    const { body } = await fetch(outer.origin, { signal: t.signal })
-    for await (const chunk of body ?? []) received += Buffer.from(chunk).toString()
+    const response = await fetch(outer.origin, { signal: t.signal })
+    for await (const chunk of response.body ?? []) received += Buffer.from(chunk).toString()
   }
 
   receive().catch(() => {})
