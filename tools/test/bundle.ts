@@ -16,6 +16,9 @@ import { inlineSql } from '../inline-sql.ts'
 const SOURCES = fileURLToPath(RUNTIME_SOURCES)
 const BUNDLE = fileURLToPath(BUNDLE_FOLDER)
 
+/** It finds the sources from its own path, so it has to stay in its own file. */
+const MODULE_ROOT = join(SOURCES, 'core/base/modules/module-root.ts')
+
 /** Writes the bundle, unless it was made from the same sources. */
 export async function updateBundle(): Promise<void> {
   const modules = globSync('**/*.ts', { cwd: SOURCES })
@@ -38,7 +41,12 @@ export async function updateBundle(): Promise<void> {
     // Some modules find others by their own location and extension. They expect this depth, as in the published package.
     chunkFileNames: 'chunks/[hash].ts',
     codeSplitting: {
-      groups: [{ debugName: 'public chunks', name: (id) => chunkOf.get(id) }],
+      groups: [
+        {
+          debugName: 'public chunks',
+          name: (id) => (id === MODULE_ROOT ? undefined : chunkOf.get(id)),
+        },
+      ],
       includeDependenciesRecursively: false,
     },
     comments: false,

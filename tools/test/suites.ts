@@ -31,12 +31,10 @@ const OWN_COMMANDS = ['test/citus', 'test/package']
 const BEHIND_PROXIES = [
   'test/conformance/work-queue/model.pg.test.ts',
   'test/conformance/own-clients/situations.pg.test.ts',
-  'test/conformance/work-queue/races.pg.test.ts',
   'test/conformance/work-queue/rules.pg.test.ts',
   'test/conformance/work-queue/events.pg.test.ts',
   'test/conformance/own-clients/faults.pg.test.ts',
   'test/conformance/own-clients/rollback.pg.test.ts',
-  'test/conformance/own-clients/worker.pg.test.ts',
 ]
 
 /** The suites, in the order in which they run. */
