@@ -66,7 +66,11 @@ test('a later process starts from the image of the same migrations, and from no 
   assert.deepEqual(warm, { initdbRuns: 0, migrations: 0, row: cold.row })
   // The random values of a migration must not depend on what its process has run before.
   assert.deepEqual(changed, { initdbRuns: 0, migrations: 1, row: { ...cold.row, version: 2 } })
-  assert.match(later.trace, /using Liftoff/)
-  const optimized = later.trace.match(/using TurboFan/g)?.length ?? 0
+  // Node.js strips types with WebAssembly too, unless its compile cache is warm. PostgreSQL is the largest module.
+  const compiled = later.trace.matchAll(/function (0x\w+)#\d+ using (\w+)/g)
+  const modules = Map.groupBy(compiled, ([, module]) => module)
+  const [postgres] = [...modules.values()].toSorted((one, other) => other.length - one.length)
+  assert.ok(postgres !== undefined, 'the trace lists the compiled functions')
+  const optimized = postgres.filter((each) => each[2] === 'TurboFan').length
   assert.ok(optimized <= OPTIMIZED_FUNCTIONS_MAX, `V8 has optimized ${optimized} functions`)
 })
