@@ -9,6 +9,8 @@ export interface RecordingProxy extends Disposable {
   readonly origin: string
   /** Returns the recorded bytes as Latin-1 text. */
   captured(): string
+  /** Closes the open connections, as a restart would. */
+  readonly cut: () => void
 }
 
 /** Starts a proxy on loopback. `target` is read for each connection, and '' refuses it. */
@@ -19,6 +21,9 @@ export async function startRecordingProxy(target: () => string): Promise<Recordi
     sockets.add(from)
     from.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', () => to.destroy())
     from.pipe(to)
+  }
+  const cut = (): void => {
+    for (const socket of sockets) socket.destroy()
   }
   const server = createServer((client) => {
     if (target() === '') {
@@ -34,9 +39,10 @@ export async function startRecordingProxy(target: () => string): Promise<Recordi
     // A TCP server's address is an object.
     origin: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     captured: () => Buffer.concat(chunks).toString('latin1'),
+    cut,
     [Symbol.dispose]: () => {
       server.close()
-      for (const socket of sockets) socket.destroy()
+      cut()
     },
   }
 }

@@ -44,7 +44,8 @@ export const SUBJECTS: readonly Subject[] = [
       A trigger gives each ready job a row in hf.job_turn, and claims read those in
       order, so that tenants and keys take turns. A claim also applies the limits: hf.job_start counts recent starts,
       hf.job_rate overrides the rate of single keys, and hf.job_breaker holds back keys that keep failing. If another
-      transaction has locked a running job, its worker extends the lease in hf.job_renewal instead.
+      transaction has locked a running job, its worker extends the lease in hf.job_renewal instead. With
+      hf.lifeline, other workers notice that its process has ended, and need not wait for the lease.
 
       hf.job_schedule has the schedules, each of which inserts a job when it is due. hf.job_declaration has the options
       that enqueuing from SQL needs, and hf.job_worker shows which names and versions still have a live worker. A

@@ -94,6 +94,17 @@ export interface Connection {
   release(options: { readonly broken: boolean }): void
 }
 
+/** A connection to a server that stays open for as long as this process lives, unless it is cut. */
+export interface Lifeline {
+  /** The process ID that the server has announced. */
+  readonly pid: number
+  /** The TCP port at this end, if there is one. */
+  readonly port: number | undefined
+  readonly ended: Promise<void>
+  /** Keeps it open until the result is called, even if its pool closes. It then does not keep the process alive. */
+  keep(): () => void
+}
+
 /** Manages a bounded set of connections to one database. */
 export interface ConnectionPool {
   /**
@@ -112,9 +123,13 @@ export interface ConnectionPool {
   /**
    * Calls `onNotification` for each NOTIFY on the channel, using a dedicated connection, and
    * returns a function that stops listening. Notifications may be lost. Omitted if no other process
-   * can send notifications.
+   * can send notifications. `onLifeline` receives each connection on which it listens.
    */
-  listen?(channel: string, onNotification: (payload: string) => void): () => void
+  listen?(
+    channel: string,
+    onNotification: (payload: string) => void,
+    onLifeline?: (lifeline: Lifeline) => void,
+  ): () => void
   /**
    * Creates a separate pool of one connection to the same database, which the caller must close.
    * Omitted if the database has no further connections.

@@ -151,8 +151,10 @@ class PooledDatabase implements Database {
     }
   }
 
-  listen(channel: string, onNotification: (payload: string) => void): (() => void) | undefined {
-    return this.#connections.listen?.(channel, onNotification)
+  listen(
+    ...subscriber: Parameters<NonNullable<ConnectionPool['listen']>>
+  ): (() => void) | undefined {
+    return this.#connections.listen?.(...subscriber)
   }
 
   openDedicated(): Database | undefined {

@@ -10,7 +10,7 @@
  *     (`sqlstate.ts`).
  */
 import type { HandlerExecutor, Rows, SqlExecutor, TransactionIsolation } from '../model/executor.ts'
-import type { Executor, Statement } from './connection.ts'
+import type { ConnectionPool, Executor, Statement } from './connection.ts'
 import type { ConnectionShare, ShareClaim } from './connection-share.ts'
 
 /** A statement that is sent together with COMMIT. */
@@ -170,7 +170,9 @@ export interface Database {
   /**
    * See `ConnectionPool.listen`. Returns `undefined` if no other process can send notifications.
    */
-  listen?(channel: string, onNotification: (payload: string) => void): (() => void) | undefined
+  listen?(
+    ...subscriber: Parameters<NonNullable<ConnectionPool['listen']>>
+  ): (() => void) | undefined
   /** See `ConnectionPool.openDedicated`. Returns `undefined` if the pool does not support it. */
   openDedicated?(): Database | undefined
   /** Present if writes need a quorum. Commits an empty transaction. @throws HF_DB_NO_QUORUM */

@@ -7,7 +7,6 @@ import { epochMs } from '../db/sql-times.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import { defaultSlots } from '../queue/limits.ts'
-import { describeExpiredLease } from '../queue/lease-duration.ts'
 import { PARKED_BY_CRASHES } from '../queue/crashes.ts'
 import type { ExpiredItem, Slot, WorkAttempt, WorkTable } from '../queue/kind.ts'
 import { QueueWorker } from '../queue/worker.ts'
@@ -125,10 +124,10 @@ export function createJobWorker(
       if (status === 'ready') engine.announce(name)
       else if (status !== 'scheduled' && parent !== null) engine.announce(parent.name)
     },
-    onLeaseExpired(item, facts) {
+    onLeaseExpired(item, cause) {
       statistics?.count(item.name, 'errors')
       if (item.status === 'parked') statistics?.count(item.name, 'failed')
-      reportExpiredLease(context, jobs, item, facts)
+      reportExpiredLease(context, jobs, item, cause)
     },
   })
   engine.wakeOnChanges(worker)
@@ -139,11 +138,11 @@ function reportExpiredLease(
   context: Runtime,
   jobs: ReadonlyMap<string, Job>,
   { name: job, id, status }: ExpiredItem,
-  facts: { readonly isAfterOutage: boolean },
+  cause: string,
 ): void {
   const service = context.work.name
   const change = status === 'ready' ? 'crashed' : status
-  const detail = status === 'parked' ? PARKED_BY_CRASHES : describeExpiredLease(facts)
+  const detail = status === 'parked' ? PARKED_BY_CRASHES : cause
   const parked = status === 'parked' ? jobs.get(job) : undefined
   if (parked !== undefined) {
     const error = new HoldfastError('HF_LEASE_EXPIRED', { detail })

@@ -5,8 +5,9 @@
  * the item counts against the limits, and the expiry of its lease is not a crash.
  *
  * Invariants:
- *   lease-lasts-while-function-runs: The lease is renewed until the function returns or the process ends.
- *   abandoned-functions-let-the-process-exit: Between two renewals, a stopped worker has no connection, and no timer
+ *   lease-lasts-while-function-runs: The lease is renewed until the function returns or the process ends. Another
+ *     worker then ends it, if the worker has a lifeline (`lifeline.ts`).
+ *   abandoned-functions-let-the-process-exit: Between two renewals, a stopped worker has no connection or timer
  *     that keeps the process alive.
  *   only-the-same-hold-is-renewed: A renewal applies only while the item's latest record is that of the same attempt.
  */
@@ -63,12 +64,21 @@ export class AbandonedFunctions {
   readonly #context: Runtime
   readonly #kind: WorkTable
   readonly #held = new Set<Held>()
+  readonly #onChanged: () => void
   #cancelTimer: (() => void) | undefined
   #isSending = false
 
-  constructor(context: Runtime, kind: WorkTable) {
+  /** `onChanged` is called when `attempts` has changed. */
+  constructor(context: Runtime, kind: WorkTable, onChanged: () => void) {
     this.#context = context
     this.#kind = kind
+    this.#onChanged = onChanged
+  }
+
+  /** The item's ID and the attempt's number for each function that has not returned, with a slash between them. */
+  get attempts(): readonly string[] {
+    const running = [...this.#held].filter(({ hasReturned }) => !hasReturned)
+    return running.map(({ item }) => `${item.id}/${item.attempt}`)
   }
 
   /** Renews the lease of an item until its function has returned, and then makes the item ready. */
@@ -76,8 +86,10 @@ export class AbandonedFunctions {
     const held = { item, database, hasReturned: false }
     this.#held.add(held)
     this.#schedule()
+    this.#onChanged()
     await returned
     held.hasReturned = true
+    this.#onChanged()
     await this.#send()
   }
 

@@ -9,7 +9,6 @@
  *   history-keeps-first-and-latest: A history keeps its first records, which usually show the cause, and its latest
  *     ones. Once it is full, a `retryAfter` replaces the one before it, so that polling does not push out the errors.
  */
-import { LEASE_EXPIRED } from './lease-duration.ts'
 import { epochMs } from '../db/sql-times.ts'
 import type { Code } from '../base/errors/code.ts'
 import { redactStack } from '../telemetry/redact.ts'
@@ -123,13 +122,13 @@ export function toOwner(claimId: string, { settings }: Pick<Runtime, 'settings'>
   return parts.slice(0, parts.findLastIndex(Boolean) + 1).join(' ')
 }
 
-/** The SQL for the record of an `item` whose lease has expired. It is null if the item has no owner. */
-export const EXPIRED_RECORD_SQL: string = `
+/** Returns the SQL for the record of an `item` whose lease has been ended. It is null if the item has no owner. */
+export const expiredRecordSql = (message: string): string => `
   case when item.owner is not null then jsonb_strip_nulls(jsonb_build_object(
     'attempt', ${ATTEMPT_SQL},
     'startedAtMs', ${epochMs('coalesce(started_at, enqueued_at)')},
     'code', 'HF_LEASE_EXPIRED',
-    'message', '${LEASE_EXPIRED}',
+    'message', '${message}',
     'worker', nullif(split_part(item.owner, ' ', 2), ''),
     'release', substring(item.owner from '^[^ ]+ [^ ]* (.+)')
   )) end`

@@ -71,11 +71,8 @@ export interface WorkKind<Item extends ClaimedItem> extends WorkTable {
   createAttempt(item: Item, slot: Slot): WorkAttempt
   /** Called when an attempt has ended, unless its outcome could not be saved. */
   onEnded(item: Item, outcome: Outcome): void
-  /**
-   * Called for each expired lease that this worker's poll has ended. `isAfterOutage` is true if its own polls have
-   * failed during that lease.
-   */
-  onLeaseExpired(item: ExpiredItem, facts: { readonly isAfterOutage: boolean }): void
+  /** Called for each lease of another claim that this worker has ended. `cause` is a sentence for the log. */
+  onLeaseExpired(item: ExpiredItem, cause: string): void
 }
 
 /** What an attempt gets from its worker. */

@@ -29,16 +29,12 @@ export const LEASE_EXPIRED: string =
   'Its worker has ended, has lost its connection to the database, or has not responded for a whole lease. ' +
   ADVICE
 
-/** Explains an expired lease in the log of the worker that finds it. */
-export function describeExpiredLease({
-  isAfterOutage,
-}: {
-  readonly isAfterOutage: boolean
-}): string {
-  return isAfterOutage
-    ? 'Its lease has expired after the database was unavailable, and its worker has not renewed it since'
-    : LEASE_EXPIRED
-}
+/** Explains a lease that has expired while the polls of the worker that finds it were failing. */
+export const EXPIRED_AFTER_OUTAGE =
+  'Its lease has expired after the database was unavailable, and its worker has not renewed it since'
+
+/** Explains a lease that was ended early (`ended-workers.ts`). */
+export const PROCESS_ENDED = 'The process of its worker has ended'
 
 /** Explains a lost lease in the log of the worker that had it. `isUnconfirmed` is true if its renewals have failed. */
 export function describeLostLease(context: Worker, isUnconfirmed: boolean): string {

@@ -12,7 +12,7 @@
  *   overdue-timers-pin-no-scan: The timers that a poll has had to leave, such as those of locked items, get a span of
  *     their own. The scans of later polls and claims skip the time between that span and the present.
  */
-import { appendRecordSql, EXPIRED_RECORD_SQL } from './history.ts'
+import { appendRecordSql, expiredRecordSql } from './history.ts'
 import { atMs, epochMs } from '../db/sql-times.ts'
 import type { Database } from '../db/database.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
@@ -27,6 +27,7 @@ import {
   selectHeldAccounts,
 } from './crashes.ts'
 import type { DeclaredQueue, ExpiredItem, WorkTable } from './kind.ts'
+import { LEASE_EXPIRED } from './lease-duration.ts'
 import { memoize } from './memoize.ts'
 import { isRenewedSql } from './renewals.ts'
 import { RENEWAL_MS_MAX, setStatusSql } from './transitions.ts'
@@ -87,6 +88,27 @@ const SET_READY_OR_PARKED = setStatusSql(
   `case when not ${IS_PARKING} then clock_timestamp() end`,
 )
 
+/**
+ * Returns the update that makes the items in `due` ready, for which a trigger adds their turns, or parks them after too
+ * many crashes. `message` explains the end of a lease in the history.
+ */
+export const wakeSql = ({ table }: WorkTable, message: string): string => `
+  update hf.${table} as item
+  set crashes = crashes + is_crash::int,
+    error = case when ${IS_PARKING} then '${PARKED_BY_CRASHES}' else error end,
+    error_pattern = case when ${IS_PARKING} then hf.error_pattern('${PARKED_BY_CRASHES}') else error_pattern end,
+    -- An expired lease is an interrupted attempt, which its own worker could not record.
+    error_code = case when item.owner is null then error_code else 'HF_LEASE_EXPIRED' end,
+    attempt_history = (
+      select ${appendRecordSql('attempt_history', 'record')}
+      from (select ${expiredRecordSql(message)} as record ${OPTIMIZATION_FENCE}) as expired
+    ),
+    ${SET_READY_OR_PARKED}
+  from due
+  where item.ctid = row_address
+    and ${isHeldSql()}
+  returning name, id, status, was_leased, is_crash`
+
 /** Locks the expired timers, and the expired leases that this worker may take over. */
 const dueTimersSql = (kind: WorkTable): string =>
   timersSql(kind, {
@@ -142,7 +164,7 @@ const isDueSoonSql = (column: string): string =>
  * `$3` is `worker`, `$4` is `running` and `$5` is `mayTakeOver`.
  */
 const pollSql = memoize(
-  (kind: WorkTable, { table }: WorkTable = kind) => `
+  (kind: WorkTable) => `
   -- Lock the items whose timers or leases have expired.
   with due as materialized (
     select
@@ -154,24 +176,7 @@ const pollSql = memoize(
     from ${dueTimersSql(kind)}
   ),
 
-  -- Make them ready, for which a trigger adds their turns, or park them after too many crashes.
-  woken as (
-    update hf.${table} as item
-    set crashes = crashes + is_crash::int,
-      error = case when ${IS_PARKING} then '${PARKED_BY_CRASHES}' else error end,
-      error_pattern = case when ${IS_PARKING} then hf.error_pattern('${PARKED_BY_CRASHES}') else error_pattern end,
-      -- An expired lease is an interrupted attempt, which its own worker could not record.
-      error_code = case when item.owner is null then error_code else 'HF_LEASE_EXPIRED' end,
-      attempt_history = (
-        select ${appendRecordSql('attempt_history', 'record')}
-        from (select ${EXPIRED_RECORD_SQL} as record ${OPTIMIZATION_FENCE}) as expired
-      ),
-      ${SET_READY_OR_PARKED}
-    from due
-    where item.ctid = row_address
-      and ${isHeldSql()}
-    returning name, id, status, was_leased
-  )
+  woken as (${wakeSql(kind, LEASE_EXPIRED)})
 
   -- The scans below still see the items as they were before this statement.
   select

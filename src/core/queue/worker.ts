@@ -20,6 +20,7 @@ import type { Runtime } from '../runtime/runtime.ts'
 import { type Claimed, Claimer } from './claimer.ts'
 import { AbandonedFunctions } from './abandoned-functions.ts'
 import { CountedStarts, type UnusedStart } from './counted-starts.ts'
+import { EndedWorkers } from './ended-workers.ts'
 import { LeaseKeeper } from './heartbeat.ts'
 import type {
   ClaimedItem,
@@ -31,7 +32,14 @@ import type {
   WorkKind,
 } from './kind.ts'
 import { DUE_SOON } from './kind.ts'
-import { LEASE_MS_DEFAULT, leaseMsOf } from './lease-duration.ts'
+import {
+  EXPIRED_AFTER_OUTAGE,
+  LEASE_EXPIRED,
+  LEASE_MS_DEFAULT,
+  leaseMsOf,
+  PROCESS_ENDED,
+} from './lease-duration.ts'
+import { LIFELINE_CHANNEL, LifelineRecord } from './lifeline.ts'
 import type { Line, Polled } from './line.ts'
 import { LostClaims } from './lost-claims.ts'
 import { LostTurns } from './lost-turns.ts'
@@ -57,6 +65,13 @@ const POLL_MS_MIN = 20
 
 /** The time for handing over the attempts that have not finished by the end of a shutdown's grace period. */
 const HANDOVER_MS = 4_000
+
+/** How a worker and those of other processes notice each other's end. */
+interface Peers {
+  readonly own: LifelineRecord
+  readonly others: EndedWorkers
+  readonly unlisten: (() => void) | undefined
+}
 
 /** Claims and runs the items of a kind. */
 export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
@@ -95,6 +110,8 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   readonly #notifiedMs = { named: -Infinity, empty: -Infinity }
   #purgeFromMs = -Infinity
   #unlisten: (() => void) | undefined
+  /** Present on a server, where other processes can have workers too. */
+  #peers: Peers | undefined
   /** The monotonic time at which all lines have last been swept or asked. */
   #lookedMs = -Infinity
   #isPolling = false
@@ -104,7 +121,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     this.#context = context
     this.#kind = kind
     this.#leases = new LeaseKeeper(context, kind)
-    this.#abandoned = new AbandonedFunctions(context, kind)
+    this.#abandoned = new AbandonedFunctions(context, kind, () => void this.#peers?.own.update())
     this.#pacing = new Pacing(context.world, this.#leases)
     this.#starts = new CountedStarts(context, kind, {
       id: () => this.#id,
@@ -145,18 +162,20 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     this.#unlisten = database.listen?.(this.#kind.channel, (name) => this.#onNotification(name))
     this.#lostTurns.start()
     this.#leases.start(this.#id)
+    if (database.isServer === true) this.#peers = this.#joinPeers()
     this.#claimer.start()
     this.#loop.start()
   }
 
   async stop(): Promise<void> {
     this.#unlisten?.()
+    this.#peers?.others.stop()
     const graceMs = Math.max(0, this.#context.shutdown?.deadline?.remainingMs() ?? 0)
     await this.#loop.stop({ graceMs, abandonMs: graceMs + HANDOVER_MS })
     await Promise.all([
       this.#claimer.stop().catch((error: unknown) => this.#loop.report(error)),
       this.#lostClaims.release().catch((error: unknown) => this.#loop.report(error)),
-      this.#leases.stop(),
+      this.#leave(),
     ])
   }
 
@@ -211,6 +230,38 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     return this.#loop.isStopping || this.#context.shutdown?.deadline !== undefined
   }
 
+  #joinPeers(): Peers {
+    const id = this.#id
+    const own = new LifelineRecord(this.#context, {
+      id,
+      isRunningItems: () => this.#leases.attempts.length > 0,
+      listAbandoned: () => this.#abandoned.attempts,
+      dedicated: this.#leases.dedicated,
+    })
+    const others = new EndedWorkers(this.#context, this.#kind, {
+      id,
+      queues: this.#kind.queues,
+      onTakenOver: (crashed) => {
+        for (const each of crashed) this.#kind.onLeaseExpired(each, PROCESS_ENDED)
+        this.lookForWork()
+      },
+    })
+    const onNotification = (worker: string): void => void (worker === id || others.look())
+    const unlisten = this.#context.database.listen?.(LIFELINE_CHANNEL, onNotification, (lifeline) =>
+      own.onLifeline(lifeline),
+    )
+    return { own, others, unlisten }
+  }
+
+  async #leave(): Promise<void> {
+    if (this.#peers !== undefined) {
+      const stopped = this.#peers.own.stop()
+      this.#peers.unlisten?.()
+      await stopped
+    }
+    await this.#leases.stop()
+  }
+
   #look(lines: readonly Line[]): void {
     for (const line of lines) line.lookIn(0)
     this.#claimer.wake()
@@ -224,6 +275,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   #onNotification(name: string): void {
     if (name.endsWith(DUE_SOON)) return this.#onDueSoon(name.slice(0, -DUE_SOON.length))
     this.#leases.look(name)
+    this.#peers?.others.onActivity()
     if (name === '') {
       this.#notifiedMs.empty = this.#dueMs.look = this.#nowMs
       this.#loop.wake()
@@ -289,8 +341,10 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       // A lease that was last renewed before an outage is taken over within this time after it.
       const isAfterOutage =
         startedMs - this.#pollFailedMs < leaseMsOf(this.#context) + RENEWAL_MS_MAX
-      for (const each of found.expired) this.#kind.onLeaseExpired(each, { isAfterOutage })
+      const cause = isAfterOutage ? EXPIRED_AFTER_OUTAGE : LEASE_EXPIRED
+      for (const each of found.expired) this.#kind.onLeaseExpired(each, cause)
       this.#lookAfter(found, isSweep, startedMs)
+      this.#peers?.others.onActivity()
     } catch (error) {
       this.#pollFailedMs = this.#nowMs
       if (hasSlept) due.takeover = Infinity
@@ -400,6 +454,7 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
 
   async #run(line: Line, item: Item, attempt: WorkAttempt, claimedMs: number): Promise<void> {
     let outcome: Outcome | undefined
+    this.#peers?.own.onStarted()
     try {
       outcome = await this.#leases.run(attempt, line.queue, claimedMs)
       // The regular polls find a later timer in time.

@@ -17,6 +17,7 @@ import { COPY_TABLES } from '../db/tables/copies.ts'
 import { ERASURE_FENCE } from '../db/tables/erasure.ts'
 import { INBOX_TABLES } from '../db/tables/inbox.ts'
 import { LEASE_TABLES } from '../db/tables/leases.ts'
+import { LIFELINE_TABLES } from '../db/tables/lifelines.ts'
 import { OUTBOX_TABLES } from '../events/outbox/tables.ts'
 import { PRODUCER_TABLES } from '../db/tables/producers.ts'
 import { RECOVERY_TABLES } from '../db/tables/recovery.ts'
@@ -97,4 +98,5 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
   { number: 12, name: 'lost_turns', sql: QUEUE.backfill },
   { number: 13, name: 'erasure', sql: ERASURE_FENCE },
   { number: 14, name: 'old_rows', sql: OLD_ROWS },
+  { number: 15, name: 'lifelines', sql: LIFELINE_TABLES },
 ]

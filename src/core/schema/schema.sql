@@ -22,7 +22,8 @@
 -- trigger gives each ready job a row in hf.job_turn, and claims read those in order, so that tenants and keys take
 -- turns. A claim also applies the limits: hf.job_start counts recent starts, hf.job_rate overrides the rate of single
 -- keys, and hf.job_breaker holds back keys that keep failing. If another transaction has locked a running job, its
--- worker extends the lease in hf.job_renewal instead.
+-- worker extends the lease in hf.job_renewal instead. With hf.lifeline, other workers notice that its process has
+-- ended, and need not wait for the lease.
 --
 -- hf.job_schedule has the schedules, each of which inserts a job when it is due. hf.job_declaration has the options
 -- that enqueuing from SQL needs, and hf.job_worker shows which names and versions still have a live worker. A
@@ -301,6 +302,18 @@ create table hf.job_renewal (
   primary key (id, owner)
 );
 create index job_renewal_expiry on hf.job_renewal (expires_at);
+
+-- The connections of each worker, whose end shows that its process has ended.
+create unlogged table hf.lifeline (
+  worker       text collate "C" not null, -- Begins the owner of each of its leases
+  pids         int[] not null,            -- The server processes of those connections
+  server_state text not null,             -- Changes when the server restarts, or an operator ends a connection
+  abandoned    text[] not null,           -- The ID and attempt of each function that still runs although its attempt
+                                          -- has ended
+  seen_at      timestamptz not null,
+  ended_at     timestamptz,               -- When another worker has found the connections gone
+  primary key (worker)
+);
 
 -- One row per schedule. A declared one has an empty ID. Each slot copies key, version, input and context to a job.
 create table hf.job_schedule (

@@ -41,7 +41,7 @@ export interface WorkerOptions extends WorkerDeclarations, InstrumentListeners {
   /**
    * How long this process may fail to renew the lease of a running job or step before another one takes it over,
    * from 5 seconds to 1 hour. Raise it above the longest time for which your code blocks the event loop. After a
-   * crash, the work of this process waits for that long.
+   * crash that the database cannot see, as behind a proxy, the work of this process waits for that long.
    *
    * @defaultValue '15s'
    */

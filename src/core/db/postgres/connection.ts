@@ -20,7 +20,7 @@
  *
  * Only the public API of `pg` is used (ADR 0083), and the client's `processID` and `connectionParameters`.
  */
-import type { Socket } from 'node:net'
+import { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type Client, DatabaseError } from 'pg'
 import type { RowMode, Rows } from '../../model/executor.ts'
@@ -80,6 +80,8 @@ type Done = (error?: unknown) => void
 export class PgConnection {
   /** Called for each NOTIFY on a channel that this connection listens on. */
   onNotification = (_channel: string, _payload: string): void => {}
+  /** Called when the connection is lost or closed, possibly more than once. */
+  onClosed = (): void => {}
   /** Set once after the connection is opened. PGlite has none. */
   session: Session | undefined
   /** Set once on a connection to PostgreSQL that can keep statements (pooler-tracks-whatever-stays-prepared). */
@@ -146,6 +148,11 @@ export class PgConnection {
   /** The process ID that the server or the pooler announced. */
   get processId(): unknown {
     return Reflect.get(this.#client, 'processID')
+  }
+
+  /** The TCP port at this end, if there is one. */
+  get localPort(): number | undefined {
+    return this.#stream instanceof Socket ? this.#stream.localPort : undefined
   }
 
   /** True while statements can be sent. */
@@ -215,6 +222,12 @@ export class PgConnection {
   destroy(): void {
     this.#markClosed(undefined)
     this.#stream.destroy()
+  }
+
+  /** Lets the process exit. A socket stays open until then, and any other stream is closed. */
+  unref(): void {
+    if (this.#stream instanceof Socket) this.#stream.unref()
+    else this.destroy()
   }
 
   #runAndClean<Row>(commands: readonly Command[], results: Rows<Row>[]): Promise<Rows<Row>[]> {
@@ -346,6 +359,7 @@ export class PgConnection {
   #markClosed(error: Error | undefined): void {
     this.#closeReason ??= error ?? new ConnectionLost('the connection ended')
     this.#onReady?.()
+    this.onClosed()
   }
 }
 

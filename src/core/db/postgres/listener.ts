@@ -13,7 +13,9 @@ import { Wakeup } from '../../base/async/wakeup.ts'
 import { qualify } from '../framework-schema.ts'
 import { afterUnref } from '../../base/world/node.ts'
 import { sleep } from '../../base/world/wait.ts'
+import type { Lifeline } from '../connection.ts'
 import type { PgConnection } from './connection.ts'
+import { HeldLifeline } from './held-lifeline.ts'
 
 /** The delay between connection attempts, in milliseconds. */
 const RECONNECT_DELAY_MS = 2_000
@@ -27,6 +29,7 @@ const TIMERS = { after: afterUnref }
 interface Subscriber {
   readonly channel: string
   readonly onNotification: (payload: string) => void
+  readonly onLifeline: ((lifeline: Lifeline) => void) | undefined
 }
 
 /** It has a connection while it has subscribers. */
@@ -42,8 +45,12 @@ export class Listener {
   }
 
   /** Listens on a channel until the returned function is called. */
-  add(channel: string, onNotification: (payload: string) => void): () => void {
-    const subscriber = { channel, onNotification }
+  add(
+    channel: string,
+    onNotification: Subscriber['onNotification'],
+    onLifeline?: Subscriber['onLifeline'],
+  ): () => void {
+    const subscriber = { channel, onNotification, onLifeline }
     this.#subscribers.add(subscriber)
     this.#changed.signal()
     if (this.#stop === undefined) void this.#run((this.#stop = new AbortController()).signal)
@@ -64,7 +71,8 @@ export class Listener {
       try {
         const connection = await this.#open()
         if (connection === undefined) return
-        await this.#listen(connection, stop).finally(() => connection.destroy())
+        const lifeline = new HeldLifeline(connection)
+        await this.#listen(connection, lifeline, stop).finally(() => lifeline.release())
       } catch {
         // listener-never-gives-up: ignored, because the pool's other connections or `ListenConnector` report the
         // failure.
@@ -73,7 +81,7 @@ export class Listener {
     }
   }
 
-  async #listen(connection: PgConnection, stop: AbortSignal): Promise<void> {
+  async #listen(connection: PgConnection, lifeline: Lifeline, stop: AbortSignal): Promise<void> {
     const nameOf = ({ channel }: Subscriber): string => qualify(channel, connection.session?.schema)
     connection.onNotification = (name, payload) => {
       for (const each of this.#subscribers) if (nameOf(each) === name) each.onNotification(payload)
@@ -87,6 +95,7 @@ export class Listener {
       }
       await connection.script(`listen "${nameOf(next)}"`)
       served.add(next)
+      next.onLifeline?.(lifeline)
       next.onNotification('')
     }
   }

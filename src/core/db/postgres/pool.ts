@@ -126,8 +126,8 @@ class PostgresPool implements ConnectionPool {
     return idle === undefined ? this.#open(deadline, isUrgent) : this.#checkOut(idle)
   }
 
-  listen(channel: string, onNotification: (payload: string) => void): () => void {
-    return this.#isClosed ? () => undefined : this.#listener.add(channel, onNotification)
+  listen(...subscriber: Parameters<Listener['add']>): () => void {
+    return this.#isClosed ? () => undefined : this.#listener.add(...subscriber)
   }
 
   openDedicated(): ConnectionPool {

@@ -41,6 +41,7 @@ export const FRAMEWORK_TABLES: readonly string[] = [
   'subscription',
   // These describe one database, and each shard keeps its own.
   'lease',
+  'lifeline',
   'migration',
   'migration_progress',
   'move_marker',
