@@ -9,7 +9,7 @@ import { startRecordingProxy } from '../../support/recording-proxy.ts'
 export async function startProcess(stack: AsyncDisposableStack, url: string) {
   const child = fork(new URL('lifeline-process.ts', import.meta.url), {
     execArgv: [...NODE_FLAGS],
-    env: { ...process.env, DATABASE_URL: url, HOLDFAST_LOG_LEVEL: 'silent' },
+    env: { ...process.env, DATABASE_URL: url, HOLDFAST_LOG_LEVEL: 'error' },
   })
   const exited = once(child, 'exit')
   const kill = async (): Promise<void> => {
