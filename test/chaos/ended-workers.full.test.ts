@@ -5,10 +5,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { eventually } from '../../support/eventually.ts'
-import { queryOnce } from '../../support/postgres-cluster.ts'
-import { startPostgres } from '../../support/postgres-server.ts'
-import { countRows, OWNER_ROW, startBusyProcess, startProcess, startProxy } from './lifeline-rig.ts'
+import { eventually } from '../support/eventually.ts'
+import { queryOnce } from '../support/postgres-cluster.ts'
+import { startPostgres } from '../support/postgres-server.ts'
+import {
+  countRows,
+  OWNER_ROW,
+  startBusyProcess,
+  startProcess,
+  startProxy,
+} from '../core/queue/lifeline-rig.ts'
 
 const ROUNDS = 100
 
