@@ -1,5 +1,5 @@
 /**
- * Keeps the table in `docs/reference/sweep.md` equal to the tested entries. To rewrite the table,
+ * Keeps the tables in `docs/reference/sweep.md` equal to the tested entries. To rewrite the tables,
  * run this file with `UPDATE_TABLE=1`, and then format the page.
  */
 import assert from 'node:assert/strict'
@@ -8,8 +8,7 @@ import { test } from 'node:test'
 import { type Entry, KINDS, listGroups, loadGroup } from './entry.ts'
 
 const PAGE = new URL('../../../docs/reference/sweep.md', import.meta.url)
-const TABLE = /^\| Library .*\n(?:\|.*\n)+/m
-const HEADER = ['Library', 'Version', 'Kind', 'The application uses', 'Planted bug']
+const TABLES = /^(?:(?:### .*\n\n)?Planted bug: .*\n\n(?:\|.*\n)+\n)+/m
 
 const PROJECTS = ['', 'tools/packages/build/', 'tools/packages/libraries/'].map(
   (path) => new URL(`../../../${path}`, import.meta.url),
@@ -28,32 +27,32 @@ function findMajorVersion(name: string, folder?: URL): string {
   return /^(?:0\.)?\d+/.exec(version)?.[0] ?? version
 }
 
-function toRow(entry: Entry): readonly string[] {
+function toRow(entry: Entry): string {
   const version =
     entry.package === undefined ? 'Node.js' : findMajorVersion(entry.package, entry.folder)
-  return [entry.name, version, entry.kind, entry.uses, entry.bug]
+  return `| ${entry.name} | ${version} | ${entry.uses} |\n`
 }
 
-function parseRow(line: string): readonly string[] {
-  return line
-    .split('|')
-    .slice(1, -1)
-    .map((cell) => cell.trim())
+/** Returns a table for each bug that is planted in these entries. */
+function toTables(entries: readonly Entry[]): string {
+  const header = '| Library | Version | The application uses |\n| --- | --- | --- |\n'
+  return [...Map.groupBy(entries, ({ bug }) => bug)]
+    .map(([bug, group]) => `Planted bug: ${bug}.\n\n${header}${group.map(toRow).join('')}\n`)
+    .join('')
 }
 
-test('the table lists exactly the tested entries', async () => {
+test('the tables list exactly the tested entries', async () => {
   const entries = (await Promise.all(listGroups().map(loadGroup))).flat()
-  const rows = KINDS.flatMap((kind) => entries.filter((each) => each.kind === kind)).map(toRow)
+  const expected = KINDS.map(
+    (kind) => `### ${kind}\n\n${toTables(entries.filter((each) => each.kind === kind))}`,
+  ).join('')
   if (process.env['UPDATE_TABLE'] === '1') {
-    const lines = [HEADER, HEADER.map(() => '---'), ...rows].map(
-      (row) => `| ${row.join(' | ')} |\n`,
-    )
-    const page = readFileSync(PAGE, 'utf8').replace(TABLE, () => lines.join(''))
+    const page = readFileSync(PAGE, 'utf8').replace(TABLES, () => expected)
     writeFileSync(PAGE, page)
   }
 
-  const table = TABLE.exec(readFileSync(PAGE, 'utf8'))?.[0] ?? ''
-  assert.deepEqual(table.trim().split('\n').slice(2).map(parseRow), rows)
+  const tables = TABLES.exec(readFileSync(PAGE, 'utf8'))?.[0] ?? ''
+  assert.equal(tables.replaceAll(/ +/g, ' ').replaceAll(/-{3,}/g, '---'), expected)
 })
 
 test('every group has a test file', async () => {
