@@ -159,12 +159,15 @@ test('the map warns about an objective that its dependencies cannot support', ()
 })
 
 test('the reference lists exactly the metrics that exist', () => {
-  const rows = readFileSync('docs/reference/metrics.md', 'utf8').matchAll(
-    /^\| `([a-z_]+)` +\| `([\w.]+)`/gm,
-  )
+  const page = readFileSync('docs/reference/metrics.md', 'utf8')
+  const rows = page.matchAll(/^\| `((?!process_|nodejs_)[a-z_]+)`/gm)
+  const undivided = /except within ([^.]+)\./.exec(page)?.[1]?.match(/\w+_\w+/g) ?? []
+  const separator = new RegExp(`(${undivided.join('|')})|_`, 'g')
+  const inOpenTelemetry = (name: string): string =>
+    name.replace(/_(total|seconds)$/, '').replaceAll(separator, (_, kept?: string) => kept ?? '.')
 
   assert.deepEqual(
-    [...rows].map(([, inPrometheus, name]) => `${inPrometheus} ${name}`).toSorted(),
+    [...rows].map(([, name = '']) => `${name} ${inOpenTelemetry(name)}`).toSorted(),
     Object.values(METRICS)
       .map((each) => `${prometheusName(each)} ${each.name}`)
       .toSorted(),
