@@ -1,5 +1,5 @@
 /**
- * Installs the packages that `npm ci` leaves out, when a command first needs them (ADR 0133).
+ * Installs the packages that `npm ci` leaves out, when a command first needs them.
  *
  * Each group in `tools/packages` is an npm package with its own lock file. Its direct dependencies are then linked into
  * the root's `node_modules`, so that the adapters, the examples and the tests all import the same copy.

@@ -2,7 +2,7 @@
  * Runs a benchmark in rounds, with its subjects interleaved.
  *
  * The speed of a shared machine changes from second to second. All subjects therefore stay running and are sampled
- * one after another, in alternating order, so that a slow period affects all of them (ADR 0028).
+ * one after another, in alternating order, so that a slow period affects all of them.
  */
 import type { Benchmark, Metric, Role, Sample, Sampler, Subject } from './benchmark.ts'
 import { median } from './statistics.ts'

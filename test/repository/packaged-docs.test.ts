@@ -55,8 +55,8 @@ test('a missing file, a missing heading and a link out of the package are report
 
 test('a link to a file that is not packaged becomes its text and its path', () => {
   assert.match(
-    String(packaged.get('docs/adr/0028-alternating-benchmark-samples.md')),
-    /\(findings \(`bench\/findings\.md` in Holdfast's repository\)\)/,
+    String(packaged.get('docs/failures/incomplete-saga.md')),
+    /A chaos test \(`test\/chaos\/kill\.system\.test\.ts` in Holdfast's repository\)/,
   )
 })
 

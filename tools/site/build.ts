@@ -1,5 +1,5 @@
 /**
- * `npm run docs -- build`: builds the documentation site into `dist/site` (ADR 0074).
+ * `npm run docs -- build`: builds the documentation site into `dist/site`.
  *
  * VitePress does not read `docs/` itself. It reads a copy that also has the generated pages.
  */
