@@ -1,5 +1,5 @@
 /**
- * A job is a function that runs in the background, outside a transaction, for up to days (ADR 0088).
+ * A job is a function that runs in the background, outside a transaction, for up to days (ADR 0101).
  */
 import type { Duration } from '../../base/time/duration.ts'
 import { checkVersions, type Upcasters } from '../versions.ts'
