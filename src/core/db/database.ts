@@ -3,7 +3,7 @@
  *
  * Invariants:
  *   database-waits-end-by-deadline: No caller waits beyond its deadline. The server gives each statement the time that
- *     was left when its round trip began, plus at most 10% and a second. ADR 0100 has the exceptions.
+ *     was left when its round trip began, plus at most 10% and a second. ADR 0083 has the exceptions.
  *   every-transaction-has-an-outcome: Every transaction is committed, rolled back, or reported as HF_DB_COMMIT_UNKNOWN.
  *   ended-transaction-rejects-statements: A transaction's executor rejects statements after the transaction has ended.
  *   database-errors-have-codes: Every database error is a `HoldfastError` whose code is derived from the SQLSTATE

@@ -8,7 +8,7 @@
  * A command usually runs without a savepoint, and inserts its inbox row with COMMIT. A business
  * error then rolls back, which releases the key's lock, and a second transaction stores it. A request
  * that may be a duplicate of such a command first gives it time to do that. It then inserts its row
- * and runs the handler in a savepoint, as every serializable command does (ADR 0084).
+ * and runs the handler in a savepoint, as every serializable command does (ADR 0017).
  *
  * Invariants:
  *   claim-precedes-the-handler: The claim is the first statement, and the handler does not start until the claim has

@@ -21,7 +21,7 @@
  *     writes WAL, so the commit waits, and a standby that confirms it also has the earlier WAL of the original.
  *   command-rows-need-key-lock: A transaction that inserts or cancels a command's row holds the key's lock.
  *
- * Source: IETF draft idempotency-key-header; ADR 0017 and ADR 0084.
+ * Source: IETF draft idempotency-key-header; ADR 0017.
  */
 import type { Database, Transaction } from '../db/database.ts'
 import type { Executor, Statement } from '../db/connection.ts'

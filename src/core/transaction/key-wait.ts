@@ -1,5 +1,5 @@
 /**
- * Lets a request wait for its idempotency key without a connection (ADR 0100).
+ * Lets a request wait for its idempotency key without a connection (ADR 0017).
  *
  * Requests with one key take turns in the instance's memory. The one whose turn it is tries the key's
  * lock in PostgreSQL, and polls while another instance holds it. Only that lock and the inbox decide

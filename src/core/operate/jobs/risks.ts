@@ -1,5 +1,5 @@
 /**
- * The one rule for every repair (ADR 0135): work runs again only if each of its risks has been named. This file has the
+ * The one rule for every repair (ADR 0116): work runs again only if each of its risks has been named. This file has the
  * risks of a job, and `../repairs/repair.ts` finds those of a run. The SQL refers to a row of `hf.job`.
  */
 import { usageError } from '../../base/errors/error.ts'

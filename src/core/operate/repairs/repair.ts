@@ -1,5 +1,5 @@
 /**
- * Decides what a repair does with a run and its descendants (ADR 0116, ADR 0135). It takes their journals, and returns
+ * Decides what a repair does with a run and its descendants (ADR 0116). It takes their journals, and returns
  * new ones and a report. It does no I/O, and runs no code of the workflow.
  *
  * Invariants:
