@@ -76,7 +76,7 @@ export interface Candidate {
   readonly hasOwner: boolean
   /** True if its table `restore`, which normally has one row, is new or truncated. */
   readonly mayBeEmptied: boolean
-  /** True if version 0.2 has migrated it last. Unlike `hf.migration`, the catalog needs no privilege. */
+  /** True if it has no `notify_at_commit`. Unlike `hf.migration`, the catalog needs no privilege. */
   readonly isOutdated: boolean
 }
 

@@ -249,7 +249,7 @@ async function verifyOwner(
   })
 }
 
-/** Returns the entry for the URL's `?schema=`. Only an owner of `hf` that version 0.2 has written has none. */
+/** Returns the entry for the URL's `?schema=`. A stored owner of `hf` without one has an unknown URL. */
 function urlEntriesOf(schema: string, { urlSchema }: SchemaState): readonly string[] {
   const name = urlSchema ?? (schema === DEFAULT_SCHEMA ? 'public' : undefined)
   return name === undefined ? [] : [URL_SCHEMA_ENTRY + name]

@@ -46,8 +46,8 @@ export interface OverrideSelector {
 export interface OperatorOverride extends OverrideSelector {
   readonly id: string
   /**
-   * What a stored change replaces. Further overrides of one part have numbers, as in `limits:2`. Without it, as in
-   * version 0.3, the change replaces `pause` and `limits`.
+   * What a stored change replaces. Further overrides of one part have numbers, as in `limits:2`. A change without a
+   * part replaces `pause` and `limits`.
    */
   readonly part?: OverridePart | `${OverridePart}:${number}` | null
   readonly limits: OverrideLimits

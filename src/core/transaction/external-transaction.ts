@@ -7,8 +7,8 @@
  *   caller-controls-the-transaction: This module never begins, commits or rolls back a transaction.
  *   canceled-key-never-runs: If a key is canceled before its work runs, the work never runs. Canceling a key does not
  *     affect completed work.
- *   tenants-have-their-own-keys: Each tenant has its own keys, and so has the code without a tenant. Version 0.2 did
- *     not record for whom it stored a key, so such a key counts for everyone until it expires.
+ *   tenants-have-their-own-keys: Each tenant has its own keys, and so has the code without a tenant. A key that is
+ *     stored without a record of whose it is counts for everyone until it expires.
  *   first-tenant-gets-plain-row: The first tenant to use a key stores it in a row whose ID depends only on the key.
  *     Each further tenant gets a row of its own, after that first transaction has ended.
  */

@@ -48,7 +48,7 @@ comment on column hf.kafka_position.confirmed_at     is 'No message from confirm
 comment on column hf.kafka_position.confirmed_offset is 'Differs from next_offset if a version without confirmed_at has moved the position';
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const KAFKA_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'kafka', sql: INITIAL },
   { number: 2, name: 'confirmed_positions', sql: CONFIRMED_POSITIONS },

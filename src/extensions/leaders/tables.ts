@@ -32,7 +32,7 @@ comment on column hf.token_epoch.token_base is 'The tokens of leaders in this ep
 comment on column hf.token_epoch.server_started_at is 'Start of the server on which token_base was last raised. Every physical restore changes it';
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const LEADER_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'leaders', sql: INITIAL },
 ]

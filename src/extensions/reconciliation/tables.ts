@@ -43,7 +43,7 @@ comment on column hf.difference.state    is 'See DifferenceState, or "States of 
 comment on column hf.difference.retries  is 'How often an operator had the repair repeated. Part of its idempotency key';
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const RECONCILIATION_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'reconciliation', sql: INITIAL },
 ]

@@ -164,7 +164,7 @@ export class RedisQueues implements PulledQueues {
   }
 
   #deleteUnusedConsumers(name: string): void {
-    // No delivery depends on it. It fails for a new queue, and under the permissions that 0.4 has generated.
+    // No delivery depends on it. It fails for a new queue, and for a Redis user who lacks the script's commands.
     this.#runScript(DELETE_CONSUMERS_SCRIPT, [name], []).catch(() => undefined)
   }
 

@@ -65,7 +65,7 @@ export const SET_IDLE_SCRIPT = `
   return 1`
 
 /**
- * Deletes the consumers that hold no message, such as those that 0.4 has created, one for each process. Redis creates
+ * Deletes the consumers that hold no message, such as those of processes that have ended. Redis creates
  * a running one again when it reads. A consumer with a message stays, because the message could never be claimed again.
  *
  * Key: the stream.

@@ -23,7 +23,7 @@ comment on column hf.heartbeat.lsn             is 'WAL position before the lates
 comment on column hf.heartbeat.promoted_at_lsn is 'WAL position at which this timeline began, if known';
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const REPLICA_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'replicas', sql: INITIAL },
 ]

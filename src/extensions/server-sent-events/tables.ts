@@ -50,7 +50,7 @@ begin
 end $$;
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const PUSH_MIGRATIONS: readonly Migration[] = [{ number: 1, name: 'push', sql: INITIAL }]
 
 const PURGE_ROWS = 1_000

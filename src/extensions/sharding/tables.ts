@@ -150,7 +150,7 @@ begin
 end $$;
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const SHARDING_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'sharding', sql: INITIAL },
   { number: 2, name: 'row_fence', sql: ROW_FENCE_FUNCTIONS },

@@ -145,7 +145,7 @@ function toReply(
   const { degraded } = incoming
   const stored = headOf(text)
   if (stored?.receipts !== undefined) incoming.positions.receipts.add(stored.receipts)
-  // A response that 0.4 has stored can have cookies with values.
+  // A stored response can have cookies with values, which are never replayed.
   const head =
     isPublic(incoming) && stored !== undefined
       ? { ...stored, cookies: cookies ?? keepRemovals(stored.cookies) }

@@ -7,8 +7,8 @@
  *     that it refused is rewritten, and into a form that it reads the same way. An upgrade therefore moves no schedule
  *     whose declaration is unchanged, and the workers of both versions agree on every row.
  *
- * That is why `0 12 * * ? *` is refused, although the place of its `?` shows that it comes from AWS. Version 0.4 has
- * run it every hour. With `cron(...)` around it, it is a new declaration.
+ * That is why `0 12 * * ? *` is refused, although the place of its `?` shows that it comes from AWS. A stored row with
+ * that text runs every hour. With `cron(...)` around it, it is a new declaration.
  */
 import type { HoldfastError } from '../errors/error.ts'
 import { invalidCron } from './cron.ts'

@@ -12,7 +12,7 @@
  *   stuck-statement-terminates-the-worker: A statement that cannot be canceled is stopped by terminating the worker. An
  *     on-disk database is then reopened with all committed data.
  *   commits-survive-a-kill: Committed data also survives if the process is killed, even during recovery
- *     (`npm run stress -- kills`). It may not survive a power loss, because PGlite never calls fsync.
+ *     (`npm run test:extended -- stress kills`). It may not survive a power loss, because PGlite never calls fsync.
  */
 import { mkdir, statfs } from 'node:fs/promises'
 import { join, resolve } from 'node:path'

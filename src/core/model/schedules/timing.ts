@@ -120,7 +120,7 @@ export function omitDefaults(text: string): string {
 /**
  * Reverses `formatTiming`. An unknown suffix stays in `cron`, so that `slotsOf` rejects it.
  *
- * Version 0.4 has stored no suffix for `'latest'`, whether or not the application had chosen that. Without
+ * A text without a suffix does not say whether the application has chosen `'latest'`. Without
  * `keepsOnlyLatest`, such a schedule therefore still runs only the latest occurrence, but drops none.
  */
 export function parseTiming({

@@ -159,7 +159,7 @@ const HAS_EVENTS_LEFT = `exists (
 const HAS_JOBS_LEFT = `exists (select from hf.job where ${IS_PENDING_JOB})
   or exists (select from hf.job_schedule where tenant = $1::text and ${isOwnedSql()})`
 
-/** Here, $1 is the tenant's label. A result of `runOnce` from version 0.4 has none, but ends with $2. */
+/** Here, $1 is the tenant's label. A result of `runOnce` without a label ends with $2 instead. */
 const ERASE_RESPONSES = countSql(`
   update hf.inbox
   set ${ERASE_RESPONSE_SQL}

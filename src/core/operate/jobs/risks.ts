@@ -23,7 +23,7 @@ const JOB_RISKS = [
     risk: 'duplicate',
     problem: 'may have taken effect, and no idempotency key prevents a repeat',
     // With a `final_error`, only `onFailed` runs again, unless the repair of a parent brings a canceled job back.
-    // Version 0.3 has stored a job that threw in its only attempt as failed.
+    // A job that threw in its only attempt can be stored as failed instead of parked.
     sql: `${IS_OUTCOME_UNKNOWN_SQL}
       or ${HAS_KEY_EXPIRED_SQL} and (final_error is null or is_canceled)
       or status = 'failed' and failures = 1 and error_code not in ${NOT_THROWN}`,
@@ -37,7 +37,7 @@ const JOB_RISKS = [
     risk: 'handled',
     problem:
       'has committed its `onFailed`, which is not undone and runs again after another failure',
-    // Version 0.3 has no mark, but it has set `setback_at` for every failure except one that `onFailed` has handled.
+    // A row without the mark has `setback_at` for every failure except one that `onFailed` has handled.
     sql: `status = 'failed' and (context->'isHandled' is not null or coalesce(setback_at, '-infinity') < started_at)`,
   },
   {

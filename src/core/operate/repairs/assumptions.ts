@@ -14,7 +14,7 @@ const BY_HAND = 'Do the work by hand, and use `--assume succeeded --result JSON 
 export function hasRunUnrecorded(entry: Entry): boolean {
   const task = taskOf(entry)
   if (task.state !== 'halted' || (entry.kind !== 'step' && entry.kind !== 'call')) return false
-  // Version 0.2 has stored no code.
+  // A setback without a code is recognized by its text.
   return (
     task.setback.code === 'HF_WORKFLOW_INVALID' || task.setback.error.includes('The step has run')
   )

@@ -71,8 +71,8 @@ export function findStanding(run: RunTree): Entry[] {
 }
 
 /**
- * True if the receiver has refused a step, and would only repeat that refusal for the same key. Version 0.2 has not
- * recorded that for a pivot, but it has compensated a run only if its pivot had no effect.
+ * True if the receiver has refused a step, and would only repeat that refusal for the same key. A pivot's entry
+ * can lack that record, but its run was then compensated only if the pivot had no effect.
  */
 export function isDeclined({ failure }: Journal, { step, isPivot }: Entry): boolean {
   if (step.effect === 'refused') return true

@@ -136,7 +136,7 @@ function descendantsOf({ runs }: RunRepair): RunRepair[] {
   return runs.concat(runs.flatMap(descendantsOf))
 }
 
-/** Version 0.3 has not stored who canceled a job, so its parent may have. */
+/** A canceled job without a reason may have been canceled by its parent. */
 function wasJobStopped({ isCanceled, cancelReason }: EndedJob): boolean {
   return isCanceled && cancelReason?.startsWith(CANCELED_BY_PARENT) !== false
 }
@@ -145,7 +145,7 @@ function wasStoppedByParent({ journal: { failure } }: RunTree): boolean {
   return failure?.reason === 'canceled' && failure.message.startsWith(CANCELED_BY_PARENT)
 }
 
-/** True for a step that has thrown in its only attempt, which version 0.3 has stored as an ordinary failure. */
+/** True for a step that has thrown in its only attempt, and is stored as an ordinary failure. */
 function hasThrownOnce({ kind, step }: Entry): boolean {
   const { failures, code = 'HF_FAIL_REQUESTED', retryAtMs } = step.setback ?? {}
   const isConclusive = code === 'HF_FAIL_REQUESTED' || code === 'HF_RETRY_REQUESTED'

@@ -31,7 +31,7 @@ comment on table hf.follower_position is 'Version of the last event of each stre
 comment on column hf.follower_position.event_id is 'ID of that event, unless the follower leaves it out';
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const FOLLOWER_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'followers', sql: INITIAL },
 ]

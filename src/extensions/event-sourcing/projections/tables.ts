@@ -150,7 +150,7 @@ end $$;
 comment on function hf.enter_bucket_to_project is 'The fence of a projector. It admits a sealed bucket, because the cut-over waits for its last events';
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const PROJECTION_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'projections', sql: INITIAL },
 ]

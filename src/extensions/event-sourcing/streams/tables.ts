@@ -94,7 +94,7 @@ end $$;
 comment on function hf.read_stream is 'One page of a stream. Each line of events is one event, with its fields separated by tabs';
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const STREAM_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'streams', sql: INITIAL },
 ]
