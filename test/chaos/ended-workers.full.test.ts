@@ -28,7 +28,10 @@ test('restarts of the database and cuts of connections start the job of no live 
   const { url } = server
   const direct = await startBusyProcess(stack, url)
   const proxy = await startProxy(stack, url)
+  // The first worker must not take the job of the second.
+  direct.child.kill('SIGSTOP')
   const proxied = await startBusyProcess(stack, proxy.url)
+  direct.child.kill('SIGCONT')
   const watching = await startProcess(stack, url)
   const isRecorded = `${OWNER_ROW} join pg_stat_activity on pid = pids[1]`
 
