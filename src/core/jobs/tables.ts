@@ -325,7 +325,7 @@ const QUEUE = queueSql('job', {
   lanes: LANES,
 })
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const JOB_MIGRATIONS: readonly Migration[] = [
   {
     number: 1,

@@ -127,7 +127,7 @@ begin
 end $$;
 `
 
-/** See `Feature.migrations` for the rules. */
+/** See `TableSet.migrations` for the rules. */
 export const WORKFLOW_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'workflows', sql: INITIAL },
   { number: 2, name: 'retained_children', sql: RETAINED_CHILDREN },
