@@ -12,10 +12,12 @@ import { queueBenchmarks } from './queue/bench.ts'
 import { replicaReads } from './replica-reads/bench.ts'
 import { memory, startup } from './startup/bench.ts'
 import { transfer, transferProduction } from './transfer/bench.ts'
+import { waitBenchmarks } from './waits/bench.ts'
 
 /** The benchmarks by name, in the order in which `all` runs them. */
 export const benchmarks: ReadonlyMap<string, Benchmark> = new Map(
   Object.entries({
+    ...waitBenchmarks,
     call,
     transfer,
     'transfer-production': transferProduction,

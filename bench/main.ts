@@ -12,6 +12,7 @@ import { renderText, toJson } from './method/report.ts'
 import { saveRun } from './method/results.ts'
 import { runRounds, selectSubjects } from './method/rounds.ts'
 import { acceptanceTargets, targets } from './targets.ts'
+import { describeWaits } from './waits/page.ts'
 
 const ROUNDS = 5
 const ROUNDS_MAX = 100
@@ -29,23 +30,22 @@ for (const [name, benchmark] of options.selected) {
     process.exitCode = 1
   }
 }
-if (options.acceptance && !options.json) console.log(`All targets:\n${verdicts.join('\n')}`)
+if (options.selected.length > 1 && !options.json)
+  console.log(`All targets:\n${verdicts.join('\n')}`)
 
 async function runBenchmark(name: string, benchmark: Benchmark): Promise<void> {
   if (benchmark.usesPeers) installPeers()
   const profileDir = options.profile ? createProfileDir(name) : undefined
   if (profileDir !== undefined) enableProfiling(profileDir)
-  const run = await runRounds(benchmark, options.rounds, (line) =>
-    console.error(`${name}: ${line}`),
+  const run = await runRounds(benchmark, options.rounds ?? benchmark.rounds ?? ROUNDS, (line) =>
+    console.error(`${Math.round(process.uptime())} s, ${name}: ${line}`),
   )
   console.log(
     `\n${name}: ${benchmark.description}\nA ratio above 1 is better than the reference.\n`,
   )
   console.log(`${renderText(run)}\n`)
-  const lines = describeTargets(
-    targets.filter((target) => target.benchmark === name),
-    run,
-  )
+  const ownTargets = targets.filter((target) => target.benchmark === name)
+  const lines = [...describeTargets(ownTargets, run), ...describeWaits(name, run)]
   for (const line of lines) console.log(line)
   verdicts.push(...lines)
   if (profileDir !== undefined) {
@@ -78,14 +78,14 @@ function parseOptions() {
     options: {
       acceptance: { type: 'boolean', default: false },
       only: { type: 'string', multiple: true, default: [] },
-      rounds: { type: 'string', default: String(ROUNDS) },
+      rounds: { type: 'string' },
       json: { type: 'boolean', default: false },
       save: { type: 'boolean', default: false },
       profile: { type: 'boolean', default: false },
     },
   })
-  const rounds = Number(values.rounds)
-  if (!Number.isInteger(rounds) || rounds < 1 || rounds > ROUNDS_MAX) {
+  const rounds = values.rounds === undefined ? undefined : Number(values.rounds)
+  if (rounds !== undefined && (!Number.isInteger(rounds) || rounds < 1 || rounds > ROUNDS_MAX)) {
     throw new Error(`--rounds must be an integer from 1 to ${ROUNDS_MAX}, not '${values.rounds}'.`)
   }
   if (values.acceptance && values.only.length > 0) {
@@ -93,17 +93,19 @@ function parseOptions() {
   }
   if (
     values.save &&
-    (values.acceptance || values.only.length > 0 || values.profile || rounds < ROUNDS)
+    (values.acceptance || values.only.length > 0 || values.profile || (rounds ?? ROUNDS) < ROUNDS)
   ) {
     throw new Error(
-      `--save needs at least ${ROUNDS} rounds, without --acceptance, --only or --profile.`,
+      `--save cannot be combined with --acceptance, --only, --profile or --rounds below ${ROUNDS}.`,
     )
   }
   const allNames = [...benchmarks.keys()].filter(
     (name) => !values.acceptance || listAcceptanceSubjects(name).length > 0,
   )
   const names = (positionals.length === 0 ? ['all'] : positionals).flatMap((pattern) => {
-    const matches = allNames.filter((name) => pattern === 'all' || matchesGlob(name, pattern))
+    const matches = allNames.filter(
+      (name) => pattern === 'all' || name.startsWith(`${pattern}/`) || matchesGlob(name, pattern),
+    )
     return matches.length > 0 ? matches : pattern
   })
   const selected = names.map((name) => {

@@ -36,6 +36,8 @@ export interface Benchmark {
   /** The first metric is the primary one, which `--json` reports. */
   readonly metrics: readonly [Metric, ...Metric[]]
   readonly subjects: readonly Subject[]
+  /** The default number of rounds, if it is not five. */
+  readonly rounds?: number
   /** The value of a round is the median of this many samples. */
   readonly samplesPerRound: number
   /** Whether the packages in `bench/peers` must be installed. */

@@ -15,6 +15,10 @@ export interface Child {
   /** Stops the process until `resume` is called, so that it uses no CPU. */
   suspend(): void
   resume(): void
+  /** Lets the process exit, and waits until it has. */
+  stop(): Promise<void>
+  /** Sends SIGKILL, and waits until the process has ended. */
+  kill(): Promise<void>
 }
 
 type Reply = { readonly sample: Sample } | { readonly error: string }
@@ -45,11 +49,13 @@ export async function startChild(
   module: URL,
   args: readonly string[],
   flags: readonly string[] = FIXED_HEAP_FLAGS,
+  env: NodeJS.ProcessEnv = process.env,
 ): Promise<Child> {
   const child = fork(module, args, {
     execArgv: [...process.execArgv, ...flags, ...profileFlags],
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
     serialization: 'advanced',
+    env,
   })
   resources.defer(() => stopProcess(child))
   await nextSample(child)
@@ -60,6 +66,11 @@ export async function startChild(
     },
     suspend: () => void child.kill('SIGSTOP'),
     resume: () => void child.kill('SIGCONT'),
+    stop: () => stopProcess(child),
+    async kill() {
+      child.kill('SIGKILL')
+      await once(child, 'exit')
+    },
   }
 }
 

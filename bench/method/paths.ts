@@ -4,8 +4,8 @@ import { join } from 'node:path'
 /** The root of the repository. */
 export const ROOT = join(import.meta.dirname, '..', '..')
 
-/** The runtime package of the previous release, once a benchmark has extracted it. */
-export const PREVIOUS_PACKAGE_DIR = join(ROOT, '.holdfast', 'holdfast-0.4')
+/** The packages of the previous release, once a benchmark has extracted them. */
+export const PREVIOUS_PACKAGES_DIR: string = join(ROOT, '.holdfast', 'packages-0.4')
 
 /** The separate npm project that contains the libraries Holdfast is compared with. */
 export const PEERS_DIR = join(ROOT, 'bench', 'peers')

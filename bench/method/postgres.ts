@@ -1,6 +1,8 @@
 /** A temporary PostgreSQL server for a benchmark. Unlike the server for tests, it flushes commits to disk. */
 import { Client, type QueryResultRow } from 'pg'
 import { startPostgres as startServer } from '../../test/support/postgres-server.ts'
+import { installServers } from '../../tools/test/install-servers.ts'
+import { findServer, postgresServers } from '../../tools/test/servers.ts'
 
 /** A server that runs. */
 export interface PostgresServer {
@@ -11,8 +13,15 @@ export interface PostgresServer {
   stop(): Promise<void>
 }
 
+/** Installs the newest version of PostgreSQL, unless a supported one is installed. */
+export function installPostgres(): void {
+  const versions = postgresServers()
+  if (!versions.some(findServer)) installServers(versions.slice(0, 1))
+}
+
 /** Starts the server on a free port. */
 export async function startPostgres(settings: readonly string[] = []): Promise<PostgresServer> {
+  installPostgres()
   const server = await startServer([
     'fsync=on',
     'max_connections=500',

@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { FIXED_HEAP_FLAGS } from './child.ts'
-import { PREVIOUS_PACKAGE_DIR, ROOT } from './paths.ts'
+import { PREVIOUS_PACKAGES_DIR, ROOT } from './paths.ts'
 
 /** The name of the subject. */
 export const PREVIOUS = 'holdfast 0.4'
@@ -18,21 +18,24 @@ const COMMIT = 'e2774b96c28f12cea9195bdc062856bbe863fb4b'
 const HOOK = new URL('./previous-release-hook.ts', import.meta.url)
 
 /** Returns the flags for a subject's processes. They select the previous release if its name ends with `PREVIOUS`. */
-export function releaseFlags(subject: string): readonly string[] {
-  if (!subject.endsWith(PREVIOUS)) return FIXED_HEAP_FLAGS
+export function releaseFlags(
+  subject: string,
+  flags: readonly string[] = FIXED_HEAP_FLAGS,
+): readonly string[] {
+  if (!subject.endsWith(PREVIOUS)) return flags
   extractRelease()
-  return [...FIXED_HEAP_FLAGS, '--import', HOOK.href]
+  return [...flags, '--import', HOOK.href]
 }
 
 function extractRelease(): void {
-  const modules = join(PREVIOUS_PACKAGE_DIR, 'node_modules')
+  const modules = join(PREVIOUS_PACKAGES_DIR, 'node_modules')
   if (existsSync(modules)) return
-  mkdirSync(PREVIOUS_PACKAGE_DIR, { recursive: true })
-  const archive = execFileSync('git', ['archive', `${COMMIT}:packages/holdfast`], {
+  mkdirSync(PREVIOUS_PACKAGES_DIR, { recursive: true })
+  const archive = execFileSync('git', ['archive', `${COMMIT}:packages`, 'holdfast', 'dev'], {
     cwd: ROOT,
     maxBuffer: 1e8,
   })
-  execFileSync('tar', ['-x'], { cwd: PREVIOUS_PACKAGE_DIR, input: archive })
+  execFileSync('tar', ['-x'], { cwd: PREVIOUS_PACKAGES_DIR, input: archive })
   // Both versions use the same dependencies.
   symlinkSync(join(ROOT, 'node_modules'), modules)
 }

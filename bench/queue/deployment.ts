@@ -1,7 +1,7 @@
 /** Starts the servers and the processes of one subject of the queue benchmarks. */
 import { startPgBouncer } from '../../test/support/pgbouncer.ts'
 import { RedisServer } from '../../test/support/redis-server.ts'
-import { installTool } from '../../tools/test/install-servers.ts'
+import { installServers, installTool } from '../../tools/test/install-servers.ts'
 import { INBOX_TABLE, ORDERS_TABLE, SHIPMENTS_TABLE } from '../events/pipeline.ts'
 import {
   type Benchmark,
@@ -94,12 +94,7 @@ export async function deploy(
   const directUrl = await postgres.fresh('shop')
   await execute(directUrl, ORDERS_TABLE + SHIPMENTS_TABLE + INBOX_TABLE)
   const pooler = hasPooler ? resources.use(await startPooler(directUrl)) : undefined
-  const redis =
-    subject === 'bullmq'
-      ? resources.adopt(await RedisServer.start(['--appendfsync', 'everysec']), (server) =>
-          server.stop(),
-        )
-      : undefined
+  const redis = subject === 'bullmq' ? await startRedis(resources) : undefined
   const local: Settings = {
     ...variant,
     subject,
@@ -138,6 +133,14 @@ export async function startQueueServer(
 ): Promise<PostgresServer> {
   const settings = [`commit_delay=${1_000 * commitMs}`, 'commit_siblings=0']
   return resources.adopt(await startPostgres(settings), (server) => server.stop())
+}
+
+/** Starts the Redis server of BullMQ, which flushes its log once a second. */
+export async function startRedis(resources: AsyncDisposableStack): Promise<RedisServer> {
+  installServers(['redis-server'])
+  return resources.adopt(await RedisServer.start(['--appendfsync', 'everysec']), (server) =>
+    server.stop(),
+  )
 }
 
 /** By default, starts PgBouncer 1.24, which supports prepared statements. */
