@@ -43,8 +43,8 @@ export const acceptanceTargets: readonly Target[] = [
       { subject: `${kind}, 12` },
     ),
   ),
-  ...['job-workers-slow-commit', 'enqueue', 'events', 'transfer'].map((benchmark) =>
-    target(benchmark, 'Rate', PREVIOUS, NO_SLOWER),
+  ...['job-workers-slow-commit', 'enqueue', 'enqueue-slow-commit', 'events', 'transfer'].map(
+    (benchmark) => target(benchmark, 'Rate', PREVIOUS, NO_SLOWER),
   ),
   target('workflows', 'Rate of local steps', PREVIOUS, NO_SLOWER, LOCAL_STEPS),
   target('workflows', 'Rate of calls', PREVIOUS, NO_SLOWER, { metric: 'callsRate' }),

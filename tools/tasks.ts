@@ -58,11 +58,12 @@ const TASKS: Readonly<Record<string, Task>> = {
   'test:extended realworld': withLibraries(`${NODE} test/dev/http-api/realworld.ts`),
   'test:extended schemathesis': withLibraries(`${NODE} test/dev/http-api/schemathesis.ts`),
 
-  bench: withLibraries(`${NODE} bench/main.ts`),
+  // `--save` and `page` format the files that they write.
+  bench: { needs: ['build', 'libraries', 'lint'], commands: [`${NODE} bench/main.ts`] },
   'bench citus': withLibraries(`${NODE} bench/citus/main.ts`),
   'bench endurance': withLibraries(`${NODE} bench/queue/endurance.ts`),
   'bench event-counts': withLibraries(`${NODE} bench/events/counts.ts`),
-  'bench page': withLibraries(`${NODE} bench/page.ts`),
+  'bench page': { needs: ['build', 'libraries', 'lint'], commands: [`${NODE} bench/page.ts`] },
 
   'docs build': { needs: ['build', 'site'], commands: [`${NODE} tools/site/build.ts`] },
   'docs serve': { needs: ['site'], commands: ['vitepress preview .holdfast/site'] },

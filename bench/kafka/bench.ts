@@ -1,5 +1,6 @@
 /** `kafka`: the workload of `events` through one Kafka broker. */
 import { KafkaCluster } from '../../test/support/kafka-server.ts'
+import { installServers } from '../../tools/test/install-servers.ts'
 import { PRODUCERS } from '../events/pipeline.ts'
 import { type Benchmark, type Role, type Subject, valueOf } from '../method/benchmark.ts'
 import { startChild } from '../method/child.ts'
@@ -32,6 +33,7 @@ let servers: { readonly cluster: KafkaCluster; readonly postgres: PostgresServer
 
 /** The subjects share the servers, so that the JVM is equally warm for each. */
 async function getServers(resources: AsyncDisposableStack): Promise<NonNullable<typeof servers>> {
+  installServers(['kafka'])
   resources.defer(() => (servers = undefined))
   return (servers ??= {
     cluster: resources.adopt(await KafkaCluster.start(), (each) => each.stop()),

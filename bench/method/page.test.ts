@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { benchmarks } from '../benchmarks.ts'
 import { comparisons } from '../comparisons.ts'
 import { targets } from '../targets.ts'
+import { updateWaits } from '../waits/page.ts'
 import {
   type Comparison,
   renderComparisonChart,
@@ -105,7 +106,7 @@ const withoutPadding = (text: string): string => text.replaceAll(/ +|-{3,}/g, ''
 test('both pages match the saved results', () => {
   const ofTargets = readFileSync(TARGETS_FILE, 'utf8')
   const expected =
-    updateComparisons(page, comparisons, readResults()) +
+    updateComparisons(updateWaits(page, readResults()), comparisons, readResults()) +
     updateTargets(ofTargets, targets, readResults())
 
   assert.equal(

@@ -36,6 +36,15 @@ function extractRelease(): void {
     maxBuffer: 1e8,
   })
   execFileSync('tar', ['-x'], { cwd: PREVIOUS_PACKAGES_DIR, input: archive })
-  // Both versions use the same dependencies.
+  // Both versions use the same dependencies, except for one whose interface has changed.
+  const prefix = join(PREVIOUS_PACKAGES_DIR, 'dev', 'src')
+  execFileSync('npm', [
+    'install',
+    '--no-save',
+    '--ignore-scripts',
+    '--prefix',
+    prefix,
+    'es-module-lexer@2.3.2',
+  ])
   symlinkSync(join(ROOT, 'node_modules'), modules)
 }

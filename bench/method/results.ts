@@ -5,6 +5,7 @@ import { availableParallelism, cpus } from 'node:os'
 import { dirname, join } from 'node:path'
 import { comparisons } from '../comparisons.ts'
 import { targets } from '../targets.ts'
+import { updateWaits } from '../waits/page.ts'
 import { CHART_NAME, renderComparisonChart, updateComparisons, updateTargets } from './page.ts'
 import { ROOT } from './paths.ts'
 import { round } from './report.ts'
@@ -54,7 +55,8 @@ export function saveRun(name: string, run: Run): void {
 export function writePage(): void {
   const results = readResults()
   writeFileSync(CHART_FILE, renderComparisonChart(comparisons, results))
-  writeFileSync(PAGE_FILE, updateComparisons(readFileSync(PAGE_FILE, 'utf8'), comparisons, results))
+  const page = updateWaits(readFileSync(PAGE_FILE, 'utf8'), results)
+  writeFileSync(PAGE_FILE, updateComparisons(page, comparisons, results))
   writeFileSync(TARGETS_FILE, updateTargets(readFileSync(TARGETS_FILE, 'utf8'), targets, results))
   execute('oxfmt', PAGE_FILE, TARGETS_FILE)
 }

@@ -1,5 +1,6 @@
 /** `pooler`: the subjects of `transfer` through PgBouncer, in transaction mode and with its default settings. */
 import { startPgBouncer } from '../../test/support/pgbouncer.ts'
+import { installServers } from '../../tools/test/install-servers.ts'
 import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
 import { queryRows, startPostgres } from '../method/postgres.ts'
 import type { Statements } from '../transfer/baseline.ts'
@@ -21,6 +22,7 @@ function subject(name: string, role: Role): Subject {
     async start(resources) {
       const postgres = resources.adopt(await startPostgres(), (server) => server.stop())
       const directUrl = await postgres.fresh('bank')
+      installServers(['pgbouncer'])
       const pgBouncer = resources.use(
         await startPgBouncer([directUrl], 'transaction', ['stats_users = postgres']),
       )

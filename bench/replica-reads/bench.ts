@@ -2,6 +2,7 @@
 import { startReplicatedCluster } from '../../test/support/replicas/cluster.ts'
 import { type Session, startRegisters } from '../../test/support/replicas/running.ts'
 import type { Benchmark, Role, Subject } from '../method/benchmark.ts'
+import { installPostgres } from '../method/postgres.ts'
 
 const WARM_UP_READS = 2_000
 const SAMPLE_READS = 500
@@ -23,6 +24,7 @@ function subject(name: string, query: string, role: Role): Subject {
     name,
     role,
     async start(resources) {
+      installPostgres()
       const { primary, replicas } = resources.use(await startReplicatedCluster())
       const registers = resources.use(await startRegisters(primary, [replicas[0]]))
       const writer: Session = {}

@@ -239,7 +239,7 @@ const READS = {
   list: "The console's list of jobs",
   search: "The console's search",
 }
-const COMMANDS = ['jobs list', 'workflows list', 'jobs cancel report --all --tenant t1 --yes']
+const COMMANDS = ['jobs list', 'workflows list', 'jobs cancel report --all --tenant TENANT --yes']
 
 const stored: Row = {
   description: 'an operator reads and changes 10,000 jobs and 100 runs, and then ten times as many',
@@ -270,11 +270,10 @@ const stored: Row = {
       const sample: Record<string, number> = {}
       for (const name of ['count', 'countWithSql', ...Object.keys(READS)])
         sample[`${name} ${size}`] = await medianOf(3, () => durationMs(client, name))
-      for (const line of COMMANDS) sample[`${line} ${size}`] = await cliMs(line)
+      for (const line of COMMANDS)
+        sample[`${line} ${size}`] = await medianOf(3, (n) => cliMs(line.replace('TENANT', `t${n}`)))
       return sample
     }
-    // Fills the compile cache.
-    await cliMs('jobs list')
     const sample = {
       ...(await measure('10,000', [0])),
       ...(await measure('100,000', range(10).slice(1))),

@@ -1,4 +1,5 @@
 /** Turns the runs of `waits` into the tables with which the performance page leads, and into their verdicts. */
+import { replaceSection, type Runs } from '../method/page.ts'
 import { PREVIOUS } from '../method/previous-release.ts'
 import { formatSummary } from '../method/report.ts'
 import type { Run } from '../method/rounds.ts'
@@ -13,8 +14,8 @@ const TITLES: Readonly<Record<string, string>> = {
   'graphile-worker': 'Graphile Worker',
 }
 
-/** Returns the table of the lines that have a bound, and that of the others. */
-export function renderWaits(runs: Readonly<Record<string, Run>>): readonly string[] {
+/** Returns the page with a table of the lines that have a bound, and a table of the others. */
+export function updateWaits(page: string, runs: Runs): string {
   const lines = [...waitRows].flatMap(([name, row]) =>
     row.lines.map((line) => ({ line, run: runs[name] })),
   )
@@ -22,7 +23,11 @@ export function renderWaits(runs: Readonly<Record<string, Run>>): readonly strin
     lines
       .filter(({ line }) => hasBound(line) === withBounds)
       .map(({ line, run }) => renderLine(line, run))
-  return [
+  const saved = [...waitRows.keys()].flatMap((name) => runs[name] ?? [])
+  const origins = new Set(
+    saved.map(({ machine, commit }) => `\nMeasured on ${machine}, at \`${commit}\`.`),
+  )
+  const section = [
     '| Work | Holdfast | Compared with | Ratio (lower is better) | Required | Target |',
     '| --- | --- | --- | --- | --- | --- |',
     ...render(true),
@@ -30,7 +35,9 @@ export function renderWaits(runs: Readonly<Record<string, Run>>): readonly strin
     '| Work | Holdfast | Compared with | Ratio (lower is better) |',
     '| --- | --- | --- | --- |',
     ...render(false),
+    ...origins,
   ]
+  return replaceSection(page, section, 'waits --save')
 }
 
 /** Returns the lines of a benchmark, for the terminal. Only those of `waits` have any. */
