@@ -15,6 +15,6 @@ registerHooks({
     const resolved = nextResolve(specifier, context)
     const sources = SOURCES.find(({ current }) => resolved.url.startsWith(current))
     if (sources === undefined) return resolved
-    return nextResolve(sources.previous + resolved.url.slice(sources.current.length), context)
+    return { ...resolved, url: sources.previous + resolved.url.slice(sources.current.length) }
   },
 })

@@ -136,7 +136,8 @@ export const dbos = {
         }
       },
       async children(size) {
-        for (let n = 0; n < size; n += 1) await workflows.child()
+        const { child } = workflows
+        for (let n = 0; n < size; n += 1) await child()
       },
       async fanOut(size) {
         const handles = []

@@ -29,7 +29,7 @@ export interface Stage {
 export interface Deployment {
   readonly url: string
   readonly worker: Child
-  startWorker(): Promise<Child>
+  startWorker(release?: string): Promise<Child>
   startClient(): Promise<Child>
   /** Runs `work`, which returns the number of its operations. Returns their mean CPU time in PostgreSQL and `children`. */
   cpuMs(children: readonly Child[], work: () => Promise<number>): Promise<number>
@@ -58,8 +58,8 @@ export async function deploy(
     subject === 'bullmq'
       ? (await startRedis(resources)).url
       : await addDelay(resources, directUrl, delayMs)
-  const start = (isWorker: boolean): Promise<Child> => {
-    const settings: Settings = { subject, program, url, isWorker, names }
+  const start = (isWorker: boolean, release?: string): Promise<Child> => {
+    const settings: Settings = { subject, program, url, isWorker, names, release }
     return startChild(
       resources,
       PROCESS,
@@ -71,7 +71,7 @@ export async function deploy(
   return {
     url: directUrl,
     worker: await start(true),
-    startWorker: () => start(true),
+    startWorker: (release) => start(true, release),
     startClient: () => start(false),
     async cpuMs(children, work) {
       const { totalUs, cpuUs = Number.NaN } = await measureCpu([postgres], async () => {

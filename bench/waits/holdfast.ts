@@ -37,7 +37,7 @@ function program(
   commands: (holdfast: Holdfast, settings: Settings) => Commands,
 ): Program {
   return async (settings) => {
-    const environment = { DATABASE_URL: settings.url }
+    const environment = { DATABASE_URL: settings.url, HOLDFAST_RELEASE: settings.release }
     if (!settings.isWorker) return commands(connect({ environment }), settings)
     const worker = await startWorker({ ...work, environment })
     return { ...commands(worker, settings), drain: () => worker.drain() }
@@ -277,7 +277,9 @@ const large = workflow({
 })
 
 const openRuns = program({ workflows: [large] }, ({ workflows }) => ({
-  start: async (id) => void (await workflows.start(large, id)),
+  async start(firstId, count) {
+    for (const n of range(count)) await workflows.start(large, firstId + n)
+  },
 }))
 
 const report = job({ name: 'report', run() {} })

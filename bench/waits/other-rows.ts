@@ -186,27 +186,31 @@ const expiredLease: Row = {
   },
 }
 
+const EMPTY = { metric: 'emptyMs', label: 'Without runs' }
+
 const openRuns: Row = {
   description: 'the duration of `startWorker` while runs of 200 KB sleep',
-  lines: [100, 1_000].map((size) => ({
-    label: `A worker starts with ${size.toLocaleString('en-US')} open runs`,
-    metric: `runs${size}`,
-    against: { metric: 'runs0', label: 'Without runs' },
-  })),
+  lines: [
+    { label: 'A worker starts with 100 open runs', metric: 'ms', against: EMPTY },
+    { label: 'A worker starts with 1,000 open runs', metric: 'largeMs', against: EMPTY },
+    { label: 'The same with an unchanged `HOLDFAST_RELEASE`', metric: 'knownMs', against: EMPTY },
+  ],
   rounds: 1,
   async start(stage) {
     const { worker, startWorker } = await deploy(stage, 'openRuns')
-    const measureAfter = async (added: number): Promise<number> => {
-      for (let n = 0; n < added; n += 1) await latencyMs(worker, worker, 'start', takeIds())
-      const next = await startWorker()
+    const measureAfter = async (added: number, release?: string): Promise<number> => {
+      await worker.run('start', takeIds(added), added)
+      for (let n = 0; n < added; n += 1) await worker.run('nextMark')
+      const next = await startWorker(release)
       const startMs = valueOf(await next.run('usage'), 'startMs')
       await next.run('drain')
       return startMs
     }
     const sample = {
-      runs0: await measureAfter(0),
-      runs100: await measureAfter(100),
-      runs1000: await measureAfter(900),
+      emptyMs: await measureAfter(0),
+      ms: await measureAfter(100),
+      largeMs: await measureAfter(900, 'new'),
+      knownMs: await measureAfter(0, 'new'),
     }
     return async () => sample
   },

@@ -11,6 +11,8 @@ export interface Settings {
   readonly isWorker: boolean
   /** How many names of jobs the program `job` declares. */
   readonly names: number
+  /** The value of `HOLDFAST_RELEASE`. */
+  readonly release: string | undefined
 }
 
 /** What the benchmark can tell a process to do. */
