@@ -29,10 +29,10 @@ export interface Stage {
 export interface Deployment {
   readonly url: string
   readonly worker: Child
-  startWorker(release?: string): Promise<Child>
-  startClient(): Promise<Child>
+  readonly startWorker: (release?: string) => Promise<Child>
+  readonly startClient: () => Promise<Child>
   /** Runs `work`, which returns the number of its operations. Returns their mean CPU time in PostgreSQL and `children`. */
-  cpuMs(children: readonly Child[], work: () => Promise<number>): Promise<number>
+  readonly cpuMs: (children: readonly Child[], work: () => Promise<number>) => Promise<number>
 }
 
 interface Options {

@@ -284,11 +284,12 @@ const openRuns = program({ workflows: [large] }, ({ workflows }) => ({
 
 const report = job({ name: 'report', run() {} })
 
+const STAFF = { name: 'ada', canView: true, canReadPayloads: true, canChange: true }
+
 const stored = program({ jobs: [report], workflows: [child] }, ({ jobs, workflows }, { url }) => {
   const pool = new Pool({ connectionString: url })
-  const user = () => ({ name: 'ada', canView: true, canReadPayloads: true, canChange: true })
   const opening = import('holdfast/console').then(({ createConsole }) =>
-    createConsole({ pool, user }),
+    createConsole({ pool, user: () => STAFF }),
   )
   const get = (query: string) => async (): Promise<void> => {
     const response = await (await opening).fetch(new Request(`http://localhost/?${query}`))

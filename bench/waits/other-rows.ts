@@ -41,14 +41,14 @@ async function runCliMs(
 
 /** Returns a row that times a client's command until the worker has reacted to it. */
 function latencyRow(line: Omit<Line, 'metric'>, program: string, command: string, names = 1): Row {
+  // `order` takes a count, and `enqueue` the number of a name.
+  const argument = (n: number): number => (command === 'order' ? 1 : n * 37)
   return {
     description: 'from the call in one process to the start of the function in another',
     lines: [{ ...line, metric: 'ms' }],
     async start(stage) {
       const { worker, startClient } = await deploy(stage, program, { names })
       const client = await startClient()
-      // `order` takes a count, and `enqueue` the number of a name.
-      const argument = (n: number): number => (command === 'order' ? 1 : n * 37)
       return async () => ({
         ms: await medianOf(15, (n) => latencyMs(client, worker, command, argument(n))),
       })
@@ -216,6 +216,10 @@ const openRuns: Row = {
   },
 }
 
+function createProject(): ReturnType<typeof mkdtempDisposable> {
+  return mkdtempDisposable(join(tmpdir(), 'holdfast-bench-'))
+}
+
 const dbRun: Row = {
   description: '`holdfast db run` with a program that runs one job, if the cache is filled',
   lines: [
@@ -226,7 +230,6 @@ const dbRun: Row = {
   async start({ subject }) {
     const run = (cwd: string) =>
       runCliMs(subject, cwd, '', ['db', 'run', join(import.meta.dirname, 'first-job.ts')])
-    const createProject = () => mkdtempDisposable(join(tmpdir(), 'holdfast-bench-'))
     if (subject !== PREVIOUS) {
       await using warmUp = await createProject()
       await run(warmUp.path)
