@@ -310,6 +310,6 @@ export const otherRows: Readonly<Record<string, Row>> = {
   runs,
   'expired-lease': expiredLease,
   'open-runs': openRuns,
-  'db-run': dbRun,
   stored,
+  'db-run': dbRun,
 }
