@@ -64,42 +64,49 @@ interface Range {
 }
 
 /** Returns a variable, or `fallback` if it is unset or invalid. */
-export function readInteger(
+type ReadNumber = (
   environment: Environment,
   name: string,
-  { fallback, min, max }: Range,
+  range: Range,
   problems: string[],
-): number {
-  const text = environment[name]
-  if (text === undefined || text === '') return fallback
-  const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN
-  if (value >= min && value <= max) return value
-  problems.push(`${name} must be an integer from ${min} to ${max}, not '${text.slice(0, 20)}'`)
-  return fallback
+) => number
+
+/** `parse` throws or returns NaN if it cannot read a text. */
+function createReader(
+  parse: (text: string) => number,
+  describe: (range: Range) => string,
+): ReadNumber {
+  return (environment, name, range, problems) => {
+    const text = environment[name]
+    if (text === undefined || text === '') return range.fallback
+    const shown = `'${text.slice(0, 20)}'`
+    try {
+      const value = parse(text)
+      if (value >= range.min && value <= range.max) return value
+      problems.push(`${name} must be ${describe(range)}, not ${shown}`)
+    } catch (error) {
+      if (!isError(error)) throw error
+      problems.push(`${name} is ${shown}: ${error.message}`)
+    }
+    return range.fallback
+  }
 }
 
-/** Like `readInteger`, for a variable whose name ends with `_MS`. It can also be a duration such as `25s`. */
-export function readMilliseconds(
-  environment: Environment,
-  name: string,
-  { fallback, min, max }: Range,
-  problems: string[],
-): number {
-  const text = environment[name]
-  if (text === undefined || text === '') return fallback
-  let problem = `it must be from ${min} to ${max} milliseconds`
-  try {
-    // `signedDurationMs` validates the text.
-    const duration = /^\d+$/.test(text) ? Number(text) : (text as Duration)
-    const ms = Math.round(signedDurationMs(duration, RangeError))
-    if (ms >= min && ms <= max) return ms
-  } catch (error) {
-    if (!isError(error)) throw error
-    problem = error.message
-  }
-  problems.push(`${name} is '${text.slice(0, 20)}': ${problem}`)
-  return fallback
-}
+/** Reads a whole number. */
+export const readInteger: ReadNumber = createReader(
+  (text) => (/^\d{1,9}$/.test(text) ? Number(text) : Number.NaN),
+  ({ min, max }) => `an integer from ${min} to ${max}`,
+)
+
+/** Reads a variable whose name ends with `_MS`. It can also be a duration such as `25s`. */
+export const readMilliseconds: ReadNumber = createReader(
+  // `signedDurationMs` validates the text.
+  (text) =>
+    Math.round(
+      signedDurationMs(/^\d+$/.test(text) ? Number(text) : (text as Duration), RangeError),
+    ),
+  ({ min, max }) => `from ${min} to ${max} milliseconds`,
+)
 
 /** Docker and Cloud Run kill a process 10 seconds after asking it to stop, and handing a job over takes up to 4. */
 export const SHUTDOWN_GRACE_MS = { fallback: 5_000, min: 0, max: 86_400_000 }
