@@ -24,11 +24,23 @@ export interface Demand extends ConnectionLimits {
   readonly pooler?: { readonly clientsMax: number; readonly isSharing: boolean }
 }
 
+/**
+ * The names of Holdfast's connections. They inherit the name of a URL, which this session then has too, or of the
+ * application's pool, which only their statements reveal.
+ */
+const OWN_NAMES = `
+  select 'holdfast'
+  union
+  select application_name
+  from pg_stat_activity
+  where application_name <> ''
+    and (pid = pg_backend_pid() or query ~ '\\mhf(_\\w+)?"?[.]')`
+
 const LIMITS = `
   select extract(epoch from pg_postmaster_start_time())::text as server,
     current_database()::text as database, session_user::text as role, "databaseMax", "roleMax",
     "serverMax" - (select count(*)::int from pg_stat_activity
-      where datid is not null and usesysid is not null and application_name <> 'holdfast') as "serverMax"
+      where datid is not null and usesysid is not null and application_name not in (${OWN_NAMES})) as "serverMax"
   from (${CONNECTION_LIMITS_SQL}) as limits`
 
 /** Reads the limits. The connections of other applications are subtracted from the server's. */

@@ -103,6 +103,19 @@ test('a role that cannot see the standbys gets unknown, which fails only with --
   assert.equal(code, 1)
 })
 
+test("the connection budget does not count Holdfast's connections twice if they have a pool's name", async () => {
+  await using stack = new AsyncDisposableStack()
+  const before = await check('connection-budget', primary.url, { instances: 50 })
+  const named = new Client({ connectionString: primary.url, application_name: 'shop' })
+  await named.connect()
+  stack.defer(() => named.end())
+
+  await named.query('select from hf.restore')
+
+  assert.match(before, /^fail: .*server/)
+  assert.equal(await check('connection-budget', primary.url, { instances: 50 }), before)
+})
+
 test('the connection budget counts instances, and the limit of the role', async () => {
   assert.match(
     await check('connection-budget', appUrl, { instances: 8 }),
