@@ -194,7 +194,9 @@ function missingUrlError({ name }: Service): HoldfastError {
   const tool = isWorker ? 'holdfast db run main.ts' : 'holdfast dev main.ts'
   return new HoldfastError('HF_CONFIG_INVALID', {
     detail: `${isWorker ? 'the worker' : `the service '${name}'`} has no database`,
-    fix: `Set ${variables}. For an embedded database, start the program with \`${tool}\`, or use the test kit. ${PG_VARIABLES_FIX}`,
+    fix:
+      `Set ${variables}. For an embedded database, start the program with \`${tool}\`, ` +
+      `or use the test kit. ${PG_VARIABLES_FIX}`,
   })
 }
 
@@ -217,7 +219,9 @@ export function missingDatabaseError(
     : 'Use'
   return new HoldfastError('HF_CONFIG_INVALID', {
     detail: `the service '${name}' has never run with ${where}`,
-    fix: `${advice} the same environment as the running services. HOLDFAST_DIR, DATABASE_URL and DATABASE_URL_<SERVICE> specify where their databases are.`,
+    fix:
+      `${advice} the same environment as the running services. ` +
+      'HOLDFAST_DIR, DATABASE_URL and DATABASE_URL_<SERVICE> specify where their databases are.',
   })
 }
 

@@ -114,7 +114,8 @@ function addCookies(exchange: Exchange, cookies: readonly string[]): void {
   if (exchange.addCookie === undefined)
     throw invalidResponse(
       'has a cookie, which would be stored and replayed',
-      "Set it on the framework's own object, as with `res.cookie`. Only the first response then has it, and only after a commit.",
+      "Set it on the framework's own object, as with `res.cookie`. " +
+        'Only the first response then has it, and only after a commit.',
     )
   for (const cookie of cookies) exchange.addCookie(cookie)
 }

@@ -17,8 +17,8 @@ export const HEARTBEAT = ':\n\n'
 const HEARTBEAT_MS = 15_000
 
 /**
- * A comment that fills a default buffer of nginx. The first nginx removes `x-accel-buffering`, so a second one that uses
- * HTTP/1.0, as it long did by default, holds the events back until its buffer is full.
+ * A comment that fills a default buffer of nginx. The first nginx removes `x-accel-buffering`, so a second one that
+ * uses HTTP/1.0, as it long did by default, holds the events back until its buffer is full.
  */
 const PADDING = `:${' '.repeat(4_096)}\n\n`
 
@@ -54,12 +54,12 @@ export const EVENT_STREAM_HEADERS: Readonly<Record<string, string>> = {
 /**
  * Turns a watch into a response with server-sent events, which `EventSource` reads in a browser. The name of each event
  * is its `type`, its ID is its `position`, and its data is the JSON of its other fields. A bigint is sent as a string.
- * The event `end` has a `result` only if the option `result` returns one. If you pass your own generator, give the watch
- * the request's `signal`, because a generator does not notice that the client has disconnected.
+ * The event `end` has a `result` only if the option `result` returns one. If you pass your own generator, give the
+ * watch the request's `signal`, because a generator does not notice that the client has disconnected.
  *
- * The watch is read only as fast as the client receives, and ends when the client disconnects. Pass the request's header
- * `Last-Event-ID` as its `after`, so that a browser that reconnects continues where it was. After `end`, such a request
- * gets 204, which stops the browser.
+ * The watch is read only as fast as the client receives, and ends when the client disconnects. Pass the request's
+ * header `Last-Event-ID` as its `after`, so that a browser that reconnects continues where it was. After `end`, such a
+ * request gets 204, which stops the browser.
  *
  * If the database is unavailable or the process is shutting down, the response just ends, and the browser reconnects.
  *

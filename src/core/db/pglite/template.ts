@@ -1,8 +1,9 @@
 /**
- * The template from which new embedded databases are unpacked: an archive of the output of `initdb`. Running `initdb` in
- * WebAssembly takes seconds, whereas unpacking takes a fraction of a second.
+ * The template from which new embedded databases are unpacked: an archive of the output of `initdb`. Running `initdb`
+ * in WebAssembly takes seconds, whereas unpacking takes a fraction of a second.
  *
- * It has none of Holdfast's tables, because only the application knows their schema, and whether it creates them itself.
+ * It has none of Holdfast's tables, because only the application knows their schema, and whether it creates them
+ * itself.
  *
  * Invariants:
  *   initdb-runs-once: `initdb` runs once, however many new databases are opened concurrently in this or other

@@ -3,8 +3,8 @@
  * method of authentication, so an attacker on the network could ask for the password in plain text.
  *
  * Invariants:
- *   unbound-server-gets-no-password: The connection fails before it responds to a request for the password without channel
- *     binding, and also if the server lets it in without one.
+ *   unbound-server-gets-no-password: The connection fails before it responds to a request for the password without
+ *     channel binding, and also if the server lets it in without one.
  */
 import type { Client } from 'pg'
 import { HoldfastError } from '../../base/errors/error.ts'
@@ -14,7 +14,9 @@ export function requireChannelBinding({ connection }: Client): void {
   const refuse = (): void => {
     const error = new HoldfastError('HF_DB_UNREACHABLE', {
       detail: 'channel binding is required, but the server has not offered it',
-      fix: 'It needs TLS and a SCRAM password, and most poolers lack it. Replace `channel_binding=require` or PGCHANNELBINDING with `sslmode=verify-full`.',
+      fix:
+        'It needs TLS and a SCRAM password, and most poolers lack it. ' +
+        'Replace `channel_binding=require` or PGCHANNELBINDING with `sslmode=verify-full`.',
     })
     connection.emit('error', error)
     connection.stream.destroy()
