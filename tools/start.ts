@@ -24,6 +24,7 @@ const { port } = await openSqlPort({
   databases: new Map([['payouts', async (waitMsMax) => (await opened)(waitMsMax)]]),
   timers: nodeTimers,
 })
-process.env['DATABASE_URL'] = `postgres://payouts:${password}@127.0.0.1:${port}/postgres`
+const url = `postgres://payouts:${password}@127.0.0.1:${port}/postgres`
+Object.assign(process.env, { DATABASE_URL: url, DATABASE_LISTEN_URL: url })
 
 await import('../examples/payouts/demo/start.ts')

@@ -14,7 +14,9 @@ import { collectDatabases } from '../../packages/dev/src/cli/db/access.ts'
 import type { Borrow } from '../../packages/dev/src/cli/db/client-session.ts'
 import { openSqlPort } from '../../packages/dev/src/cli/db/sql-port.ts'
 import { Writer } from '../../packages/dev/src/wire/index.ts'
+import { nodeTimers } from '../../src/core/base/world/node.ts'
 import { connectPglite } from '../../src/core/db/pglite/pglite.ts'
+import { connectPostgres } from '../../src/core/db/postgres/pool.ts'
 import { eventually } from '../support/eventually.ts'
 import { selectSimulatorPrograms } from '../support/postgres-server.ts'
 
@@ -120,6 +122,31 @@ test('the SQL port', { timeout: 240_000 }, async (t) => {
     )
     assert.deepEqual(await asService(show), before)
     await assertOnlyKept()
+  })
+
+  await t.test("without a service, clients receive each other's notifications", async () => {
+    await using stack = new AsyncDisposableStack()
+    const options = { preferredPort: 0, password: 'right', timers: nodeTimers }
+    const own = await openSqlPort({ ...options, databases: new Map([['notes', borrow]]) })
+    stack.defer(() => own.close())
+    const ownUrl = url.replace(`:${server.port}/`, `:${own.port}/`)
+    const listening = connectPostgres({
+      url: ownUrl,
+      listen: { url: ownUrl, onError: assert.ifError },
+    })
+    stack.defer(() => listening.close())
+    const payloads: string[] = []
+    listening.listen?.('news', (payload) => payloads.push(payload))
+    await eventually(() => payloads.length > 0)
+
+    const output = await psql(
+      `begin; notify news, 'lost'; rollback; notify other; select from pg_notify('news', 'kept');`,
+      ownUrl,
+    )
+
+    await eventually(() => payloads.length > 1)
+    assert.deepEqual(payloads, ['', 'kept'])
+    assert.doesNotMatch(output, /notification|WARNING/)
   })
 
   await t.test('two clients can prepare statements of the same name', async () => {

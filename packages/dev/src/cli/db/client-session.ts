@@ -8,12 +8,19 @@
  *     the client's. If that fails, the database is reopened.
  *   client-keeps-its-session: A client keeps its settings, its role and its driver's prepared statements between
  *     transactions. It gets a warning when it loses temporary tables, locks, cursors or channels. Neither covers what a
- *     stored function does in an ordinary statement.
+ *     stored function does in an ordinary statement. Without a service, it keeps a channel whose LISTEN is a query of
+ *     its own outside a transaction (`subscriptions.ts`).
  */
 import type { BorrowedSession } from 'holdfast/internal'
 import pg from 'pg'
 import * as backend from '../../wire/index.ts'
 import { type FrontendMessage, parseResponse, Writer } from '../../wire/index.ts'
+import {
+  type ChannelChange,
+  type Deliver,
+  type Subscriptions,
+  toChannelChange,
+} from './subscriptions.ts'
 
 /** Waits for the session of one database. */
 export type Borrow = (waitMsMax: number) => Promise<BorrowedSession>
@@ -47,12 +54,14 @@ const SELECT_REPORTED = `
     'client_encoding', 'DateStyle', 'IntervalStyle', 'TimeZone', 'integer_datetimes', 'is_superuser',
     'session_authorization', 'standard_conforming_strings', 'application_name']) as name`
 
-const SELECT_LOST_STATE = `
+/** `shared` are the channels on which the session listens for its clients. */
+const selectLostState = (shared: readonly string[]): string => `
   select 'temporary tables' from pg_class where pg_my_temp_schema() <> 0 and relnamespace = pg_my_temp_schema()
   union select 'advisory locks' from pg_locks where locktype = 'advisory'
   union select 'cursors' from pg_cursors
   union select 'PREPARE' from pg_prepared_statements where from_sql
-  union select 'LISTEN' from pg_listening_channels()`
+  union select 'LISTEN' from pg_listening_channels() as channel
+    where '"' || channel || '"' <> all(array[${shared.map(pg.escapeLiteral).join()}]::text[])`
 
 /** The time during which a client has the session. */
 interface Loan {
@@ -65,11 +74,24 @@ interface Loan {
   isOrdinary: boolean
 }
 
+/** What the session of a client needs from its port. */
+export interface SessionOptions {
+  readonly borrow: Borrow
+  /** Called when the client gets the session, and its result when the client returns it. */
+  readonly onLoan: () => () => void
+  /** Without a service, there are no settings to give back, and all notifications come from clients. */
+  readonly hasService: boolean
+  readonly subscriptions: Subscriptions
+  readonly deliver: Deliver
+}
+
 /** The state of one client. Only `close` may be called while another method is running. */
 export class ClientSession {
   readonly #borrow: Borrow
   readonly #onLoan: () => () => void
   readonly #hasService: boolean
+  readonly #subscriptions: Subscriptions
+  readonly #deliver: Deliver
   /** The Parse message of each prepared statement. */
   readonly #statements = new Map<string, Buffer>()
   readonly #customNames = new Set<string>()
@@ -78,11 +100,9 @@ export class ClientSession {
   #isBusy = false
   #isClosed = false
 
-  /**
-   * `onLoan` is called when the client gets the session, and its result when the client returns it. Without a service,
-   * there are no settings to give back.
-   */
-  constructor(borrow: Borrow, onLoan: () => () => void, hasService: boolean) {
+  constructor({ borrow, onLoan, hasService, subscriptions, deliver }: SessionOptions) {
+    this.#subscriptions = subscriptions
+    this.#deliver = deliver
     this.#hasService = hasService
     this.#borrow = borrow
     this.#onLoan = onLoan
@@ -105,13 +125,17 @@ export class ClientSession {
       for (const name of message.text.match(CUSTOM_SETTING) ?? []) this.#customNames.add(name)
     if (this.#statements.size + this.#customNames.size > NAMES_MAX)
       throw new Error(`a connection can have ${NAMES_MAX} prepared statements and custom settings`)
+    const change = this.#hasService || this.#loan ? undefined : toChannelChange(message)
+    if (change !== undefined) return this.#subscribe(change)
     return this.#withLoan(async (loan) => {
       loan.isOrdinary &&= isOrdinary(message, loan)
-      const response = await this.#forward(loan, message, bytes)
+      const response = this.#subscriptions.route(await this.#forward(loan, message, bytes))
       const canEnd = message.kind === 'query' || message.kind === 'sync'
       if (!canEnd || !response.subarray(-IDLE.length).equals(IDLE)) return response
       if (!loan.isOrdinary) this.#settings = await this.#readSettings(loan.session)
-      const lost = loan.isOrdinary ? [] : await query(loan.session, SELECT_LOST_STATE)
+      const lost = loan.isOrdinary
+        ? []
+        : await query(loan.session, selectLostState(this.#subscriptions.identifiers))
       await this.#giveBack(loan)
       const warnings = lost.map(([what]) =>
         backend.warning(
@@ -126,6 +150,7 @@ export class ClientSession {
   async close(): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
+    this.#subscriptions.apply(this.#deliver, { tag: 'UNLISTEN', channel: undefined })
     const loan = this.#loan
     if (loan === undefined) return
     if (this.#isBusy) return this.#release({ broken: true })
@@ -140,6 +165,15 @@ export class ClientSession {
     } catch {
       this.#release({ broken: true })
     }
+  }
+
+  /** It takes the session, because the transaction of another client could otherwise commit without the channel. */
+  #subscribe(change: ChannelChange): Promise<Buffer> {
+    return this.#withLoan(async (loan) => {
+      if (!this.#isClosed) this.#subscriptions.apply(this.#deliver, change)
+      await this.#giveBack(loan)
+      return Buffer.concat([Buffer.from(backend.commandComplete(change.tag), 'latin1'), IDLE])
+    })
   }
 
   async #withLoan<T>(work: (loan: Loan) => Promise<T>): Promise<T> {
@@ -167,7 +201,7 @@ export class ClientSession {
     }
     this.#loan = loan
     if (this.#hasService) loan.serviceSettings = await this.#readSettings(session)
-    await resetSession(session, this.#settings)
+    await resetSession(session, this.#settings, this.#subscriptions.identifiers)
     return loan
   }
 
@@ -231,13 +265,18 @@ function statementUsedBy(message: FrontendMessage): string | undefined {
   return message.kind === 'describe' && !message.isPortal ? message.name : undefined
 }
 
-async function resetSession(session: BorrowedSession, settings: Settings): Promise<void> {
+async function resetSession(
+  session: BorrowedSession,
+  settings: Settings,
+  channels: readonly string[] = [],
+): Promise<void> {
   await query(session, 'discard all')
   const changes = settings.map(
     (pair) => `select set_config(${pair.map(pg.escapeLiteral).join()}, false)`,
   )
+  const listens = channels.map((identifier) => `listen ${identifier}`)
   // In PGlite, DISCARD does not reset the session's user.
-  await query(session, ['set session authorization postgres', ...changes].join('; '))
+  await query(session, ['set session authorization postgres', ...changes, ...listens].join('; '))
 }
 
 /** Returns the first two columns of each row. */

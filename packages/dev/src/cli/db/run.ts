@@ -24,9 +24,10 @@ export async function run(file: string, args: readonly string[]): Promise<void> 
     })
   const directory = findDirectory()
   await using cleanup = new AsyncDisposableStack()
-  const url = process.env['DATABASE_URL'] || (await serveDatabase(directory, cleanup))
+  const url = process.env['DATABASE_URL'] ? undefined : await serveDatabase(directory, cleanup)
   const child = spawn(process.execPath, [...process.execArgv, resolve(file), ...args], {
-    env: { ...process.env, DATABASE_URL: url },
+    // The port looks like a pooler, on which Holdfast listens only if it is told to.
+    env: { ...process.env, ...(url && { DATABASE_URL: url, DATABASE_LISTEN_URL: url }) },
     stdio: 'inherit',
   })
   // The application needs the database while it shuts down. After a second signal, it must not outlive this process.

@@ -15,11 +15,15 @@ import { nodeRandom, randomInteger, type Timers } from 'holdfast/internal'
 import * as backend from '../../wire/index.ts'
 import { MessageDecoder, readSettings, type StartupMessage } from '../../wire/index.ts'
 import { type Borrow, ClientSession } from './client-session.ts'
+import { Subscriptions } from './subscriptions.ts'
 
 const CONNECTIONS_MAX = 50
 const LOGIN_MS_MAX = 10_000
 const TRANSACTION_MS_MAX = 30_000
 const REPORT_AFTER_MS = 2_000
+
+/** A client that has not read this many bytes loses its next notifications. */
+const UNREAD_BYTES_MAX = 8_388_608
 
 interface SqlPortOptions {
   /** If it is taken, any free port is used. */
@@ -40,8 +44,9 @@ interface SqlPort {
 /** Starts to listen. */
 export async function openSqlPort(options: SqlPortOptions): Promise<SqlPort> {
   const clients = new Set<Client>()
+  const subscriptions = new Map<string, Subscriptions>()
   const server = createServer({ noDelay: true }, (socket) => {
-    const client = new Client(socket, options, clients)
+    const client = new Client(socket, options, clients, subscriptions)
     clients.add(client)
     void client.serve().then(() => clients.delete(client))
   })
@@ -67,9 +72,17 @@ class Client {
   readonly #chunks: AsyncIterator<Buffer>
   readonly #options: SqlPortOptions
   readonly #clients: ReadonlySet<Client>
+  /** Those of all clients, by the name of the database. */
+  readonly #subscriptions: Map<string, Subscriptions>
   #session: ClientSession | undefined
 
-  constructor(socket: Socket, options: SqlPortOptions, clients: ReadonlySet<Client>) {
+  constructor(
+    socket: Socket,
+    options: SqlPortOptions,
+    clients: ReadonlySet<Client>,
+    subscriptions: Map<string, Subscriptions>,
+  ) {
+    this.#subscriptions = subscriptions
     this.#socket = socket
     this.#chunks = socket[Symbol.asyncIterator]()
     this.#options = options
@@ -132,8 +145,15 @@ class Client {
       )
     if (database !== 'postgres' && database !== user)
       throw sqlError('3D000', 'the database must be postgres. The user selects the service.')
-    const hasService = this.#options.onLongTransaction !== undefined
-    this.#session = new ClientSession(borrow, () => this.#limitTransaction(user), hasService)
+    this.#session = new ClientSession({
+      borrow,
+      onLoan: () => this.#limitTransaction(user),
+      hasService: this.#options.onLongTransaction !== undefined,
+      subscriptions: this.#subscriptions.getOrInsertComputed(user, () => new Subscriptions()),
+      deliver: (message) => {
+        if (this.#socket.writableLength < UNREAD_BYTES_MAX) void this.#write(message)
+      },
+    })
     const reported = await this.#session.open([...readSettings(parameters)])
     await this.#write(
       backend.AUTHENTICATION_OK +
