@@ -40,6 +40,11 @@ export interface Backend {
   readonly transact: Transact
   /** For functions that write with one statement. @defaultValue `transact` */
   readonly autocommit?: Transact
+  /** Gives a function `DatabaseCalls.byIndex`. Returns `undefined` if `transact` must be used instead. */
+  readonly readByIndex?: <T>(
+    subject: Subject,
+    work: (executor: Executor) => Promise<T>,
+  ) => Promise<T> | undefined
   /** Unless the tables are known to exist, creates them and returns the executor to use in place of the application's. */
   readonly prepare?: (subject: Subject, executor: Executor) => Promise<Executor> | undefined
   /**

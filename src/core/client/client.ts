@@ -22,7 +22,7 @@ import { ApplicationOutbox, captureEvent } from '../events/outbox/application-ou
 import { OUTBOX_CHANNEL } from '../events/outbox/writer.ts'
 import { createJobWriter, type WithJob } from './job-verbs.ts'
 import { DUE_SOON } from '../queue/kind.ts'
-import { JOBS_CHANNEL, TransactionNeededError } from '../jobs/enqueue.ts'
+import { isDueSoon, JOBS_CHANNEL, TransactionNeededError } from '../jobs/enqueue.ts'
 import { jobValues } from '../jobs/values.ts'
 import { createWorkflowWriter, type WithWorkflow } from './workflow-verbs.ts'
 import { workflowValues } from '../workflows/values.ts'
@@ -335,6 +335,9 @@ function workflowsWith(
             for (const id of ids)
               report({ type: 'workflow', ...about, id, change, detail, traceId })
           return executor.ensureNotified()
+        },
+        async onDelayed({ inMs, atMs }) {
+          if (isDueSoon(inMs, atMs, CLIENT_WORLD.clock)) await executor.notify(job.name + DUE_SOON)
         },
       })
     })

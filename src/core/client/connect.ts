@@ -17,19 +17,26 @@ import {
 import type { ConnectionPool, Executor } from '../db/connection.ts'
 import type { Database } from '../db/database.ts'
 import { outsideTransaction } from '../db/transaction-context.ts'
-import { SchemaLookup, withOrigin } from '../db/schema-lookup.ts'
+import { recallSchema, SchemaLookup, withOrigin } from '../db/schema-lookup.ts'
 import { assertKnownOptions } from '../model/options.ts'
 import { WORKER } from '../model/worker-name.ts'
 import type { Application, WorkerDeclarations } from '../runtime/work.ts'
 import { guardListener } from '../telemetry/guard-listener.ts'
 import type { TelemetryListener } from '../telemetry/events.ts'
 import { ChangeFeed } from '../jobs/change-feed.ts'
-import { type DatabaseSource, locateDatabase, type PoolSettings } from './application-pool.ts'
+import {
+  type DatabaseSource,
+  locateDatabase,
+  type PoolSettings,
+  readDatabaseUrl,
+} from './application-pool.ts'
 import { ConfiguredSchema, TEST_SCHEMA } from './configured-schema.ts'
 import { DatabaseCalls } from './database-calls.ts'
 import type { Subject, Transact } from './client-backend.ts'
 import { createHoldfast, type Holdfast } from './client.ts'
 import type { CredentialsProvider } from '../db/postgres/credentials.ts'
+import type { PostgresOptions } from '../db/postgres/pool.ts'
+import type { Environment } from '../model/dependency.ts'
 import { awaitCommitsOf, ProducerTables } from './producer-tables.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
 import { loadDriver, openApplicationDatabase } from './open-database.ts'
@@ -50,7 +57,11 @@ export interface ConnectOptions {
    * @defaultValue only the subscriptions that a worker has registered in the database
    */
   readonly subscriptions?: WorkerDeclarations['subscriptions']
-  /** Has `DATABASE_URL` and `DATABASE_PASSWORD_FILE`, which are read at the first call. @defaultValue `process.env` */
+  /**
+   * Has `DATABASE_URL`, `DATABASE_LISTEN_URL` and `DATABASE_PASSWORD_FILE`, which are read at the first call.
+   *
+   * @defaultValue `process.env`
+   */
   readonly environment?: Readonly<Record<string, string | undefined>> | undefined
   /** Called before each new connection, as for `startWorker`. @defaultValue `DATABASE_PASSWORD_FILE`, or else the URL */
   readonly databaseCredentials?: CredentialsProvider | undefined
@@ -144,6 +155,10 @@ export function connectApplication(
       use(subject, (calls) => calls.transact((executor) => work(placeOwn(executor)))),
     autocommit: (subject, work) =>
       inTest()?.(subject, work) ?? use(subject, (calls) => work(placeOwn(calls.autocommit))),
+    readByIndex: (subject, work) =>
+      inTest()
+        ? undefined
+        : use(subject, ({ byIndex }) => work(asBefore(subject, placeOwn(byIndex)))),
     async awaitCommits(subject, transaction) {
       if (inTest() !== undefined) return
       if (transaction !== undefined && !(await tables.hasCitus(transaction))) return
@@ -171,6 +186,12 @@ export function connectApplication(
     },
   })
   return { ...holdfast, close: () => own.close() }
+}
+
+/** A watch begins with a call that looks the tables up, which each of its polls need not repeat. */
+function asBefore({ service }: Subject, placed: Executor): Executor {
+  const recalled = recallSchema(placed, service)
+  return recalled === undefined ? placed : { ...placed, '~schema': recalled.schema }
 }
 
 interface Opened {
@@ -237,7 +258,11 @@ class OwnDatabase {
   }
 
   async #open(): Promise<Opened> {
-    const connections = await connectIdle('`connect`', this.#options, { poolSize: POOL_SIZE })
+    const listen = readListenOptions(this.#options.environment ?? process.env)
+    const connections = await connectIdle('`connect`', this.#options, {
+      poolSize: POOL_SIZE,
+      listen,
+    })
     const world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
     const database = await openApplicationDatabase(connections, world)
     this.feed = new ChangeFeed({ database, world })
@@ -245,11 +270,23 @@ class OwnDatabase {
   }
 }
 
+/** The URL is used only while the client waits for something or watches it. @throws HF_CONFIG_INVALID (effect none) */
+function readListenOptions(environment: Environment): PostgresOptions['listen'] {
+  const problems: string[] = []
+  const url = readDatabaseUrl(environment, 'DATABASE_LISTEN_URL', problems)
+  const [detail] = problems
+  if (detail !== undefined)
+    throw new HoldfastError('HF_CONFIG_INVALID', { detail, fix: 'Correct the variable.' })
+  return url === undefined
+    ? undefined
+    : { url, onError: ({ message }) => process.emitWarning(message) }
+}
+
 /** Creates a pool whose connections do not keep the process alive. @throws HF_CONFIG_INVALID (effect none) */
 export async function connectIdle(
   owner: string,
   source: DatabaseSource,
-  shape: { readonly poolSize: number; readonly schemaName?: string | undefined },
+  shape: Pick<PostgresOptions, 'schemaName' | 'listen'> & { readonly poolSize: number },
 ): Promise<ConnectionPool> {
   const { url, credentials, ...address } = await locateDatabase(owner, source)
   const driver: { stream?: () => Partial<Socket> } = Object(address.driver)

@@ -6,6 +6,7 @@ import { nodeClock } from '../base/world/node.ts'
 import type { Database } from '../db/database.ts'
 import type { Executor } from '../db/connection.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
+import { queryByIndex } from '../db/planner-settings.ts'
 import { LOCK_MS_DEFAULT, setLockTimeout } from '../db/transaction.ts'
 import type { Rows } from '../model/executor.ts'
 import { CallQueue } from './call-queue.ts'
@@ -19,6 +20,8 @@ const FIRST_LOCK_WAIT_MS = 100
 export class DatabaseCalls {
   /** Commits each statement by itself. */
   readonly autocommit: Executor
+  /** For reads that lock no row. Each takes one round trip, and is planned once, with indexes. */
+  readonly byIndex: Executor
   readonly #database: Database
   readonly #calls: CallQueue
   /** Calls that have met a lock continue here, so a forgotten transaction delays only those. */
@@ -39,6 +42,11 @@ export class DatabaseCalls {
       return rows as Rows<Row>
     }
     this.autocommit = { '~schema': 'hf', query }
+    this.byIndex = {
+      '~schema': 'hf',
+      query: (text, params = []) =>
+        this.#calls.run(() => queryByIndex(database, { text, params, isPlannedOnce: true })),
+    }
   }
 
   /** Runs `work` in a transaction, and commits. */

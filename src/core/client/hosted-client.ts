@@ -50,6 +50,7 @@ export function createHostedClient(
     place: (executor) => lookup.place(executor),
     transact: (subject, work) => callsOf(subject).transact(work),
     autocommit: (subject, work) => work(callsOf(subject).autocommit),
+    readByIndex: (subject, work) => work(callsOf(subject).byIndex),
     awaitCommits: (subject) => workerOf(subject).runtime.database.awaitCommits?.(),
     withDatabase: async (work) => work(find(undefined).runtime.database),
     feedOf,

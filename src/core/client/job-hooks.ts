@@ -9,6 +9,7 @@ import { findJob, type JobEngine, openReadStore } from '../jobs/engine.ts'
 import type { WithStore } from '../jobs/store.ts'
 import { jobValues } from '../jobs/values.ts'
 import type { JobWriter } from '../model/jobs/job-client.ts'
+import { watchWith } from '../operate/search/waits.ts'
 import type { WriteScope } from '../runtime/handler-hooks.ts'
 import { lazyObject } from '../runtime/lazy.ts'
 import type { HandlerHooks, Runtime } from '../runtime/runtime.ts'
@@ -28,7 +29,8 @@ export function createJobHooks(engine: JobEngine): HandlerHooks {
     openPrepareScope: (context, { abort, bind, onIndirectRead }) => ({
       jobs: lazyObject(() => {
         const withStore = bind(toRead(context, context.database, onIndirectRead))
-        const wait = createJobWait(withStore, () => ({ world: context.world, abort }))
+        const watch = watchWith(engine.feed)
+        const wait = createJobWait(withStore, () => ({ world: context.world, abort, watch }))
         return { ...createJobReader(withStore), wait: bind(wait) }
       }),
     }),

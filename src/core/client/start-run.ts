@@ -45,8 +45,10 @@ export async function startRun(
   const id = unqualifyId(row.run_id)
   const mayLackTenant = access.principal === undefined && omitsTenant(access, options)
   const checkTenants = mayLackTenant ? () => assertNotOfTenant(access, id) : undefined
-  if ((await insertRuns(access, [row], undefined, start, checkTenants)).taken.length === 0)
+  if ((await insertRuns(access, [row], undefined, start, checkTenants)).taken.length === 0) {
+    if (due !== undefined) await access.onDelayed?.(due)
     return { id, isNew: true }
+  }
   const same = await access.executor.query(
     `select 1
      from hf.job

@@ -24,13 +24,7 @@ import { classifyError } from '../queue/classify-error.ts'
 import { JOB_LOOKUP, type JobState, readJobChanges, type WatchedRow } from '../watch/job-changes.ts'
 import { readOnceStarted } from '../watch/late-start.ts'
 import { readRunChanges, RUN_LOOKUP, type RunPage, toPosition } from '../watch/run-changes.ts'
-import {
-  type FoundRow,
-  type Lookup,
-  STEP_MS_MIN,
-  type WatchedDatabase,
-  Watcher,
-} from '../watch/watcher.ts'
+import { type FoundRow, type Lookup, type WatchedDatabase, Watcher } from '../watch/watcher.ts'
 import type { RowKey } from '../operate/search/waits.ts'
 import { toKey } from './workflow-verbs.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
@@ -100,7 +94,8 @@ class Watches {
   readonly #jobs: Watcher<JobState>
   readonly #runs: Watcher<RunPage>
 
-  constructor({ transact, awaitCommits, feedOf, isDraining, waits }: Backend, subject: Subject) {
+  constructor(backend: Backend, subject: Subject) {
+    const { transact, readByIndex, awaitCommits, feedOf, isDraining, waits } = backend
     const world = waits?.world ?? { clock: nodeClock, timers: nodeTimers }
     const query: WatchedDatabase['query'] = async (statement) => {
       if (isDraining?.(subject) === true)
@@ -108,9 +103,10 @@ class Watches {
           detail: 'the worker of this client is shutting down',
           fix: 'Continue the watch in another process, with the last `position` as `after`.',
         })
-      const { rows } = await transact(subject, (tx) =>
-        queryByIndexIn<FoundRow>(producerOf(tx, subject), statement),
-      )
+      const { text, params } = statement
+      const { rows } = await (readByIndex?.(subject, (executor) =>
+        producerOf(executor, subject).query<FoundRow>(text, params),
+      ) ?? transact(subject, (tx) => queryByIndexIn<FoundRow>(producerOf(tx, subject), statement)))
       if (rows.length > 0) await awaitCommits?.(subject)
       return rows
     }
@@ -225,7 +221,7 @@ function createWatcher<Result>(
         return 0
       })
       if (delayMs === 0) continue
-      await sleep(world.timers, STEP_MS_MIN)
+      await sleep(world.timers, watcher.pauseMs)
       if (!watcher.isIdle) await wakeup.wait(world.timers, delayMs)
     }
     isPolling = false

@@ -7,6 +7,7 @@ import { frameworkExecutor } from '../db/framework-schema.ts'
 import { openReadStore } from '../jobs/engine.ts'
 import type { WithStore } from '../jobs/store.ts'
 import type { WorkflowWriter } from '../model/workflows/workflow-client.ts'
+import { watchWith } from '../operate/search/waits.ts'
 import type { WriteScope } from '../runtime/handler-hooks.ts'
 import { lazyObject } from '../runtime/lazy.ts'
 import type { HandlerHooks, Runtime } from '../runtime/runtime.ts'
@@ -37,7 +38,16 @@ export function createWorkflowHooks(engine: WorkflowEngine): HandlerHooks {
         const wait = createWorkflowWait(withStore, () => ({
           world: context.world,
           abort,
-          watch: ([, , id], wakeup) => engine.watch(id, wakeup),
+          watch(key, wakeup, isEndOnly) {
+            // The engine needs no notifications, but knows only the runs of this process.
+            const stops = [
+              engine.watch(key[2], wakeup),
+              watchWith(engine.jobs.feed)(key, wakeup, isEndOnly),
+            ]
+            return () => {
+              for (const stop of stops) stop()
+            }
+          },
         }))
         return { ...createWorkflowReader(withStore), wait: bind(wait) }
       }),

@@ -121,9 +121,9 @@ export interface ConnectionPool {
    */
   acquire(waitMsMax: number): Promise<Connection>
   /**
-   * Calls `onNotification` for each NOTIFY on the channel, using a dedicated connection, and
-   * returns a function that stops listening. Notifications may be lost. Omitted if no other process
-   * can send notifications. `onLifeline` receives each connection on which it listens.
+   * Calls `onNotification` for each NOTIFY on the channel, and returns a function that stops listening.
+   * Notifications may be lost. Omitted if the database has none. `onLifeline` receives each connection to a server
+   * on which it listens.
    */
   listen?(
     channel: string,

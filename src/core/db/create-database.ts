@@ -54,6 +54,7 @@ class PooledDatabase implements Database {
   readonly '~schema' = DEFAULT_SCHEMA
   readonly exclusive: boolean
   readonly isServer: boolean
+  readonly notifiesItself: boolean
   readonly share: ConnectionShare
   readonly #connections: ConnectionPool
   readonly #world: Pick<World, 'clock' | 'timers' | 'random'>
@@ -66,6 +67,7 @@ class PooledDatabase implements Database {
     this.share = share
     this.exclusive = connections.exclusive
     this.isServer = connections.isServer === true
+    this.notifiesItself = connections.exclusive && connections.listen !== undefined
     this.#connections = connections
     this.#world = world
   }

@@ -137,6 +137,8 @@ export interface Database {
   readonly base?: Database
   /** See `ConnectionPool.isServer`. */
   readonly isServer?: boolean
+  /** True for an embedded database that passes its notifications to the listeners of this process. */
+  readonly notifiesItself?: boolean
   /** Divides the pool's connections. Absent in a view. */
   readonly share?: ConnectionShare | undefined
   /** Runs one statement in its own transaction. `timeoutMs` defaults to 5 s. */

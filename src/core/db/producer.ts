@@ -27,6 +27,9 @@ export interface WantedTables {
  */
 export const PRODUCER_CONDITION = `'producer' is not null`
 
+/** The payload for a change of existing work, such as a cancellation or a repair. It can affect any name. */
+export const ANY_CHANGE = '*'
+
 function withErasureFence(
   text: string,
   params: readonly unknown[],
@@ -62,7 +65,7 @@ export class Producer implements Executor {
 
   /** Requests a notification for all names, unless a statement with `PRODUCER_CONDITION` has requested one. */
   async ensureNotified(): Promise<void> {
-    if (!this.#hasNotified) await this.notify('')
+    if (!this.#hasNotified) await this.notify(ANY_CHANGE)
   }
 
   /** Requests a notification with a statement of its own. */

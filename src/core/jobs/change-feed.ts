@@ -32,7 +32,8 @@ const outsideRequests = AsyncLocalStorage.snapshot()
 export interface Follower {
   readonly id: string
   readonly isEndOnly: boolean
-  readonly onChange: () => void
+  /** `isNamed` is false if any row may have changed, so that all followers are called together. */
+  readonly onChange: (isNamed: boolean) => void
 }
 
 /** What a feed needs from its process. */
@@ -77,7 +78,8 @@ export class ChangeFeed {
   #onChange(id: string): void {
     if (!this.#isConnected) for (const follower of this.#all()) this.#request(follower)
     this.#isConnected = true
-    for (const { onChange } of id === '' ? this.#all() : (this.#followers.get(id) ?? [])) onChange()
+    const followers = id === '' ? this.#all() : (this.#followers.get(id) ?? [])
+    for (const { onChange } of followers) onChange(id !== '')
   }
 
   #renewLater(): void {

@@ -1,7 +1,8 @@
 /**
  * Opens jobs in the transactions of a worker, and wakes the workers after their commits.
  */
-import { Announcer } from '../db/announcer.ts'
+import { Announcer, WAKE_INTERVAL_MS } from '../db/announcer.ts'
+import { ANY_CHANGE } from '../db/producer.ts'
 import type { Executor } from '../db/connection.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
 import type { Transaction } from '../db/database.ts'
@@ -15,11 +16,9 @@ import { type JobAccess, JOBS_CHANNEL } from './enqueue.ts'
 import type { CallerStore, StoreTransaction } from './store.ts'
 import { jobValues } from './values.ts'
 import { WatchedWork } from './watched-work.ts'
-import { DUE_SOON } from '../queue/kind.ts'
+import { ChangeFeed } from './change-feed.ts'
+import { DUE_SOON, WOKEN } from '../queue/kind.ts'
 import { quoteOwner } from '../model/worker-name.ts'
-
-/** A process sends at most one notification in this time. The names that become ready meanwhile share the next one. */
-const NOTIFY_MS = 20
 
 const { invalidValue } = jobValues
 
@@ -32,12 +31,15 @@ export interface LocalWorker {
 /** The jobs of one database. */
 export class JobEngine {
   readonly watched: WatchedWork
+  /** For the waits of handlers. */
+  readonly feed: ChangeFeed
   #worker: LocalWorker | undefined
   readonly #announcer: Announcer
 
   constructor(context: Runtime) {
     this.watched = new WatchedWork(context)
-    this.#announcer = new Announcer(context, JOBS_CHANNEL, NOTIFY_MS)
+    this.feed = new ChangeFeed(context)
+    this.#announcer = new Announcer(context, JOBS_CHANNEL, WAKE_INTERVAL_MS)
   }
 
   /** Makes the jobs that this process enqueues or cancels reach its own worker at once. */
@@ -48,8 +50,11 @@ export class JobEngine {
   /** Opens the table for the current principal in a transaction of `context`. */
   openStore(context: Runtime, tx: Transaction, values: StoredValues = jobValues): CallerStore {
     const executor = frameworkExecutor(tx)
-    const onChange: StoreTransaction['onChange'] = (name, change, ids) =>
-      this.#tellAfterCommit(context, tx, name)(change, ids)
+    const onChange: StoreTransaction['onChange'] = (name, change, ids) => {
+      // A change of a run also affects its descendants, which have other names.
+      tx.afterCommit(() => this.#announcer.send(ANY_CHANGE))
+      return this.#tellAfterCommit(context, tx, name)(change, ids)
+    }
     return {
       ...openReadStore(context, executor, values),
       transact: (work) => work({ executor, onChange }),
@@ -62,7 +67,7 @@ export class JobEngine {
       ...openJob(context, frameworkExecutor(tx), reference),
       defer: (statement) => tx.frameworkDefer(statement),
       onChange: this.#tellAfterCommit(context, tx, reference.name),
-      onDueSoon: () => tx.afterCommit(() => this.#announcer.send(reference.name + DUE_SOON)),
+      onDueSoon: () => tx.afterCommit(() => this.announceDueSoon(reference.name)),
     }
   }
 
@@ -89,10 +94,21 @@ export class JobEngine {
     this.#announcer.send(name)
   }
 
+  /** Like `announce`, for the end of a child. Its parent is now ready, or it may be running on any worker. */
+  announceToParent(name: string): void {
+    if (this.#worker?.onReady(name) === true) this.#announcer.send(name + WOKEN)
+    else this.#announcer.send(name)
+  }
+
+  /** Tells the workers after a commit that has added a job whose delay ends before they would poll. */
+  announceDueSoon(name: string): void {
+    this.#announcer.send(name + DUE_SOON)
+  }
+
   /** Tells the workers after a commit that may have canceled running jobs. */
   announceCancellation(): void {
     this.#worker?.onCanceled()
-    this.#announcer.send('')
+    this.#announcer.send(ANY_CHANGE)
   }
 }
 

@@ -156,12 +156,18 @@ export async function enqueueJobs(
     'enqueued',
     enqueued.flatMap(({ id, isNew }) => (isNew ? id : [])),
   )
-  if (rows.some((row) => isDueSoon(row, access))) await access.onDueSoon?.()
+  if (rows.some((row) => isDueSoon(row.in_ms, row.at_ms, access.world.clock)))
+    await access.onDueSoon?.()
   return enqueued
 }
 
-function isDueSoon({ in_ms, at_ms }: HeldJob, { world }: JobAccess): boolean {
-  const delayMs = at_ms === undefined ? (in_ms ?? 0) : at_ms - world.clock.wallMs()
+/** True if a delay or a time is too close for the workers to find it by polling. */
+export function isDueSoon(
+  inMs: number | undefined,
+  atMs: number | undefined,
+  clock: World['clock'],
+): boolean {
+  const delayMs = atMs === undefined ? (inMs ?? 0) : atMs - clock.wallMs()
   return delayMs > 0 && delayMs <= SOON_MS
 }
 

@@ -1,6 +1,9 @@
 /**
  * The database on which the verbs of `jobs` and `workflows` run, as one caller reaches it.
  */
+import { announce } from '../db/announcer.ts'
+import { ANY_CHANGE } from '../db/producer.ts'
+import { JOBS_CHANNEL } from './enqueue.ts'
 import type { Database } from '../db/database.ts'
 import type { Executor } from '../db/connection.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
@@ -43,21 +46,25 @@ export type WithStore = <T>(
 
 const TIMEOUT = { timeoutMs: 30_000 }
 
-/** Returns the store of an operator. Workers find the changes by polling. */
+/** Returns the store of an operator. It tells the workers before it returns, because a command then exits. */
 export function operatorStore(database: Database): Store {
   return {
     executor: { query: (text, params) => database.query(text, params, TIMEOUT) },
-    transact: (work) =>
-      database.transaction(TIMEOUT, (tx) =>
+    async transact(work) {
+      let hasChanged = false
+      const result = await database.transaction(TIMEOUT, (tx) =>
         work({
           executor: frameworkExecutor(tx),
           byIndex: {
             query: (text, params = []) =>
               queryByIndex({ queryAll: (all) => tx.frameworkQueryAll(all) }, { text, params }),
           },
-          onChange() {},
+          onChange: () => void (hasChanged = true),
         }),
-      ),
+      )
+      if (hasChanged) await announce(database, JOBS_CHANNEL, [ANY_CHANGE])
+      return result
+    },
   }
 }
 

@@ -122,9 +122,10 @@ export function createJobWorker(
       if (claimed.context.follower !== undefined && status !== 'ready' && status !== 'scheduled')
         void wakeFollower(context, claimed).then(() => engine.announce(name))
       if (status === 'ready') engine.announce(name)
-      else if (status !== 'scheduled' && parent !== null) engine.announce(parent.name)
+      else if (status !== 'scheduled' && parent !== null) engine.announceToParent(parent.name)
     },
     onLeaseExpired(item, cause) {
+      engine.watched.onChanged(item.id)
       statistics?.count(item.name, 'errors')
       if (item.status === 'parked') statistics?.count(item.name, 'failed')
       reportExpiredLease(context, jobs, item, cause)

@@ -52,11 +52,16 @@ export type DeclaredQueue = Pick<QueueDefinition, 'name' | 'version'>
 /** Follows a queue's name in a notification about an item that is due before an idle worker polls again. */
 export const DUE_SOON = ' due'
 
+/** Follows a queue's name in a notification that concerns only the items that are running. */
+export const WOKEN = ' woken'
+
 /** Knows which items are watched, and tells their watchers. */
 export interface WatchedItems {
   has(id: string): boolean
   /** Called when an item's progress has been saved. */
   onChanged(id: string): void
+  /** Called when something other than a worker has changed items. */
+  onAnyChanged(): void
 }
 
 /** A kind of work, as one worker runs it. */

@@ -8,9 +8,9 @@
  * time, as after a long transaction, a failover or the move of a bucket. A sweep scans from the
  * beginning, so sweeps guarantee progress. Other polls and notifications only reduce latency.
  *
- * A notification names the queue that has new items, or wakeups for running ones. With `DUE_SOON`, it has a new timer.
- * An empty one means any change in any queue, such as a cancellation, and that other commits may have sent none. The
- * worker then looks at all queues, at doubling intervals.
+ * A notification names the queue that has new items, or wakeups for running ones. With `DUE_SOON`, it has a new timer,
+ * and with `WOKEN` only wakeups. An empty one means any change in any queue, and that other commits may have sent none.
+ * The worker then looks at all queues, at doubling intervals. After `ANY_CHANGE`, it also tells those who watch.
  */
 import { uuid } from '../base/world/random.ts'
 import { inRootContext } from '../runtime/attempt-scope.ts'
@@ -31,7 +31,8 @@ import type {
   WorkAttempt,
   WorkKind,
 } from './kind.ts'
-import { DUE_SOON } from './kind.ts'
+import { DUE_SOON, WOKEN } from './kind.ts'
+import { ANY_CHANGE } from '../db/producer.ts'
 import {
   EXPIRED_AFTER_OUTAGE,
   LEASE_EXPIRED,
@@ -274,6 +275,11 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
 
   #onNotification(name: string): void {
     if (name.endsWith(DUE_SOON)) return this.#onDueSoon(name.slice(0, -DUE_SOON.length))
+    if (name.endsWith(WOKEN)) return this.#leases.look(name.slice(0, -WOKEN.length))
+    if (name === ANY_CHANGE) {
+      this.#kind.watched?.onAnyChanged()
+      return this.#onNotification('')
+    }
     this.#leases.look(name)
     this.#peers?.others.onActivity()
     if (name === '') {

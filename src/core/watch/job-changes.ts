@@ -57,16 +57,15 @@ export async function* readJobChanges(
   row: WatchedRow & { readonly needsInput: boolean },
   options: Omit<WaitRequest, 'isLikely'>,
 ): AsyncGenerator<SnapshotRow> {
-  const unfollow = watcher.follow(row)
-  try {
-    for (let digest = ''; ;) {
-      const state = await watcher.wait({ ...row, digest }, { ...options, isLikely: digest === '' })
-      if (state === undefined || state.fields === null) return
-      yield state
-      if (JSON.parse(state.fields).endedAt !== undefined) return
-      digest = state.digest
-    }
-  } finally {
-    unfollow()
+  using following = watcher.follow(row)
+  for (let digest = ''; ;) {
+    const state = await watcher.wait(
+      { ...row, digest },
+      { ...options, following, isLikely: digest === '' },
+    )
+    if (state === undefined || state.fields === null) return
+    yield state
+    if (JSON.parse(state.fields).endedAt !== undefined) return
+    digest = state.digest
   }
 }

@@ -172,29 +172,17 @@ export function toPosition(given: string | null | undefined): string {
 /** Yields the changes of a run, until it has ended or `ended` aborts. */
 export async function* readRunChanges(
   watcher: Watcher<RunPage>,
-  run: WatchedRun,
-  options: Omit<WaitRequest, 'isLikely'>,
-): AsyncGenerator<RunChange> {
-  const unfollow = watcher.follow(run)
-  try {
-    yield* readPages(watcher, run, options)
-  } finally {
-    unfollow()
-  }
-}
-
-async function* readPages(
-  watcher: Watcher<RunPage>,
   { output, after, ...row }: WatchedRun,
   options: Omit<WaitRequest, 'isLikely'>,
 ): AsyncGenerator<RunChange> {
+  using following = watcher.follow(row)
   let position = output === undefined ? START_POSITION : after
   let last: RunPage | undefined
   for (;;) {
     const seen = output === undefined ? null : position
     const wanted = { ...row, seen, digest: last?.digest ?? '', done: countedOf(last) }
-    const isLikely = last === undefined || !last.isKnown || last.chunks.length > 0
-    const page = await watcher.wait(wanted, { ...options, isLikely })
+    const isLikely = last === undefined || !last.isKnown || mayContinue(last)
+    const page = await watcher.wait(wanted, { ...options, following, isLikely })
     if (page === undefined) return
     const { status, progress, receipts } = page
     const events: WatchEvent<WorkflowStatus>[] = []
@@ -216,6 +204,12 @@ async function* readPages(
     if (isOver) return
     last = page
   }
+}
+
+/** True if chunks or the end may follow the page without a further change. */
+function mayContinue({ chunks, hasEnded }: RunPage): boolean {
+  const bytes = chunks.reduce((sum, { data }) => sum + Buffer.byteLength(data), 0)
+  return hasEnded === true || chunks.length >= PAGE.chunks || bytes >= PAGE.bytes
 }
 
 function stateOf({ status, progress }: RunPage): string {

@@ -26,8 +26,8 @@ import { ResultBudget } from './result-budget.ts'
 /** A poll of all waits takes at most this part of the time, within these intervals. */
 const POLL = { timeRatio: 0.05, intervalMsMin: 200, intervalMsMax: 2_000 }
 
-/** Each step scans the waits, so frequent changes have to share one. Pause for this long between two steps. */
-export const STEP_MS_MIN = 10
+/** Each step scans the waits, so frequent changes have to share one. The pause between two steps grows with the waits. */
+const PAUSE_MS = { perWait: 1, max: 10 }
 
 /** Bounds a response whose results are larger than the earlier ones. The result that crosses the limit is included. */
 const RESPONSE_CHARS_MAX = 4_000_000
@@ -52,6 +52,13 @@ export interface WaitRequest {
   readonly account: string | undefined
   /** True if the lookup should not wait for the next poll, because it is likely to find something. */
   readonly isLikely: boolean
+  readonly following?: Following
+}
+
+/** One stream's interest in a job or a run, which outlasts its waits. */
+export interface Following extends Disposable {
+  /** True if a change has been announced since the stream's last lookup began. */
+  isStale: boolean
 }
 
 /** A row that a poll has found. `position` counts the lookups from 1. */
@@ -79,8 +86,14 @@ interface Wait<Result> {
   readonly id: string
   readonly bucket: number
   readonly account: string | undefined
-  readonly listeners: Set<{ resolve(result: Result): void; reject(error: unknown): void }>
+  readonly listeners: Set<Listener<Result>>
   isDue: boolean
+}
+
+interface Listener<Result> {
+  readonly following: Following | undefined
+  resolve(result: Result): void
+  reject(error: unknown): void
 }
 
 /** The waits of one kind in one process. Its owner runs the steps that `createStep` returns. */
@@ -91,6 +104,8 @@ export class Watcher<Result> {
   readonly #databases: WatchedDatabase[] = []
   /** The IDs that this process has changed since the last step. */
   readonly #changed = new Set<string>()
+  readonly #followings = new Map<string, Set<Following>>()
+  #scannedCount = 0
 
   constructor({ columns, select }: Lookup) {
     this.#text = `
@@ -111,7 +126,9 @@ export class Watcher<Result> {
   }
 
   /** Resolves with the result to a lookup, or with `undefined` when `ended` aborts. */
-  wait(wanted: Wanted, { ended, account, isLikely }: WaitRequest): Promise<Result | undefined> {
+  wait(wanted: Wanted, request: WaitRequest): Promise<Result | undefined> {
+    const { ended, account, following } = request
+    const isLikely = request.isLikely || following?.isStale === true
     if (ended.aborted) return Promise.resolve(undefined)
     const row = JSON.stringify(wanted)
     const { id, bucket } = wanted
@@ -133,6 +150,7 @@ export class Watcher<Result> {
       if (wait.listeners.size === 0) this.#waits.delete(row)
     }
     const own = {
+      following,
       resolve(result?: Result): void {
         leave()
         listener.resolve(result)
@@ -149,11 +167,26 @@ export class Watcher<Result> {
     return listener.promise
   }
 
-  /** Looks a job or a run up whenever its worker announces a change, until the returned function is called. */
-  follow({ id, bucket }: Pick<Wanted, 'id' | 'bucket'>): () => void {
+  /** Looks a job or a run up whenever its worker announces a change. Pass the result to each wait of the stream. */
+  follow({ id, bucket }: Pick<Wanted, 'id' | 'bucket'>): Following {
     const database = this.#databases.find((each) => each.hasBucket?.(bucket) !== false)
     const follower = { id, isEndOnly: false, onChange: () => this.notify([id]) }
-    return database?.findFeed?.()?.follow(follower) ?? (() => undefined)
+    const unfollow = database?.findFeed?.()?.follow(follower)
+    const ofRow = this.#followings.getOrInsertComputed(id, () => new Set())
+    const following: Following = {
+      isStale: false,
+      [Symbol.dispose]: () => {
+        unfollow?.()
+        if (ofRow.delete(following) && ofRow.size === 0) this.#followings.delete(id)
+      },
+    }
+    ofRow.add(following)
+    return following
+  }
+
+  /** How long to pause after a step that has left no results. */
+  get pauseMs(): number {
+    return Math.min(PAUSE_MS.max, Math.max(1, this.#scannedCount) * PAUSE_MS.perWait)
   }
 
   /** True if nothing waits. */
@@ -169,6 +202,7 @@ export class Watcher<Result> {
 
   /** Looks these IDs up without waiting for the next poll. */
   notify(ids: readonly string[]): void {
+    for (const id of ids) for (const each of this.#followings.get(id) ?? []) each.isStale = true
     if (this.#waits.size === 0) return
     for (const id of ids) this.#changed.add(id)
     this.#wake()
@@ -198,10 +232,13 @@ export class Watcher<Result> {
 
   #takeDue(database: WatchedDatabase, isPoll: boolean): readonly Wait<Result>[] {
     const due: Wait<Result>[] = []
+    this.#scannedCount = this.#waits.size
     for (const wait of this.#waits.values()) {
       wait.isDue ||= this.#changed.has(wait.id)
       if (!(isPoll || wait.isDue) || database.hasBucket?.(wait.bucket) === false) continue
       wait.isDue = false
+      for (const { following } of wait.listeners)
+        if (following !== undefined) following.isStale = false
       due.push(wait)
     }
     this.#changed.clear()

@@ -16,6 +16,7 @@ import type { Rows } from '../model/executor.ts'
 import type { WorkflowReference } from '../model/workflows/workflow-client.ts'
 import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
 import type { JobEngine } from '../jobs/engine.ts'
+import { isDueSoon } from '../jobs/enqueue.ts'
 import { isForRunOfTenant, storeEvent } from './send-event.ts'
 import type { RunAccess } from './run-access.ts'
 import { JournalCache } from './journal-cache.ts'
@@ -71,6 +72,10 @@ export class WorkflowEngine {
         if (change === 'started') this.jobs.announce(access.workflow.job.name)
         else this.jobs.announceToRunning(access.workflow.job.name)
       })
+    const onDelayed: RunAccess['onDelayed'] = ({ inMs, atMs }) => {
+      if (isDueSoon(inMs, atMs, context.world.clock))
+        tx.afterCommit(() => this.jobs.announceDueSoon(access.workflow.job.name))
+    }
     const query = async <Row>(
       text: string,
       params: readonly unknown[] = [],
@@ -79,7 +84,7 @@ export class WorkflowEngine {
       assert(rows !== undefined, 'each statement has a result')
       return rows
     }
-    return { ...access, onChange, plannedOnce: { ...access.executor, query } }
+    return { ...access, onChange, onDelayed, plannedOnce: { ...access.executor, query } }
   }
 
   /** Wakes the requests that wait for a run that this process has ended. */

@@ -4,6 +4,7 @@
  * Invariant:
  *   runs-are-scoped-to-tenant: Every statement names the principal's tenant, so none reaches another's runs.
  */
+import type { DueTime } from '../base/time/delay.ts'
 import type { Executor } from '../db/connection.ts'
 import { IN_CURRENT_BUCKET } from '../db/bucket-fence.ts'
 import { qualifyId } from '../runtime/tenant-id.ts'
@@ -33,6 +34,8 @@ export interface RunAccess extends Pick<JobAccess, 'executor' | 'place' | 'trace
     runIds: readonly string[],
     detail?: string,
   ): Promise<void> | void
+  /** Tells the workers about a delayed start, if they would poll too late for it. */
+  onDelayed?(due: DueTime): Promise<void> | void
 }
 
 /** The primary key of a run in `hf.job`. */

@@ -591,6 +591,7 @@ export class WorkflowAttempt implements WorkAttempt {
     const { events } = this.#inbox
     this.#commits += commits
     this.#progress.acceptPlan(commits > 0)
+    if (commits > 0) this.#engine.jobs.watched.onChanged(this.lease.id)
     this.#journal = journal
     this.#replay = replay
     this.#ended.splice(0, recorded)

@@ -15,12 +15,7 @@ import { jobEvents } from './job-events.ts'
 import { openPushScope } from './push.ts'
 import { purge, PUSH_MIGRATIONS } from './tables.ts'
 import { channelId } from './values.ts'
-import {
-  type FoundRow,
-  STEP_MS_MIN,
-  type WatchedDatabase,
-  Watcher,
-} from '../../core/watch/watcher.ts'
+import { type FoundRow, type WatchedDatabase, Watcher } from '../../core/watch/watcher.ts'
 import { storeWatch, workflowEvents } from './workflow-events.ts'
 import { RUN_LOOKUP, type RunPage } from '../../core/watch/run-changes.ts'
 import { withHeartbeats } from '../../core/watch/server-sent-events.ts'
@@ -110,8 +105,9 @@ function createWatchLoop<Result>(
     async step() {
       const delayMs = await step()
       if (delayMs === 0) return 0
-      await loop.pause(STEP_MS_MIN)
-      return watcher.isIdle ? IDLE_MS : Math.max(1, delayMs - STEP_MS_MIN)
+      const { pauseMs } = watcher
+      await loop.pause(pauseMs)
+      return watcher.isIdle ? IDLE_MS : Math.max(1, delayMs - pauseMs)
     },
   })
   return loop

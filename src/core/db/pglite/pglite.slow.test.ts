@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { isHoldfastError } from '../../base/errors/error.ts'
+import { announce } from '../announcer.ts'
 import type { Database } from '../database.ts'
 import { openDatabase } from '../create-database.ts'
 import { nodeClock, nodeRandom, nodeTimers } from '../../base/world/node.ts'
@@ -190,10 +191,28 @@ test(
   },
 )
 
-test('a closed database is unreachable', async () => {
+test('a database in memory', async (t) => {
   const database = openDatabase(await connectPglite({ thread: 'main' }), world)
 
-  await database.close()
+  await t.test(
+    'passes on its notifications, also after its session has been restored',
+    async () => {
+      const payloads: string[] = []
+      database.listen?.('hf.jobs', (payload) => payloads.push(payload))
 
-  await assert.rejects(database.query('select 1'), { code: 'HF_DB_UNREACHABLE' })
+      await announce(database, 'hf.jobs', ['first'])
+      await database.transaction({ timeoutMs: 60_000 }, (tx) =>
+        tx.query(`set timezone = 'Asia/Tokyo'`),
+      )
+      await announce(database, 'hf.jobs', ['second'])
+
+      assert.deepEqual(payloads, ['', 'first', 'second'])
+    },
+  )
+
+  await t.test('is unreachable once it is closed', async () => {
+    await database.close()
+
+    await assert.rejects(database.query('select 1'), { code: 'HF_DB_UNREACHABLE' })
+  })
 })

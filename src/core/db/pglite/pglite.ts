@@ -23,6 +23,7 @@ import { type BorrowedSession, devHooks } from '../../base/world/dev-hooks.ts'
 import { nodeClock, nodeTimers } from '../../base/world/node.ts'
 import { sleep } from '../../base/world/wait.ts'
 import { FileLock } from './file-lock.ts'
+import { LocalListener } from './local-listener.ts'
 import { findOlderPglite, pgliteManifest } from './locate-package.ts'
 import { checkout, PgConnection } from '../postgres/connection.ts'
 import {
@@ -98,6 +99,7 @@ export async function connectPglite(options: PgliteOptions = {}): Promise<Connec
       directory,
       lock,
       open: () => open({ directory, olderPackage }),
+      listener: new LocalListener(),
     })
   } catch (error) {
     lock?.release()
@@ -105,7 +107,10 @@ export async function connectPglite(options: PgliteOptions = {}): Promise<Connec
   }
 }
 
-/** Creates the pool of an in-memory database that the caller has opened. Closing the pool closes it. */
+/**
+ * Creates the pool of an in-memory database that the caller has opened. Closing the pool closes it. It has no
+ * notifications, because the caller may replace the session.
+ */
 export function connectOpenPglite(database: OpenPglite): Promise<ConnectionPool> {
   const open = async (): Promise<Engine> => new LocalEngine(database)
   return PglitePool.start({ directory: undefined, lock: undefined, open })
@@ -116,6 +121,7 @@ interface OpenOptions {
   readonly directory: string | undefined
   readonly lock: FileLock | undefined
   readonly open: () => Promise<Engine>
+  readonly listener?: LocalListener
 }
 
 /** A running database and its connection. */
@@ -126,6 +132,7 @@ interface Instance {
 
 class PglitePool implements ConnectionPool {
   readonly exclusive = true
+  readonly listen?: LocalListener['add']
   readonly #options: OpenOptions
   readonly #semaphore: Semaphore
   #instance: Instance
@@ -138,6 +145,7 @@ class PglitePool implements ConnectionPool {
   private constructor(options: OpenOptions, instance: Instance) {
     this.#options = options
     this.#instance = instance
+    if (options.listener !== undefined) this.listen = options.listener.add.bind(options.listener)
     const name = 'the embedded database'
     this.#semaphore = new Semaphore({
       name,
@@ -161,6 +169,7 @@ class PglitePool implements ConnectionPool {
       await this.#acquireSlot(waitMsMax - (nodeClock.monotonicMs() - startedMs))
     }
     const { connection } = this.#instance
+    if (this.#options.listener !== undefined) await this.#options.listener.prepare(connection)
     if (connection.isAlive) return checkout(connection, () => this.#onRelease())
     this.#releaseSlot()
     throw (
@@ -193,7 +202,8 @@ class PglitePool implements ConnectionPool {
     const { engine, connection } = this.#instance
     return {
       exchange: (bytes) => engine.exchange(bytes),
-      release(options) {
+      release: (options) => {
+        this.#options.listener?.onSessionReset()
         if (options.broken) connection.destroy()
         acquired.release(options)
       },
@@ -271,7 +281,7 @@ class PglitePool implements ConnectionPool {
   }
 }
 
-async function startInstance({ open }: OpenOptions): Promise<Instance> {
+async function startInstance({ open, listener }: OpenOptions): Promise<Instance> {
   observeLoadedPg()
   const engine = await open()
   // Set every option explicitly, so that environment variables such as PGHOST and PGSSLMODE have no
@@ -285,7 +295,10 @@ async function startInstance({ open }: OpenOptions): Promise<Instance> {
   }
   const connection = await PgConnection.open(config, () => new PgliteStream(engine))
   const { rows } = await connection.query<SessionSetting>(SELECT_SESSION_SETTINGS.text)
-  connection.cleaner = new SessionCleaner(rows, new SessionRoutines())
+  connection.cleaner = new SessionCleaner(rows, new SessionRoutines(), () =>
+    listener?.onSessionReset(),
+  )
+  listener?.onSessionReset()
   return { engine, connection }
 }
 

@@ -52,11 +52,17 @@ const NAMES_ROUTINE = /\b(?:function|procedure)\b/i
 export class SessionCleaner {
   readonly #settings: readonly SessionSetting[]
   readonly #routines: SessionRoutines
+  readonly #onRestored: (() => void) | undefined
   #hasRunApplication = false
   #mayHaveChanged = false
   #mayHaveDefinedRoutine = false
 
-  constructor(settings: readonly SessionSetting[], routines: SessionRoutines) {
+  constructor(
+    settings: readonly SessionSetting[],
+    routines: SessionRoutines,
+    onRestored?: () => void,
+  ) {
+    this.#onRestored = onRestored
     this.#settings = settings
     this.#routines = routines
   }
@@ -101,6 +107,7 @@ export class SessionCleaner {
       hidden('select pg_advisory_unlock_all()', [], () => {
         this.#hasRunApplication = false
         this.#mayHaveChanged = false
+        this.#onRestored?.()
       }),
     ]
   }

@@ -12,6 +12,7 @@
 import { assert } from '../../base/errors/assert.ts'
 import { HoldfastError } from '../../base/errors/error.ts'
 import { sleep } from '../../base/world/wait.ts'
+import { Announcer, WAKE_INTERVAL_MS } from '../../db/announcer.ts'
 import type { Runtime } from '../../runtime/runtime.ts'
 import {
   type ClaimedEvent,
@@ -28,7 +29,6 @@ import { QueueWorker } from '../../queue/worker.ts'
 import { reportError } from '../../telemetry/report-error.ts'
 import { BATCH_WAIT } from '../envelope/results.ts'
 import { BATCH_BYTES_MAX, type EdgeSender } from './edge-sender.ts'
-import { Notifier } from './notifier.ts'
 import { SubscriptionSlots } from './subscription-slots.ts'
 
 const CHANNEL = 'hf.waiting_event'
@@ -39,7 +39,7 @@ const FAILED_REQUEST_MS_MIN = 100
 export class EventQueue {
   readonly #context: Runtime
   readonly #worker: QueueWorker<ClaimedEvent>
-  readonly #notifier: Notifier
+  readonly #announcer: Announcer
   /** For each event in flight here, the monotonic time from which it is late. */
   readonly #lateFromMs = new Map<ClaimedEvent, number>()
   readonly #slotsByEdge: ReadonlyMap<string, SubscriptionSlots>
@@ -55,7 +55,7 @@ export class EventQueue {
       senders.map((each) => [each.edge.name, new SubscriptionSlots(each, context.world.clock)]),
     )
     this.#context = context
-    this.#notifier = new Notifier(context.database, context.world.timers, CHANNEL)
+    this.#announcer = new Announcer(context, CHANNEL, WAKE_INTERVAL_MS)
     this.#worker = new QueueWorker(context, {
       ...WAITING_TABLE,
       channel: CHANNEL,
@@ -96,14 +96,13 @@ export class EventQueue {
   async stop(): Promise<void> {
     const wasStarted = this.#state === 'started'
     this.#state = 'stopped'
-    this.#notifier.stop()
     if (wasStarted) await this.#worker.stop()
   }
 
   /** Call it after a commit that has made events ready. */
   announce(edge: string): void {
     this.start()
-    if (!this.#worker.onReady(edge)) this.#notifier.notify()
+    if (!this.#worker.onReady(edge)) this.#announcer.send(edge)
   }
 
   /** Returns a function that is true for an event that is late, or whose account is working off late events here. */

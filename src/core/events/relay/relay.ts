@@ -6,7 +6,7 @@
  * deduplicates them. No message is lost.
  *
  * Polling guarantees delivery, and notifications only reduce latency. A lost notification delays a
- * message by at most one poll interval.
+ * message by at most one poll interval. A notification names the edge that has new rows, or is empty.
  *
  * Invariants:
  *   message-stays-until-acknowledged: A message leaves the outbox only after its consumer or a broker has acknowledged
@@ -20,6 +20,7 @@
  *     waiting events, so the load on a consumer does not grow with the producer's instances.
  *   no-error-stops-the-relay: No error stops the relay. After database errors it backs off exponentially.
  *   failing-relay-reports-unhealthy: A relay whose own work keeps failing reports that in `health` (`health.ts`).
+ *   lease-holder-is-silent: A relay that holds all partitions of an edge sends no notification for it.
  *   idle-relay-holds-no-lease: An idle relay holds no lease, so it renews none, and any instance can deliver at once.
  */
 import { AsyncLocalStorage } from 'node:async_hooks'
@@ -47,7 +48,7 @@ import { EdgeSender } from '../delivery/edge-sender.ts'
 import { EventQueue } from '../delivery/event-queue.ts'
 import { backoffMs } from '../delivery/failures.ts'
 import { FailureStreaks, type RelayHealth } from '../delivery/health.ts'
-import { Notifier } from '../delivery/notifier.ts'
+import { Announcer, WAKE_INTERVAL_MS } from '../../db/announcer.ts'
 import { SubscriptionMonitor } from './subscription-monitor.ts'
 import { LEASE_MS, PartitionLeases } from './partition-leases.ts'
 import { Maintenance } from './maintenance.ts'
@@ -105,9 +106,10 @@ class EventRelay implements Relay {
   readonly #transactionMonitor: LongTransactionMonitor
   readonly #watermarks: LowWatermarks
   readonly #watermarkOf: WatermarkLookup
-  readonly #notifier: Notifier
+  readonly #announcer: Announcer
   readonly #idle: IdleBackoff
   #isSleeping = false
+  #unlisten: (() => void) | undefined
   /**
    * Runs a function in the relay's own async context, so that it does not inherit the trace and
    * deadline of the caller of `wake`.
@@ -168,7 +170,7 @@ class EventRelay implements Relay {
     this.#transactionMonitor = new LongTransactionMonitor(runtime.database, clock)
     this.#watermarks = new LowWatermarks(runtime.database, clock)
     this.#watermarkOf = this.#watermarks.lookup
-    this.#notifier = new Notifier(runtime.database, runtime.world.timers, OUTBOX_CHANNEL)
+    this.#announcer = new Announcer(runtime, OUTBOX_CHANNEL, WAKE_INTERVAL_MS)
     this.#maintenance = new Maintenance(runtime, {
       onError: (error) => this.#reportError(error),
       onIncomingEvents: () => {
@@ -187,8 +189,8 @@ class EventRelay implements Relay {
     this.#idle.markBusy()
     if (edges === undefined || this.#isSleeping) this.#wakeAll()
     for (const edge of edges ?? []) this.#runInOwnContext(() => this.#dispatchNewRows(edge))
-    if (!(edges ?? [...this.#dispatchers.keys()]).every((edge) => this.#canSkipNotify(edge)))
-      this.#notifier.notify()
+    for (const edge of edges ?? this.#dispatchers.keys())
+      if (!this.#canSkipNotify(edge)) this.#announcer.send(edge)
   }
 
   health(): RelayHealth | undefined {
@@ -209,7 +211,7 @@ class EventRelay implements Relay {
     this.#shutdown.abort()
     this.#retryWakeup.signal()
     this.#pollWakeup.signal()
-    this.#notifier.stop()
+    this.#unlisten?.()
     await this.#maintenance.stop()
     await this.#running
     await Promise.all([
@@ -238,8 +240,16 @@ class EventRelay implements Relay {
     this.#pollWakeup.signal()
   }
 
+  /** The holder of an edge fetches its rows without first asking which edges are due. */
+  #onNotification(edge: string): void {
+    if (this.#heldOf(edge).length === 0) this.#wakeAll()
+    else this.#runInOwnContext(() => this.#dispatchNewRows(edge))
+  }
+
   async #run(): Promise<void> {
-    this.#notifier.listen(() => this.#wakeAll())
+    this.#unlisten = this.#runtime.database.listen?.(OUTBOX_CHANNEL, (edge) =>
+      this.#onNotification(edge),
+    )
     const { timers, random } = this.#runtime.world
     let failures = 0
     while (!this.#shutdown.signal.aborted) {

@@ -3,6 +3,8 @@
  * keys or accounts.
  */
 import { HoldfastError } from '../../base/errors/error.ts'
+import { announce } from '../../db/announcer.ts'
+import { OUTBOX_CHANNEL } from '../../events/outbox/writer.ts'
 import type { Database } from '../../db/database.ts'
 import {
   countDeadLetters,
@@ -171,7 +173,11 @@ async function decide(
 ): Promise<readonly number[]> {
   const { actor: by, entryId } = call.operator
   try {
-    return await onEachDatabase(call, (database) => apply(database, { by, reason, entryId }))
+    return await onEachDatabase(call, async (database) => {
+      const count = await apply(database, { by, reason, entryId })
+      if (count > 0 && call.running === undefined) await announce(database, OUTBOX_CHANNEL, [''])
+      return count
+    })
   } finally {
     for (const { runtime } of call.running ?? []) runtime.wake()
   }

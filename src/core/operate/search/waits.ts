@@ -29,8 +29,8 @@ const DEADLINE_RATIO = 0.8
 export interface WaitContext {
   readonly world: Pick<World, 'clock' | 'timers'>
   readonly abort?: { readonly aborted: boolean }
-  /** Signals `wakeup` when the row may have ended, until the function that it returns is called. */
-  watch?(key: RowKey, wakeup: Wakeup): () => void
+  /** Signals `wakeup` when the row may have ended or changed, until the function that it returns is called. */
+  watch?(key: RowKey, wakeup: Wakeup, isEndOnly: boolean): () => void
   /** True if `watch` notices every end, and not only those in this process. */
   readonly seesAllEnds?: boolean
 }
@@ -63,13 +63,19 @@ export async function waitFor<Snapshot>(
       found = await awaited.read(found)
       if (found === undefined || awaited.isOver(found)) return found
       if (deadline.hasPassed() || context.abort?.aborted === true) return found
-      unwatch ??= context.watch?.(awaited.keyOf(found), wakeup)
+      unwatch ??= context.watch?.(awaited.keyOf(found), wakeup, awaited.mayEndEarly !== true)
       const delayMs = isPolling ? exponentialBackoffMs(READ_MS.first, reads, READ_MS.max) : 60_000
       await wakeup.wait(timers, Math.min(delayMs, deadline.remainingMs()))
     }
   } finally {
     unwatch?.()
   }
+}
+
+/** Returns a `watch` for waits that also poll by themselves. */
+export function watchWith(feed: ChangeFeed): NonNullable<WaitContext['watch']> {
+  return ([, , id], wakeup, isEndOnly) =>
+    feed.follow({ id, isEndOnly, onChange: () => wakeup.signal() })
 }
 
 /** Selects the position from 1 of each `RowKey` in the JSON array $1 whose row has ended or is gone. */
@@ -105,12 +111,13 @@ export class EndWatcher implements WaitContext {
     this.#executor = executor
   }
 
-  watch(key: RowKey, wakeup: Wakeup): () => void {
+  watch(key: RowKey, wakeup: Wakeup, isEndOnly: boolean): () => void {
     this.#waits.set(wakeup, key)
     this.#polls = 0
     if (!this.#isPolling) void this.#poll()
-    const follower = { id: key[2], isEndOnly: true, onChange: () => wakeup.signal() }
-    const unfollow = this.#findFeed()?.follow(follower)
+    // If any row may have changed, one poll serves all waits.
+    const onChange = (isNamed: boolean): void => (isNamed ? wakeup : this.#idle).signal()
+    const unfollow = this.#findFeed()?.follow({ id: key[2], isEndOnly, onChange })
     return () => {
       unfollow?.()
       this.#waits.delete(wakeup)

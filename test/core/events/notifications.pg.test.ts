@@ -36,6 +36,7 @@ function connect(): Database {
   const pool = openDatabase(connectPostgres({ url }), real)
   return {
     ...trackStatements(pool),
+    isServer: true,
     listen: (channel, onNotification) => pool.listen?.(channel, onNotification),
   }
 }
@@ -61,15 +62,14 @@ describe('notifications between processes', () => {
     await eventually(async () => (await listeners()).length === 2)
 
     await emitSteps(serviceContext, 'placed', [{ key: 'a', n: 1 }])
-    // This is long enough to send the notification, and too short for a poll.
-    emitterWorld.advance(100)
     await eventually(() => broker.sent.length === 2)
 
     assert.equal(holderWorld.clock.monotonicMs(), 0, 'the relay did not poll')
+    assert.equal(emitterWorld.clock.monotonicMs(), 0, 'the notification did not wait')
     await eventually(async () => (await outboxSize(database)) === 0)
   })
 
-  test('notifications-are-debounced: a process that holds every partition sends no notification', async () => {
+  test('lease-holder-is-silent: a process that holds every partition sends no notification', async () => {
     const world = manualWorld()
     const statements: string[] = []
     const recording: Database = {
