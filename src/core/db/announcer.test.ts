@@ -46,13 +46,18 @@ function setUp() {
 test('first-announcement-is-immediate: the payloads that follow a notification share the next one', async () => {
   const rig = setUp()
 
-  rig.announcer.send('a')
+  for (const name of ['a', 'b']) rig.announcer.send(name)
+  await setImmediate()
   await rig.endStatements()
   for (const name of ['b', 'a', 'b', 'c']) rig.announcer.send(name)
-  assert.deepEqual(rig.sent, [['a']])
+  await setImmediate()
+  assert.deepEqual(rig.sent, [['a', 'b']])
   rig.runTimers()
 
-  assert.deepEqual(rig.sent, [['a'], ['b', 'a', 'c']])
+  assert.deepEqual(rig.sent, [
+    ['a', 'b'],
+    ['b', 'a', 'c'],
+  ])
 })
 
 test('announcer-uses-one-connection: payloads wait for a slow statement, and are sent even if it fails', async () => {
@@ -60,6 +65,7 @@ test('announcer-uses-one-connection: payloads wait for a slow statement, and are
 
   for (const name of ['a', 'b', 'c']) {
     rig.announcer.send(name)
+    await setImmediate()
     rig.runTimers()
   }
   assert.deepEqual(rig.sent, [['a']])

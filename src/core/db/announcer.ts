@@ -72,7 +72,8 @@ export class Announcer {
     const waitMs = this.#sentMs + this.#intervalMs - clock.monotonicMs()
     this.#isBusy = true
     if (waitMs > 0) timers.after(waitMs, () => void this.#flush())
-    else void this.#flush()
+    // The payloads of one commit share the statement.
+    else queueMicrotask(() => void this.#flush())
   }
 
   async #flush(): Promise<void> {
