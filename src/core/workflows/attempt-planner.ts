@@ -186,11 +186,7 @@ export class AttemptPlanner {
   create(request: StepIdentity): Entry {
     const journal = this.#journal
     const { name, kind, target, isPivot, compensation, mayStand } = request
-    const chars = journal.entries.reduce(
-      (sum, each) => sum + (each.step.input?.length ?? 0) + (savedOutputOf(each)?.length ?? 0),
-      0,
-    )
-    const isFull = journal.size >= JOURNAL.entriesMax || chars > JOURNAL.charsMax
+    const isFull = journal.size >= JOURNAL.entriesMax || journal.bytes > JOURNAL.charsMax
     if (isFull && journal.get(name) === undefined && name !== ON_COMPENSATED)
       throw workflowValues.invalidValue(
         `Step '${name}' exceeds the limit of ${JOURNAL.entriesMax} steps and 4 MiB per cycle. ` +

@@ -68,7 +68,7 @@ export class ChildHolds {
 
   /** Whether a cancellation would have to put the run's children on hold, or `undefined` if it has none at work. */
   get holdsChildren(): boolean | undefined {
-    const steps = this.#journal.entries.filter(
+    const steps = this.#journal.active.filter(
       (each) => hasOpenChildren(each) && startsWorkflows(each),
     )
     return steps.length === 0 ? undefined : steps.some((each) => this.#hasDoubtBeside(each))
@@ -103,7 +103,7 @@ export class ChildHolds {
 
   /** True if another step holds the run back, or can still come to do so (lone-children-are-not-held). */
   #hasDoubtBeside({ name }: Entry): boolean {
-    return this.#journal.entries.some((other) => other.name !== name && this.#isInDoubt(other))
+    return this.#journal.active.some((other) => other.name !== name && this.#isInDoubt(other))
   }
 
   #isInDoubt(entry: Entry): boolean {

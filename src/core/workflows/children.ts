@@ -236,9 +236,9 @@ const READ_RECEIPTS = `
  */
 export async function findQuietSteps(
   database: Database,
-  { entries }: Journal,
+  { active }: Journal,
 ): Promise<ReadonlySet<string>> {
-  const keys = entries.flatMap(
+  const keys = active.flatMap(
     (each) => (taskOf(each).state === 'waiting' && each.children?.key) || [],
   )
   if (keys.length < 2) return new Set()

@@ -1,21 +1,21 @@
 /**
  * Summarizes a run's fan-outs for the header of its journal, from which `fan-out-progress.ts` counts.
  */
+import type { Journal } from './journal.ts'
 import type { Request } from './requests.ts'
-import { type Entry, hasEnded } from './states.ts'
+import { hasEnded } from './states.ts'
 import type { FanOutSummary } from './fan-out-progress.ts'
 
 const FAN_OUTS_MAX = 10
 
 /** Summarizes the open fan-outs, or else the last one, so that its progress does not vanish when it ends. */
 export function summarizeFanOuts(
-  entries: readonly Entry[],
+  { active, lastFanOut }: Journal,
   requests: ReadonlyMap<string, Request>,
 ): readonly FanOutSummary[] | undefined {
-  const all = entries.filter(({ kind }) => kind === 'fanOut')
-  if (all.length === 0) return undefined
-  const open = all.filter(({ step }) => !hasEnded(step))
-  const shown = open.length > 0 ? open.slice(0, FAN_OUTS_MAX) : all.slice(-1)
+  if (lastFanOut === undefined) return undefined
+  const open = active.filter(({ kind, step }) => kind === 'fanOut' && !hasEnded(step))
+  const shown = open.length > 0 ? open.slice(0, FAN_OUTS_MAX) : [lastFanOut]
   return shown.flatMap(({ name, children }) => {
     if (children === undefined) return []
     const { key, started, invalid, isExhausted } = children

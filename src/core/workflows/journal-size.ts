@@ -5,18 +5,12 @@
  * worker holds the whole journal in memory.
  */
 import type { Journal } from './journal.ts'
-import { type Entry, savedOutputOf } from './states.ts'
 import { workflowValues } from './values.ts'
 
 const BYTES_MAX = 16_777_216
 
 /** A result of at most this length is always accepted, because the number of steps bounds their sum. */
 const SMALL_CHARS_MAX = 1_000
-
-/** A kept journal has the same entries in each attempt, so each result is measured only once. */
-const bytesByEntry = new WeakMap<Entry, number>()
-
-const measure = (entry: Entry): number => Buffer.byteLength(savedOutputOf(entry) ?? '')
 
 /** The size of the results in a journal, and of those that are about to be recorded in it. */
 export class JournalSize {
@@ -30,10 +24,7 @@ export class JournalSize {
   /** Counts the text of a result. @throws HF_WORKFLOW_INVALID if the journal has no room for it. */
   add(result: string): void {
     if (result.length <= SMALL_CHARS_MAX) return
-    this.#bytes ??= this.#journalOf().entries.reduce(
-      (sum, entry) => sum + bytesByEntry.getOrInsertComputed(entry, measure),
-      0,
-    )
+    this.#bytes ??= this.#journalOf().bytes
     const bytes = this.#bytes + Buffer.byteLength(result)
     if (bytes > BYTES_MAX)
       throw workflowValues.invalidValue(

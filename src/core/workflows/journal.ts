@@ -24,6 +24,7 @@ import {
   TRANSITIONS,
   wasUndone,
 } from './states.ts'
+import { deliveryOrderOf, type EntryIndex } from './entry-index.ts'
 import type { FanOutSummary } from './fan-out-progress.ts'
 
 /** The name of the entry for `onCompensated`. */
@@ -89,7 +90,8 @@ export interface Failing {
 interface Contents {
   readonly header: Header
   readonly phase: Phase
-  readonly entries: Iterable<readonly [name: string, entry: Entry]>
+  /** The journal takes it over. */
+  readonly entries: EntryIndex
   /** The names of the entries that are stored in the run's row. */
   readonly recent: Iterable<string>
   readonly hasArchive: boolean
@@ -112,14 +114,13 @@ export class Journal {
   hasArchive: boolean
   #header: Header
   #phase: Phase
-  readonly #entries: Map<string, Entry>
-  #list: readonly Entry[] | undefined
+  readonly #entries: EntryIndex
   readonly #recent: Set<string>
 
   constructor({ header, phase, entries, recent, hasArchive }: Contents) {
     this.#header = header
     this.#phase = phase
-    this.#entries = new Map(entries)
+    this.#entries = entries
     this.#recent = new Set(recent)
     this.hasArchive = hasArchive
   }
@@ -137,8 +138,23 @@ export class Journal {
     return 'failure' in this.#phase ? this.#phase.failure : undefined
   }
 
+  /** A run that goes forward reads `active` instead (steps-read-only-active-entries in `entry-index.ts`). */
   get entries(): readonly Entry[] {
-    return (this.#list ??= [...this.#entries.values()])
+    return this.#entries.all
+  }
+
+  /** The entries for which `isActive` is true. */
+  get active(): readonly Entry[] {
+    return this.#entries.active
+  }
+
+  get lastFanOut(): Entry | undefined {
+    return this.#entries.lastFanOut
+  }
+
+  /** The size of the results, and of the inputs of calls. */
+  get bytes(): number {
+    return this.#entries.bytes
   }
 
   get size(): number {
@@ -146,20 +162,20 @@ export class Journal {
   }
 
   get recentEntries(): readonly Entry[] {
-    return this.entries.filter(({ name }) => this.#recent.has(name))
+    return [...this.#recent].flatMap((name) => this.get(name) ?? [])
   }
 
   /** The entries whose outcomes the function has received, in that order. */
   get delivered(): readonly Entry[] {
     return this.entries
       .filter(({ delivery }) => delivery.state === 'delivered')
-      .toSorted((one, other) => orderOf(one) - orderOf(other))
+      .toSorted((one, other) => deliveryOrderOf(one) - deliveryOrderOf(other))
   }
 
   /** The steps and compensations whose attempts have failed or been delayed, and that the run still needs. */
   get failing(): readonly Failing[] {
     const failing: Failing[] = []
-    for (const entry of this.entries) {
+    for (const entry of this.active) {
       const { setback } = taskOf(entry)
       if (setback !== undefined && this.#isNeeded(entry)) failing.push({ entry, setback })
     }
@@ -174,7 +190,7 @@ export class Journal {
 
   /** A `position` that follows all others. */
   get nextPosition(): number {
-    return 1 + this.entries.reduce((last, { position }) => Math.max(last, position), -1)
+    return this.#entries.lastPosition + 1
   }
 
   copy(): Journal {
@@ -182,7 +198,7 @@ export class Journal {
     const copy = new Journal({
       header,
       phase,
-      entries: this.#entries,
+      entries: this.#entries.copy(),
       recent: this.#recent,
       hasArchive,
     })
@@ -197,15 +213,14 @@ export class Journal {
   /** Adds or replaces an entry, and returns the new one. The phase follows the pivots that the entries record. */
   set(before: Entry, changes: Partial<Omit<Entry, 'step'>> = {}): Entry {
     const entry = { ...before, ...changes }
-    this.#entries.set(entry.name, entry)
-    this.#list = undefined
+    this.#entries.set(entry)
     this.#recent.add(entry.name)
     this.isChanged = true
     if (this.failure !== undefined || this.#phase.state === 'committed') return entry
     if (entry.isPivot ? entry.step.state === 'succeeded' : entry.children?.pivot === 'passed')
       this.enter({ state: 'committed' })
     else if (entry.isPivot)
-      this.enter({ state: this.entries.some(isUnknownPivot) ? 'pivoting' : 'reversible' })
+      this.enter({ state: this.active.some(isUnknownPivot) ? 'pivoting' : 'reversible' })
     return entry
   }
 
@@ -253,12 +268,11 @@ export class Journal {
   reopen(): void {
     this.enter({ state: 'reversible' })
     this.#entries.delete(ON_COMPENSATED)
-    this.#list = undefined
   }
 
   /** Notes that the function receives the outcome of a step now, and returns the new entry. */
   deliver(entry: Entry): Entry {
-    const order = 1 + this.entries.reduce((last, each) => Math.max(last, orderOf(each)), -1)
+    const order = this.#entries.lastOrder + 1
     return this.set(entry, { delivery: { state: 'delivered', order } })
   }
 
@@ -273,7 +287,7 @@ export class Journal {
       const { delivery, kind } = entry
       if (kind === 'since' || delivery.state === 'detached') continue
       if (delivery.state !== 'delivered') this.set(entry, { delivery: { state: 'detached' } })
-      else if (delivery.order > orderOf(to))
+      else if (delivery.order > deliveryOrderOf(to))
         this.set(entry, { delivery: { state: 'detached', order: delivery.order } })
     }
     this.isRewound = true
@@ -287,11 +301,6 @@ export class Journal {
     this.hasArchive = true
     this.isChanged = true
   }
-}
-
-/** Returns -1 unless the function has received the outcome. */
-function orderOf({ delivery }: Entry): number {
-  return delivery.state === 'delivered' ? delivery.order : -1
 }
 
 function assertTransition<State extends string>(

@@ -89,7 +89,7 @@ export class Losers {
    * because its earlier steps had to run again, and it cannot reach such a step without their results.
    */
   get #isRetracing(): boolean {
-    return this.#journal.entries.some(
+    return this.#journal.active.some(
       ({ name, delivery }) =>
         delivery.state === 'detached' && delivery.isExpected && !this.#replay.requests.has(name),
     )

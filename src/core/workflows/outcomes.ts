@@ -181,7 +181,7 @@ export function recordInterruptions(
     worker,
     release,
   } = lastClaim ?? {}
-  for (const before of journal.entries.filter(isInFlight)) {
+  for (const before of journal.active.filter(isInFlight)) {
     const record = {
       attempt: attemptOf(before),
       startedAtMs: Math.max(startedAtMs, before.startedAtMs),

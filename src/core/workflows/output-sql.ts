@@ -43,10 +43,16 @@ export const numberSql = (index: string, earlierEnd: string): string =>
  */
 export const ASSERT_CHUNKS: string = `
   select hf.assert_job_held(count(*) >= $3::int)
-  from hf.workflow_output
-  where run = $1::uuid
-    and number > 0
-    and step = $2`
+  from (
+    -- The step's chunks are among the latest, so the scan ends long before those of earlier steps.
+    select
+    from hf.workflow_output
+    where run = $1::uuid
+      and number > 0
+      and step = $2
+    order by number desc
+    limit $3::int
+  ) as latest`
 
 /** Deletes what the steps $2 of the run $1 have written in their earlier attempts. */
 export const DELETE_REPLACED_CHUNKS: string = `

@@ -12,7 +12,7 @@
  */
 import type { Journal } from './journal.ts'
 import type { Request } from './requests.ts'
-import { hasEnded, isUnknownPivot, type Payments } from './states.ts'
+import { type Entry, hasEnded, isUnknownPivot, type Payments } from './states.ts'
 import { isOutcomeUnknown } from './unknown-outcomes.ts'
 
 /** True for a payment that is no pivot. */
@@ -22,16 +22,33 @@ export function isSingleAttempt(request: Request): boolean {
   return 'job' in request && request.workflow === undefined && request.job.retry.maxAttempts === 1
 }
 
-/** Summarizes the payments among the steps that a function has asked for. */
-export function findPayments(journal: Journal, requests: ReadonlyMap<string, Request>): Payments {
+function isPayment(request: Request): boolean {
+  return request.isPivot === true || isSingleAttempt(request)
+}
+
+/** Returns the `paidAtMs` of some steps and one more. */
+export function addPayment(
+  paidAtMs: number | undefined,
+  request: Request,
+  { step, children, compensation }: Entry,
+): number | undefined {
+  const stands = compensation === undefined || children !== undefined
+  if (step.state !== 'succeeded' || !stands || !isPayment(request)) return paidAtMs
+  return Math.max(paidAtMs ?? 0, step.endedAtMs)
+}
+
+/** Summarizes the payments of a function, from its open steps and the `paidAtMs` of the outcomes that it has. */
+export function findPayments(
+  journal: Journal,
+  replay: { readonly open: readonly Request[]; readonly paidAtMs: number | undefined },
+): Payments {
   let isPaying: boolean | undefined
-  let paidAtMs: number | undefined
-  for (const request of requests.values()) {
-    const entry = (request.isPivot || isSingleAttempt(request)) && journal.get(request.name)
+  let { paidAtMs } = replay
+  for (const request of replay.open) {
+    const entry = isPayment(request) && journal.get(request.name)
     if (!entry) continue
-    const { step, undo, children, compensation } = entry
-    if (step.state === 'succeeded' && (compensation === undefined || children !== undefined))
-      paidAtMs = Math.max(paidAtMs ?? 0, step.endedAtMs)
+    const { step, undo, children } = entry
+    paidAtMs = addPayment(paidAtMs, request, entry)
     // A run that stops a child job still waits for its only attempt.
     if (hasEnded(step) || (children === undefined ? undo !== undefined : hasEnded(undo))) continue
     if (children !== undefined || isUnknownPivot(entry) || isOutcomeUnknown(entry)) isPaying = true
@@ -41,10 +58,11 @@ export function findPayments(journal: Journal, requests: ReadonlyMap<string, Req
 
 /** Returns the keys of the steps whose child workflows may be paying. Those of a failed step may not have stopped. */
 export function listPayingKeys(journal: Journal, requests: ReadonlyMap<string, Request>): string[] {
-  return [...requests.values()].flatMap((request) => {
-    if (!('job' in request) || request.workflow === undefined || request.mayStand) return []
-    const entry = journal.get(request.name)
-    const isOpen = entry !== undefined && entry.step.state !== 'succeeded' && !hasEnded(entry.undo)
-    return (isOpen && entry.children?.key) || []
+  return journal.active.flatMap(({ name, step, undo, children }) => {
+    const request = requests.get(name)
+    if (request === undefined || !('job' in request)) return []
+    if (request.workflow === undefined || request.mayStand) return []
+    const isOpen = step.state !== 'succeeded' && !hasEnded(undo)
+    return (isOpen && children?.key) || []
   })
 }

@@ -191,9 +191,7 @@ class Planner {
       journal.failure?.reason === 'timeout' &&
       journal.notices.some(({ change }) => change === 'compensating')
     const isBusy =
-      this.#attempts.actions.length > 0 ||
-      proposal !== undefined ||
-      journal.entries.some(isInFlight)
+      this.#attempts.actions.length > 0 || proposal !== undefined || journal.active.some(isInFlight)
     const wakeAtMs = this.#wakeAtMs
     const idle: Next = this.hasDueWork ? { kind: 'yield' } : { kind: 'suspend', wakeAtMs }
     return {
@@ -224,16 +222,16 @@ class Planner {
    */
   #noteSteps(): void {
     const journal = this.#journal
-    const { isChanged, entries } = journal
-    const undoing = entries.filter(
+    const { isChanged, active } = journal
+    const undoing = active.filter(
       (each) => each.undo !== undefined && !hasEnded(each.undo) && !hasStoppedChildren(each),
     )
     const open = this.#isFailed ? [] : this.#open
     journal.setHeader({
       steps: [...undoing, ...open].slice(0, STEPS_LISTED).map(({ name }) => name),
-      fanOuts: summarizeFanOuts(entries, this.replay.requests),
-      holdsChildren: entries.some(isStoppingChildren) ? this.#holds.holdsChildren : undefined,
-      ...findPayments(journal, this.replay.requests),
+      fanOuts: summarizeFanOuts(journal, this.replay.requests),
+      holdsChildren: active.some(isStoppingChildren) ? this.#holds.holdsChildren : undefined,
+      ...findPayments(journal, this.replay),
     })
     journal.isChanged = isChanged
   }
@@ -263,9 +261,9 @@ class Planner {
 
   /** True if an event has woken the run before the end of its `delay`. A cancellation does not wait for that. */
   get #isDelayed(): boolean {
-    const { header, entries } = this.#journal
+    const { header, size } = this.#journal
     const { now, inbox } = this.#circumstances
-    const isUntouched = header.cycle === 0 && entries.length === 0 && inbox.cancelReason === null
+    const isUntouched = header.cycle === 0 && size === 0 && inbox.cancelReason === null
     return isUntouched && (header.startedAtMs ?? 0) > now.latestMs
   }
 
@@ -370,7 +368,7 @@ class Planner {
       this.#wakeAtMs = this.#cycleStartMs
       return undefined
     }
-    this.#payments = findPayments(journal, this.replay.requests)
+    this.#payments = findPayments(journal, this.replay)
     const { events } = this.#circumstances.inbox
     if (events.length > 0) await this.replay.checkEvents(events, journal)
     this.replay.recordValues(journal)
@@ -388,13 +386,12 @@ class Planner {
     if (this.isDue(this.#timeoutAtMs)) return this.#timeOut()
     const unwanted = this.#findUnwanted()
     const steps = this.#open.filter((each) => !isTimer(each))
-    if (unwanted !== undefined && !journal.entries.some(isUnknownPivot)) {
+    if (unwanted !== undefined && !journal.active.some(isUnknownPivot)) {
       const holding = this.#findHoldingLoser(unwanted)
       if (holding.length > 0)
         return holding.some(isInFlight) ? undefined : this.#unsettled.park(holding)
       await this.#attempts.undo(unwanted)
-    } else if (!this.#hasStepsLeft)
-      return journal.entries.some(isInFlight) ? undefined : this.#end()
+    } else if (!this.#hasStepsLeft) return journal.active.some(isInFlight) ? undefined : this.#end()
     else
       for (const request of this.#withoutDetours(
         await this.#withoutLostPayments(await this.#startable(steps, unwanted !== undefined)),
@@ -409,7 +406,10 @@ class Planner {
    * can rewind the function, which then needs the dropped ones.
    */
   #findUnwanted(): Entry | undefined {
-    const { entries } = this.#journal
+    const journal = this.#journal
+    // A release can add a compensation to a step that has failed, whose entry is then no longer active.
+    const gained = this.replay.gainedCompensations.flatMap((name) => journal.get(name) ?? [])
+    const entries = [...gained, ...journal.active]
     return (
       entries.findLast(
         (each) =>
@@ -458,7 +458,7 @@ class Planner {
     const { inbox, now } = this.#circumstances
     const { state } = journal.phase
     if (state === 'pivoting') return
-    for (const entry of journal.entries) {
+    for (const entry of journal.active) {
       const { step, delivery } = entry
       if (
         step.state !== 'failed' ||
@@ -557,7 +557,7 @@ class Planner {
       )
     // The function could take a failure or a timeout as a sign that the pivot has not happened
     // (possible-pivot-prevents-compensation).
-    const isHeld = journal.entries.some(isUnknownPivot)
+    const isHeld = journal.active.some(isUnknownPivot)
     const ended = await this.#losers.findDeliverable(
       entries
         .filter(
@@ -569,7 +569,7 @@ class Planner {
     const timers = this.#open
       .filter(isTimer)
       .filter(({ name }) => !hasEnded(journal.get(name)?.step))
-    assertMayWait(timers, this.replay.causes, journal)
+    assertMayWait(timers, this.replay.taken, journal)
     for (const request of timers) await this.#beginTimer(request)
     // A child may have ended in time, although this worker is late (timeout-spares-finished-runs).
     if (
@@ -620,7 +620,7 @@ class Planner {
 
   /** Adds an entry for each `w.since` that has returned true, so that it also does in every replay. */
   #recordChanges(): void {
-    for (const name of this.replay.changes)
+    for (const name of this.replay.takeChanges())
       if (!this.#journal.get(name))
         this.#journal.set(this.#attempts.create({ name, kind: 'since' }))
   }
@@ -715,7 +715,7 @@ class Planner {
     if (event !== undefined) {
       const rival = others.find((each) => each.event === event)
       if (rival !== undefined) throw rivalWaitsError(first.name, rival.name, event)
-      assertMayTake(first.request, event, journal)
+      assertMayTake(first.request, event, this.replay.taken)
       journal.takenEvents.push(event.number)
     }
     this.#dependsOnEvents ||= event === undefined && hasWait
@@ -803,11 +803,11 @@ class Planner {
 
   /** Fails the run because of its timeout, as soon as no call is in flight (timeout-spares-finished-runs). */
   #timeOut(): Next | undefined {
-    const { entries } = this.#journal
+    const { active } = this.#journal
     const atMs = this.#timeoutAtMs
     this.#isOverdue = true
     this.#wakeAtMs = Infinity
-    if (entries.some((each) => each.kind === 'call' && isInFlight(each))) return undefined
+    if (active.some((each) => each.kind === 'call' && isInFlight(each))) return undefined
     const message = `The run timed out: its \`deadline\` is ${atMs - this.#cycleStartMs} ms`
     const retried = this.#unsettled.holding.filter(
       (each) => needsOutcome(each) && each.children === undefined,
@@ -830,14 +830,14 @@ class Planner {
   async #startable(steps: readonly Request[], isUndoDue: boolean): Promise<readonly Request[]> {
     const journal = this.#journal
     const { state } = journal.phase
-    const unknown = namesOf(journal.entries.filter(isUnknownPivot))
+    const unknown = namesOf(journal.active.filter(isUnknownPivot))
     if (state === 'pivoting' || isUndoDue) return steps.filter(({ name }) => unknown.includes(name))
     const pivots = steps.filter(
       ({ name, isPivot }) =>
         isPivot && !unknown.includes(name) && !hasEnded(journal.get(name)?.step),
     )
     const others = steps.filter((each) => !pivots.includes(each))
-    if (pivots.length === 0 || (state === 'reversible' && journal.entries.some(isInFlight)))
+    if (pivots.length === 0 || (state === 'reversible' && journal.active.some(isInFlight)))
       return others
     const losers = await this.#losers.among(this.replay.open)
     const lost = namesOf(losers)
@@ -887,7 +887,7 @@ class Planner {
    */
   #withoutDetours(steps: readonly Request[]): readonly Request[] {
     const journal = this.#journal
-    const expected = journal.entries.find(
+    const expected = journal.active.find(
       ({ name, delivery }) =>
         delivery.state === 'detached' && delivery.isExpected && !this.replay.requests.has(name),
     )
@@ -920,12 +920,12 @@ class Planner {
    * (effects-are-compensated-in-reverse). After the last one, it runs `onCompensated` and finishes.
    */
   async #backward(failure: StoredFailure): Promise<Next | undefined> {
-    const { entries } = this.#journal
+    const { active } = this.#journal
     this.#wakeAtMs = Infinity
     this.hasDueWork = false
-    if (entries.some(isInFlight)) return undefined
-    if (entries.some(awaitsOperator)) return this.#parkForOperator()
-    const [last] = entries
+    if (active.some(isInFlight)) return undefined
+    if (active.some(awaitsOperator)) return this.#parkForOperator()
+    const [last] = this.#journal.entries
       .filter((each) => this.#attempts.needsUndo(each))
       .toSorted(
         (one, other) => rankForUndo(other) - rankForUndo(one) || other.position - one.position,
@@ -944,7 +944,7 @@ class Planner {
     const { hasEarlierUnsettled } = this.#journal.header
     const final = {
       ...failure,
-      isOutcomeUnknown: entries.some(isOutcomeUnknown) || hasEarlierUnsettled,
+      isOutcomeUnknown: active.some(isOutcomeUnknown) || hasEarlierUnsettled,
     }
     if (last !== undefined) await this.#attempts.undo(holds.advance(unsettled.spareChildren(last)))
     else if (!this.#attempts.startOnCompensated(final)) {

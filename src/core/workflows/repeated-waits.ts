@@ -21,33 +21,64 @@ export function takenEventOf(entry: Entry): StoredEvent | undefined {
   return output ? JSON.parse(output) : undefined
 }
 
-/** Returns the types of the events that earlier cycles and some entries of this one have taken. */
-export function listTakenTypes(
-  journal: Journal,
-  entries: readonly Entry[] = journal.delivered,
-): readonly string[] {
-  const own = entries.flatMap((entry) => takenEventOf(entry)?.type ?? [])
+/** The events that a function has received, as far as its later waits depend on them. */
+export class TakenEvents {
+  /** Their types, including those of earlier cycles. */
+  types: readonly string[]
+  #count = 0
+  /** For each wait, the `types` when the function asked for it. */
+  readonly #typesBefore = new Map<string, readonly string[]>()
+  /** For each step, the number of events that it and its chain of causes have taken. */
+  readonly #countsInChain = new Map<string | undefined, number>()
+
+  constructor(earlierTypes: readonly string[] = []) {
+    this.types = earlierTypes
+  }
+
+  /** `cause` is the step after whose outcome the function has asked for this one. */
+  onRequest({ name, kind }: Request, cause: string | undefined): void {
+    const count = this.#countsInChain.get(cause)
+    if (count !== undefined) this.#countsInChain.set(name, count)
+    if (kind === 'wait') this.#typesBefore.set(name, this.types)
+  }
+
+  onEvent(wait: string, type: string): void {
+    this.#count += 1
+    this.#countsInChain.set(wait, (this.#countsInChain.get(wait) ?? 0) + 1)
+    if (!this.types.includes(type)) this.types = [...this.types, type]
+  }
+
+  typesBefore(wait: string): readonly string[] {
+    return this.#typesBefore.get(wait) ?? []
+  }
+
+  /** True if every wait that has taken an event is among the causes of an open step. */
+  areAllCausesOf(name: string): boolean {
+    return (this.#countsInChain.get(name) ?? 0) === this.#count
+  }
+}
+
+/** Returns the types of the events that this cycle and the earlier ones have taken. */
+export function listTakenTypes(journal: Journal): readonly string[] {
+  const own = journal.delivered.flatMap((entry) => takenEventOf(entry)?.type ?? [])
   return [...new Set([...(journal.header.takenTypes ?? []), ...own])]
 }
 
 /**
  * Checks the open waits against the events that the run had taken when the function asked for them. A wait that was
- * already open then may have lost a race, so only `assertMayTake` checks it. `causes` is that of the replay.
+ * already open then may have lost a race, so only `assertMayTake` checks it.
  *
  * @throws HF_WORKFLOW_INVALID (further-waits-need-match)
  */
 export function assertMayWait(
   open: readonly Request[],
-  causes: ReadonlyMap<string, string | undefined>,
+  taken: TakenEvents,
   journal: Journal,
 ): void {
   for (const request of open) {
     if (request.kind !== 'wait' || request.match !== undefined) continue
     if (hasEnded(journal.get(request.name)?.step)) continue
-    const { delivered } = journal
-    const cause = delivered.findIndex(({ name }) => name === causes.get(request.name))
-    const taken = listTakenTypes(journal, delivered.slice(0, cause + 1))
-    const type = request.types.find((each) => taken.includes(each))
+    const type = request.types.find((each) => taken.typesBefore(request.name).includes(each))
     if (type !== undefined) throw missingMatchError(request, type)
   }
 }
@@ -56,9 +87,9 @@ export function assertMayWait(
 export function assertMayTake(
   request: TimerRequest,
   { type }: StoredEvent,
-  journal: Journal,
+  taken: TakenEvents,
 ): void {
-  if (request.match === undefined && listTakenTypes(journal).includes(type))
+  if (request.match === undefined && taken.types.includes(type))
     throw missingMatchError(request, type)
 }
 

@@ -30,10 +30,11 @@ import { StepFailed } from '../model/workflows/step-failed.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { currentContext, runInContext, type WorkflowScope } from '../telemetry/context.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
+import { addPayment } from './payments.ts'
 import { EventReader, type PendingEvent } from './pending-events.ts'
 import { RunProgress } from './progress.ts'
 import { receive, type StoredValue } from './received-values.ts'
-import { assertMayWait } from './repeated-waits.ts'
+import { assertMayWait, TakenEvents } from './repeated-waits.ts'
 import {
   type FunctionRequest,
   type Options,
@@ -176,12 +177,19 @@ export class Replay {
     onUnhandled: (error) => this.#onUnhandled(error),
   }
   readonly events: EventReader
+  readonly taken: TakenEvents
+  /** The `paidAtMs` of the outcomes that the function has received (`payments.ts`). */
+  paidAtMs: number | undefined
+  /** The steps whose failures it has received, and that had no compensation when they failed, but have one now. */
+  readonly gainedCompensations: string[] = []
   readonly #source: ReplaySource
   #inputRecord: ReceivedRecord | undefined
   /** The records of results that the journal does not have yet, by the name of the step. */
   readonly #newRecords = new Map<string, ReceivedRecord | undefined>()
   /** The steps among those whose results have no schema (`result-shapes.ts`). */
   readonly #newShapes = new Set<string>()
+  /** The entries that record where `since` has returned true, and that the journal may not have yet. */
+  readonly #newChanges: string[] = []
   readonly #open = new Map<string, Request>()
   readonly #promises = new Map<string, StepPromise>()
   readonly #unreached: Map<string, Entry>
@@ -203,6 +211,7 @@ export class Replay {
     this.#source = source
     this.#isReplaying = journal.size > 0
     this.events = new EventReader(source.workflow)
+    this.taken = new TakenEvents(journal.header.takenTypes)
     this.#inputRecord = journal.header.received
     this.#unreached = new Map(journal.entries.map((each) => [each.name, each]))
     this.#unreached.delete(ON_COMPENSATED)
@@ -268,7 +277,7 @@ export class Replay {
     return [...this.#failedSteps.values()]
   }
 
-  /** True if the function has awaited a step, or has passed it on to something that does. */
+  /** True if the function has awaited an open or failed step or a sleep, or has passed it on to something that does. */
   isAwaited(name: string): boolean {
     return (this.#promises.get(name)?.uses ?? 0) > 0
   }
@@ -293,9 +302,9 @@ export class Replay {
     return [...this.#unreached.values()].map(({ position }) => position).toSorted((a, b) => a - b)
   }
 
-  /** The names of the entries that record where `since` has returned true. */
-  get changes(): readonly string[] {
-    return [...this.decisions.keys()].filter((name) => this.decisions.get(name))
+  /** Returns the names of the entries that record where `since` has returned true, each only once. */
+  takeChanges(): readonly string[] {
+    return this.#newChanges.splice(0)
   }
 
   /** Reports a mistake if the run holds an event that this release cannot read or match, or a wait lacks `match`. */
@@ -303,7 +312,7 @@ export class Replay {
     try {
       const open = this.ending === undefined ? this.open : []
       await this.events.check(events, open, journal)
-      assertMayWait(open, this.causes, journal)
+      assertMayWait(open, this.taken, journal)
     } catch (error) {
       this.reportMistake(describeProblem(error))
     }
@@ -348,6 +357,7 @@ export class Replay {
       this.misfit ??= `Step '${name}': ${describeProblem(error)}`
       return
     }
+    this.#noteOutcome(entry, value)
     this.#open.delete(name)
     this.scope.lastOutcome = name
     this.#isRunning = true
@@ -367,6 +377,19 @@ export class Replay {
       promise?.reject(error)
     }
     await this.#runUntilBlocked()
+  }
+
+  /** Keeps what later plans need to know about an outcome, so that they need not read its entry. */
+  #noteOutcome(entry: Entry, value: unknown): void {
+    const { name, kind, step, compensation } = entry
+    const request = this.requests.get(name)
+    if (request === undefined) return
+    this.paidAtMs = addPayment(this.paidAtMs, request, entry)
+    if (kind === 'wait' && value !== undefined) this.taken.onEvent(name, Object(value).type)
+    if (step.state === 'failed' && compensation === undefined && request.compensation !== undefined)
+      this.gainedCompensations.push(name)
+    // The promise would keep a result in memory that the function has dropped.
+    if (step.state === 'succeeded' && kind !== 'sleep') this.#promises.delete(name)
   }
 
   /**
@@ -528,6 +551,7 @@ export class Replay {
     this.#unreached.delete(name)
     const promise = new StepPromise(name)
     this.causes.set(name, this.scope.lastOutcome)
+    this.taken.onRequest(request, this.scope.lastOutcome)
     this.requests.set(name, request)
     this.#open.set(name, request)
     this.#promises.set(name, promise)
@@ -608,6 +632,7 @@ export class Replay {
     const name = `since ${workflowValues.checkIdentifier(change, 'the argument of `since`')}`
     this.#assertInFunction(`\`since('${change}')\``)
     const isApplied = this.decisions.get(name) ?? this.#given.get(name) ?? !this.#isPast
+    if (isApplied && !this.decisions.has(name)) this.#newChanges.push(name)
     this.decisions.set(name, isApplied)
     return isApplied
   }

@@ -43,6 +43,7 @@ export class RivalWaits {
    * @throws HF_WORKFLOW_INVALID (one-wait-accepts-each-event)
    */
   async assertNoneWasFirst(request: TimerRequest): Promise<void> {
+    if (this.#replay.taken.areAllCausesOf(request.name)) return
     const causes = this.#causesOf(request.name)
     for (const entry of this.#journal.delivered) {
       const event = causes.has(entry.name) ? undefined : takenEventOf(entry)

@@ -5,6 +5,7 @@
  * version reads and writes the same rows during an upgrade. Only this file and SQL statements know it.
  */
 import type { AttemptRecord } from '../queue/history.ts'
+import { EntryIndex } from './entry-index.ts'
 import { type Header, Journal } from './journal.ts'
 import {
   type Attempts,
@@ -101,10 +102,12 @@ export function toJournal(checkpoint: string | null, archive: string | null): Jo
     hasUndone,
     ...header
   } = parsed
+  const index = new EntryIndex()
+  for (const each of [...archived, ...entries]) index.set(readEntry(each))
   return new Journal({
     header,
     phase: readPhase({ pivot, failure, hasUndone }),
-    entries: [...archived, ...entries].map((each) => [each.name, readEntry(each)]),
+    entries: index,
     recent: entries.map(({ name }) => name),
     hasArchive,
   })

@@ -43,7 +43,7 @@ export class UnsettledSteps {
   constructor(journal: Journal, compensations: Compensations) {
     this.#journal = journal
     this.#compensations = compensations
-    this.all = journal.entries.filter((entry) => {
+    this.all = journal.active.filter((entry) => {
       const { children, compensation, isPivot } = entry
       if (this.mayStand(entry)) return false
       if (children !== undefined) return children.hasUnsettled === true
@@ -63,9 +63,9 @@ export class UnsettledSteps {
 
   /** True if the run has an unsettled step, even in an earlier cycle or in a child that has completed. */
   get existsAnywhere(): boolean {
-    const { header, entries } = this.#journal
+    const { header, active } = this.#journal
     return (
-      this.all.length > 0 || header.hasEarlierUnsettled === true || entries.some(becomesUnsettled)
+      this.all.length > 0 || header.hasEarlierUnsettled === true || active.some(becomesUnsettled)
     )
   }
 
