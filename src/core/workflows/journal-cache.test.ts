@@ -15,8 +15,8 @@ test('a journal is returned only if its row has not changed', () => {
   const cache = new JournalCache()
   const changes = [{}, { commits: 4 }, { checkpoint: '{"cycle":1}' }, { enqueuedAtMs: 2 }]
   const sizes = changes.map((change) => {
-    cache.keep(saved, journalOf('1'))
-    return cache.take({ ...saved, ...change })?.size
+    cache.keep(saved, { journal: journalOf('1') })
+    return cache.take({ ...saved, ...change })?.journal.size
   })
 
   assert.deepEqual(sizes, [1, undefined, undefined, undefined])
@@ -24,12 +24,21 @@ test('a journal is returned only if its row has not changed', () => {
 
 test('a full cache drops its oldest journal', () => {
   const cache = new JournalCache()
-  const journal = journalOf('1'.repeat(12 * 1024 * 1024))
+  const journal = journalOf('1'.repeat(30 * 1024 * 1024))
   const all = ['a', 'b', 'c'].map((id) => ({ ...saved, id }))
-  for (const each of all) cache.keep(each, journal)
+  for (const each of all) cache.keep(each, { journal })
 
   assert.deepEqual(
-    all.map((each) => cache.take(each)?.size),
+    all.map((each) => cache.take(each)?.journal.size),
     [undefined, 1, 1],
   )
+})
+
+test('the cache holds at most 1,000 runs', () => {
+  const cache = new JournalCache()
+  const journal = journalOf('1')
+  for (let n = 0; n <= 1_000; n += 1) cache.keep({ ...saved, id: `${n}` }, { journal })
+
+  assert.equal(cache.take({ ...saved, id: '0' }), undefined)
+  assert.ok(cache.take({ ...saved, id: '1' }))
 })

@@ -1,21 +1,20 @@
 /**
- * Keeps the long journals of runs that have given up their slots. A run does that for every wait, and on a busy worker
- * after every slow step. It would otherwise read all of its earlier results again.
+ * Keeps the long journals of runs that have given up their slots, with their suspended functions. A run does that for
+ * every wait, and on a busy worker after every slow step. It would otherwise read and replay all of its earlier results.
  *
- * A journal is used only if the run's row is exactly as this worker has saved it. The count of saves alone would not
- * show that, because a repair does not count as one, and a failover can lose one.
+ * Invariants:
+ *   kept-runs-match-their-rows: A journal is used only if the run's row is exactly as this worker has saved it. The
+ *     count of saves alone would not show that, because a repair does not count as one, and a failover can lose one.
+ *   kept-functions-equal-a-replay: A function continues only from the journal with which it was kept, and only if it
+ *     has not moved meanwhile. It is not kept after a step has failed, because the attempt may have changed its
+ *     variables.
  */
 import type { Journal } from './journal.ts'
-import type { Entry } from './states.ts'
+import { memoryBytesOf } from './journal-size.ts'
+import type { Replay } from './replay.ts'
 
-/** Bounds the memory of all kept journals. */
-const BYTES_MAX = 64 * 1024 * 1024
-
-/** Entries are never modified, so each is measured only once. */
-const bytesByEntry = new WeakMap<Entry, number>()
-
-/** A character takes up to two bytes. */
-const measure = (entry: Entry): number => 2 * JSON.stringify(entry).length
+/** The bytes suffice for one journal at its limits. */
+const KEPT_MAX = { runs: 1_000, bytes: 256 * 1024 * 1024 }
 
 /** The columns of a run's row that identify one state of its journal. */
 interface Revision {
@@ -26,34 +25,55 @@ interface Revision {
   readonly checkpoint: string | null
 }
 
+/** A saved journal, and the function if it is at that point. */
+export interface KeptRun {
+  readonly journal: Journal
+  readonly replay?: Replay | undefined
+}
+
+interface Kept extends Revision, KeptRun {
+  readonly bytes: number
+  readonly ending: Replay['ending']
+}
+
 /** The journals of one database. When it is full, the oldest is dropped. */
 export class JournalCache {
-  readonly #kept = new Map<
-    string,
-    Revision & { readonly journal: Journal; readonly bytes: number }
-  >()
+  readonly #kept = new Map<string, Kept>()
   #bytes = 0
 
   /** Keeps a journal that has been saved, unless the next claim returns all of it anyway. */
-  keep({ id, enqueuedAtMs, commits, checkpoint }: Revision, journal: Journal): void {
+  keep({ id, enqueuedAtMs, commits, checkpoint }: Revision, run: KeptRun): void {
+    const { journal } = run
     if (!journal.hasArchive) return
-    let bytes = 2 * (checkpoint?.length ?? 0)
-    for (const entry of journal.entries) bytes += bytesByEntry.getOrInsertComputed(entry, measure)
+    const hasFailed = journal.failure !== undefined || journal.failing.length > 0
+    const replay = hasFailed ? undefined : run.replay
+    replay?.reportProgressTo(undefined)
+    const bytes = memoryBytesOf(journal)
+    const revision = { id, enqueuedAtMs, commits, checkpoint }
     this.#drop(id)
-    this.#kept.set(id, { id, enqueuedAtMs, commits, checkpoint, journal, bytes })
+    this.#kept.set(id, { ...revision, journal, replay, bytes, ending: replay?.ending })
     this.#bytes += bytes
-    for (const oldest of this.#kept.keys()) {
-      if (this.#bytes <= BYTES_MAX) break
-      this.#drop(oldest)
-    }
+    this.shrink(KEPT_MAX.bytes)
   }
 
   /** Removes the journal of a claimed run, and returns it if it is still current. */
-  take({ id, enqueuedAtMs, commits, checkpoint }: Revision): Journal | undefined {
+  take({ id, enqueuedAtMs, commits, checkpoint }: Revision): KeptRun | undefined {
     const kept = this.#kept.get(id)
     this.#drop(id)
     if (kept?.enqueuedAtMs !== enqueuedAtMs || kept.commits !== commits) return undefined
-    return kept.checkpoint === checkpoint ? kept.journal.copy() : undefined
+    if (kept.checkpoint !== checkpoint) return undefined
+    const { journal, replay, ending } = kept
+    // A function that awaits a timer or I/O beside its steps can go on by itself.
+    const hasMoved = replay?.problem !== undefined || replay?.ending !== ending
+    return { journal: journal.copy(), replay: hasMoved ? undefined : replay }
+  }
+
+  /** Drops the oldest journals until the others need at most this much memory. */
+  shrink(bytesMax: number): void {
+    for (const oldest of this.#kept.keys()) {
+      if (this.#bytes <= bytesMax && this.#kept.size <= KEPT_MAX.runs) break
+      this.#drop(oldest)
+    }
   }
 
   #drop(id: string): void {

@@ -34,3 +34,11 @@ export class JournalSize {
     this.#bytes = bytes
   }
 }
+
+/**
+ * Estimates the memory of a journal and its function. Each result is there as text, and the function may keep its
+ * parsed copy. A step also has its entry, its request and its closures.
+ */
+export function memoryBytesOf({ bytes, size }: Journal): number {
+  return 3 * bytes + 2_000 * size
+}

@@ -182,7 +182,7 @@ export class Replay {
   paidAtMs: number | undefined
   /** The steps whose failures it has received, and that had no compensation when they failed, but have one now. */
   readonly gainedCompensations: string[] = []
-  readonly #source: ReplaySource
+  #source: ReplaySource
   #inputRecord: ReceivedRecord | undefined
   /** The records of results that the journal does not have yet, by the name of the step. */
   readonly #newRecords = new Map<string, ReceivedRecord | undefined>()
@@ -336,6 +336,11 @@ export class Replay {
       this.#newRecords.delete(name)
     }
     journal.isChanged = isChanged
+  }
+
+  /** Connects a function that outlives an attempt of its run to the current attempt, or to none. */
+  reportProgressTo(progress: RunProgress | undefined): void {
+    this.#source = { ...this.#source, progress }
   }
 
   reportMistake(mistake: string): void {

@@ -264,8 +264,11 @@ export class WorkflowAttempt implements WorkAttempt {
       const moved = await this.#moveToCurrentKey()
       if (moved !== undefined) return moved
     }
+    const kept = this.#engine.journals.take(claimed)
+    this.#replay = kept?.replay
+    this.#replay?.reportProgressTo(this.#progress)
     this.#journal =
-      this.#engine.journals.take(claimed) ??
+      kept?.journal ??
       (await this.#retrier.persist(() =>
         readJournal(runtime.database, claimed.id, claimed.checkpoint),
       ))
@@ -308,8 +311,7 @@ export class WorkflowAttempt implements WorkAttempt {
       saved = committed ?? (await this.#save())
     }
     const { checkpoint, next_status: status, wake_ms: wakeMs = Infinity } = saved.save.row
-    if (status === 'ready' || saved.next.kind === 'suspend')
-      this.#engine.journals.keep({ ...claimed, checkpoint, commits: this.#commits }, this.#journal)
+    if (status === 'ready' || saved.next.kind === 'suspend') this.#keep(checkpoint)
     if (status === 'completed') {
       const events = this.#leftOver ?? this.#inbox.events
       if (events.length > 0)
@@ -322,6 +324,20 @@ export class WorkflowAttempt implements WorkAttempt {
       isFailure: this.#lastResult === 'failed',
       hasAdvanced: this.#lastResult === 'advanced',
     }
+  }
+
+  /**
+   * Keeps the saved journal for the run's next attempt on this worker. Its function cannot leave the async context of
+   * an `around` that has ended (attempts-inherit-no-context), and the development tools test that it can be replayed.
+   */
+  #keep(checkpoint: string): void {
+    const { runtime, claimed } = this.#options
+    const mustReplay =
+      runtime.attemptScope?.around !== undefined || devHooks.replaysEachStep?.() === true
+    this.#engine.journals.keep(
+      { ...claimed, checkpoint, commits: this.#commits },
+      { journal: this.#journal, replay: mustReplay ? undefined : this.#replay },
+    )
   }
 
   /** Releases the run if its key has changed (`current-key.ts`). */

@@ -10,6 +10,8 @@ import { holdfast } from '../../support/holdfast.ts'
 
 const TURNS = 4
 
+let executions = 0
+
 /** Each result is large enough to leave the run's row. The function changes the results that it receives. */
 const chat = workflow({
   name: 'chat',
@@ -18,6 +20,7 @@ const chat = workflow({
   events: { message: z.object({}) },
   async run(w, cycles) {
     const received: string[] = []
+    executions += 1
     for (let turn = 0; turn < TURNS; turn += 1) {
       const answer = await w.step(`answer:${turn}`, () => ({
         words: [`${cycles}.${turn}`],
@@ -25,6 +28,7 @@ const chat = workflow({
       }))
       received.push(answer.words.pop() ?? 'nothing')
       await w.wait(`message:${turn}`, 'message', { timeout: '1h', match: () => true })
+      w.progress({ done: turn + 1 })
     }
     return cycles > 1 ? w.again(cycles - 1) : received.join(' ')
   },
@@ -35,11 +39,13 @@ async function startChat(cycles: number) {
   const { workflows } = holdfast.in(rig.db)
   const sent: string[] = []
   rig.process.intercept = (text, send) => (sent.push(text), send())
+  executions = 0
   await workflows.start(chat, cycles)
   await rig.time.notify('workflow:chat')
   return {
     ...rig,
     countSent: (part: string): number => sent.filter((text) => text.includes(part)).length,
+    progress: async () => (await workflows.get(chat, 'a'))?.progress,
     result: async () => (await workflows.get(chat, 'a'))?.result,
     async talk(turns: number): Promise<void> {
       for (let turn = 0; turn < turns; turn += 1) {
@@ -53,13 +59,21 @@ async function startChat(cycles: number) {
 
 const READ_JOURNAL = 'json_agg(entry)'
 
-test('a run reads no journal after its waits, and each replay gets the results as they were saved', async () => {
+test('a run neither reads its journal nor replays its function after its waits', async () => {
   await using rig = await startChat(2)
 
   await rig.talk(2 * TURNS)
 
-  assert.equal(rig.countSent(READ_JOURNAL), 0)
+  assert.deepEqual([rig.countSent(READ_JOURNAL), executions], [0, 2])
   assert.equal(await rig.result(), '1.0 1.1 1.2 1.3')
+})
+
+test('a function that continues after a wait still reports its progress', async () => {
+  await using rig = await startChat(1)
+
+  await rig.talk(2)
+
+  assert.equal((await rig.progress())?.done, 2)
 })
 
 test('a wait whose timeout is far away causes no poll', async () => {
@@ -80,6 +94,6 @@ test('a run reads its journal again once another process has written to its row'
     update hf.job set checkpoint = (checkpoint::jsonb - 'savedBy')::json`)
   await rig.talk(TURNS - 1)
 
-  assert.equal(rig.countSent(READ_JOURNAL), 1)
+  assert.deepEqual([rig.countSent(READ_JOURNAL), executions], [1, 2])
   assert.equal(await rig.result(), 'repaired 1.1 1.2 1.3')
 })

@@ -47,11 +47,11 @@ for (const perInstance of [1, 20])
     assert.ok(rig.traffic.charsRead < STEPS * RESULT.length, `it has read ${rig.traffic.charsRead}`)
   })
 
-test('runs that give up a slot for which others wait do not read their journals again', async () => {
+test('runs that give up a slot for which others wait neither read their journals again nor replay', async () => {
   await using rig = await begin({ concurrency: { perInstance: 1 } }, 'a', 'b')
   await rig.time.advance(1_000, 2 * STEPS)
 
-  assert.ok(rig.seen.executions.length >= STEPS)
+  assert.equal(rig.seen.executions, 'ab')
   assert.equal(rig.seen.steps, `${'a'.repeat(STEPS)}b`)
   assert.ok(rig.traffic.charsRead < STEPS * RESULT.length, `it has read ${rig.traffic.charsRead}`)
 })
