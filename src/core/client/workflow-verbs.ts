@@ -41,6 +41,7 @@ import { listSchedules } from '../operate/schedules/list.ts'
 import { type RowKey, type WaitContext, waitFor } from '../operate/search/waits.ts'
 import { scheduleJob, unscheduleJob } from '../jobs/schedules.ts'
 import type { RunChange } from '../operate/workflows/change-runs.ts'
+import { STAYS_PARKED_SQL } from '../workflows/parking.ts'
 import { send } from '../workflows/send-event.ts'
 import { cancelRun } from '../workflows/cancel-run.ts'
 import { startRun } from '../client/start-run.ts'
@@ -111,13 +112,20 @@ export function createWorkflowWait(
     { timeout, step, ...options }: Parameters<WorkflowWaiter['wait']>[2] = {},
   ) => {
     const jobs = jobsOf(workflow)
+    let staysParked = false
+    const read = async (call: Call) => {
+      const row = await findRun(call, id, options, step)
+      staysParked = row?.staysParked === true
+      return row && toRunSnapshot<Result, Input>(call.jobs[0], row)
+    }
     return waitFor<WorkflowSnapshot<Result, Input> & { hasReachedStep?: boolean }>(
       contextOf(jobs),
       {
         timeout,
-        read: () => withCall(withStore, workflow, (call) => getRun(call, id, options, step)),
+        read: () => withCall(withStore, workflow, read),
         keyOf: ({ tenant = '' }) => toKey(jobs[0]?.name ?? '', tenant, id),
-        isOver: ({ status, hasReachedStep }) => hasReachedStep === true || ENDED.has(status),
+        isOver: ({ status, hasReachedStep }) =>
+          hasReachedStep === true || staysParked || ENDED.has(status),
         mayEndEarly: step !== undefined,
       },
     )
@@ -192,18 +200,31 @@ async function getRun<Result, Input>(
   call: Call,
   id: string,
   options: TenantOption,
-  step?: string,
 ): Promise<WorkflowSnapshot<Result, Input> | undefined> {
+  const row = await findRun(call, id, options)
+  return row && toRunSnapshot(call.jobs[0], row)
+}
+
+type FoundRun = RunRow & { readonly staysParked: boolean }
+
+const FOUND_COLUMNS = `${RUN_COLUMNS}, ${STAYS_PARKED_SQL} as "staysParked"`
+
+async function findRun(
+  call: Call,
+  id: string,
+  options: TenantOption,
+  step?: string,
+): Promise<FoundRun | undefined> {
   const { tenant } = locate(call, options)
   if (typeof id !== 'string') return undefined
   const columns = (bind: Bind): string =>
     step === undefined
-      ? RUN_COLUMNS
-      : `${RUN_COLUMNS}, ${hasReachedSql(bind(step))} as "hasReachedStep"`
+      ? FOUND_COLUMNS
+      : `${FOUND_COLUMNS}, ${hasReachedSql(bind(step))} as "hasReachedStep"`
   const selection = { ...toSelection(call, { id }), tenant }
-  const { items } = await findPage<RunRow>(call.store.executor, selection, { columns, limit: 1 })
+  const { items } = await findPage<FoundRun>(call.store.executor, selection, { columns, limit: 1 })
   if (items[0] === undefined) await assertTenantNotMissing(call, selection, options)
-  return items[0] && toRunSnapshot(call.jobs[0], items[0])
+  return items[0]
 }
 
 async function listRuns<Result, Input>(

@@ -18,6 +18,9 @@ export const IS_PARKED_SQL: string = `(case
   else starts_with(error, '${CANNOT_CONTINUE}') or checkpoint->>'parkedBySave' is not distinct from commits::text
 end)`
 
+/** True for a parked run that no worker is about to look at, as one is after a cancellation or a deploy. */
+export const STAYS_PARKED_SQL = `(run_id is not null and status = 'parked' and (wake_at <= now()) is not true)`
+
 /** A misfit is normal for this long, because the other release of a rolling deploy may continue the run. */
 const DEPLOY_MS = 600_000
 

@@ -319,7 +319,7 @@ export interface WorkflowWriter extends WorkflowReader {
 /** Reads and awaits runs outside a transaction. */
 export interface WorkflowWaiter extends WorkflowReader {
   /**
-   * Waits until a run has ended or `timeout` has passed, and then returns it like `get`. Check
+   * Waits until a run has ended or is parked, or `timeout` has passed, and then returns it like `get`. Check
    * the `status` of the result. The wait also ends shortly before the request's deadline.
    *
    * @param options - `timeout` defaults to 60 seconds. With `step`, the wait also ends when the run has

@@ -11,6 +11,7 @@ import type { World } from '../../base/world/world.ts'
 import type { Executor } from '../../db/connection.ts'
 import { OPTIMIZATION_FENCE } from '../../db/planner-hints.ts'
 import type { ChangeFeed } from '../../jobs/change-feed.ts'
+import { STAYS_PARKED_SQL } from '../../workflows/parking.ts'
 import { currentContext } from '../../telemetry/context.ts'
 
 /** The primary key of a row of `hf.job`. */
@@ -78,7 +79,7 @@ export function watchWith(feed: ChangeFeed): NonNullable<WaitContext['watch']> {
     feed.follow({ id, isEndOnly, onChange: () => wakeup.signal() })
 }
 
-/** Selects the position from 1 of each `RowKey` in the JSON array $1 whose row has ended or is gone. */
+/** Selects the position from 1 of each `RowKey` in the JSON array $1 whose row has ended, stays parked or is gone. */
 const SELECT_ENDED = `
   select position::text
   from json_array_elements($1::text::json) with ordinality as given(path, position)
@@ -87,6 +88,7 @@ const SELECT_ENDED = `
     from hf.job
     where (name, tenant, id) = (path->>0, path->>1, (path->>2)::uuid)
       and expires_at is null
+      and not ${STAYS_PARKED_SQL}
     ${OPTIMIZATION_FENCE}
   )`
 
