@@ -52,7 +52,7 @@ export function formatSummary(run: InService<WorkflowSummary>): string {
 
 /** Formats everything that is stored about a run. */
 export function formatDetails(run: InService<WorkflowResults['workflows.show']>): string {
-  const { failure, parent, cycle, pendingEvents, audit } = run
+  const { failure, parent, cycle, pendingEvents, audit, olderBefore } = run
   const facts = Object.entries({
     input: run.input,
     result: run.result,
@@ -79,6 +79,7 @@ export function formatDetails(run: InService<WorkflowResults['workflows.show']>)
       'Steps',
       timeline.flatMap((step) => [formatStep(step), ...formatOutcome(step)]),
     ),
+    ...(olderBefore ? [`  There are older steps. Add --before ${olderBefore} to see them.`] : []),
     ...timeline.flatMap((step) =>
       formatHistory(
         step.history,

@@ -48,6 +48,7 @@ export function addWorkflowCommands(parent: Command): void {
     .action(async (folder, options) => (await workflows()).runList(folder, options))
   addRunCommand(parent, 'show', '<id>')
     .description('print the timeline of one run')
+    .option('--before <position>', 'print an older page of the steps of a long run')
     .option(...TENANT_OPTION)
     .action(async (name, id, folder, options) =>
       (await workflows()).runShow(name, { id, folder }, options),

@@ -70,13 +70,14 @@ async function findPosition(
 export async function runShow(
   given: string,
   operands: Operands,
-  options: SelectionOptions,
+  options: SelectionOptions & { readonly before?: string },
 ): Promise<void> {
   const system = await loadOrReadSystem(operands.folder)
   const { service, name } = await findQueue(system, 'workflow', given)
   const id = options.tenant === undefined ? operands.id : qualifyId(options.tenant, operands.id)
   if (!options.json) await printOverridesOf(system, 'workflow', { service, name })
-  const details = await runOnService(system, service, 'workflows.show', { name, id })
+  const { before } = options
+  const details = await runOnService(system, service, 'workflows.show', { name, id, before })
   const run = { service: service.name, ...details }
   if (options.json) return printJson({ run })
   print(formatDetails(run))

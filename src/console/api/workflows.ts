@@ -10,7 +10,7 @@ import type { ListCounts, ListFilter, WorkList } from './jobs.ts'
 export interface WorkflowRoutes {
   'GET /api/workflows': Route<WorkflowQuery, WorkList<WorkflowSummary>>
   'GET /api/workflows/counts': Route<ListFilter, ListCounts>
-  'GET /api/workflow': Route<WorkflowRef, WorkflowDetails>
+  'GET /api/workflow': Route<WorkflowRef & StepPaging, WorkflowDetails>
   'POST /api/workflow/retry': Route<RunRepair, RepairPlan>
   'POST /api/workflow/abandon': Route<WorkflowRef & Change, ChangeResult>
   'POST /api/workflow/cancel': Route<WorkflowRef & Change, ChangeResult>
@@ -21,6 +21,12 @@ export interface WorkflowRef {
   readonly service: string
   readonly name: string
   readonly id: string
+}
+
+/** Selects a page of a run's steps. */
+export interface StepPaging {
+  /** The `olderBefore` of the previous page. @defaultValue the latest page */
+  readonly before?: number | string | undefined
 }
 
 /** The options are those of `holdfast workflows retry`. `result` is JSON text. */
@@ -62,7 +68,14 @@ export interface WorkflowDetails
     WorkflowSummary,
     Pick<
       StoredRun,
-      'waitsFor' | 'history' | 'pendingEvents' | 'cycle' | 'canDismiss' | 'isDismissed'
+      | 'waitsFor'
+      | 'history'
+      | 'pendingEvents'
+      | 'cycle'
+      | 'canDismiss'
+      | 'isDismissed'
+      | 'isPaged'
+      | 'olderBefore'
     > {
   /** Where the run stands, and what is left of its steps. It has no payloads. */
   readonly explanation: string

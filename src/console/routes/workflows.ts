@@ -92,7 +92,7 @@ export const WORKFLOW_ROUTES: Handlers<WorkflowRoutes> = {
   'GET /api/workflows/counts': countsRoute('workflows.counts'),
   'GET /api/workflow': {
     permission: 'view',
-    parameters: WORKFLOW,
+    parameters: [...WORKFLOW, 'before'],
     withoutPayloads: {
       ...RUN_SUMMARY,
       explanation: 'show',
@@ -164,13 +164,13 @@ function repairRoute(): Handlers<WorkflowRoutes>['POST /api/workflow/retry'] {
   }
 }
 
-/** Returns one run with the steps of its current cycle. */
+/** Returns one run with a page of the steps of its current cycle. */
 async function showWorkflow(
   { read, observed }: RouteContext,
   given: Parameters,
 ): Promise<WorkflowDetails> {
   const [service, name, id] = [given.text('service'), given.text('name'), given.text('id')]
-  const run = await read(service, 'workflows.show', { name, id })
+  const run = await read(service, 'workflows.show', { name, id, before: given.number('before') })
   const {
     input,
     result,

@@ -377,10 +377,12 @@ create table hf.notification (
 
 -- The entries of a journal that have left hf.job.checkpoint. Short runs have none.
 create table hf.workflow_step (
-  run    uuid not null,             -- The id of the run in hf.job
-  name   text collate "C" not null, -- The name of the step
-  entry  json not null,
-  bucket smallint not null default coalesce(nullif(current_setting('holdfast.bucket', true), '')::smallint, -1),
+  run           uuid not null,             -- The id of the run in hf.job
+  name          text collate "C" not null, -- The name of the step
+  entry         json not null,
+  bucket        smallint not null default coalesce(nullif(current_setting('holdfast.bucket', true), '')::smallint, -1),
+  step_position int,                       -- Orders the pages of steps. Null if version 0.4 has added the row
+  is_active     boolean,                   -- True if the step is in progress or in doubt
   primary key (run, name)
 );
 

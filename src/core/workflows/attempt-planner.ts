@@ -7,6 +7,7 @@ import { assert } from '../base/errors/assert.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 import type { CallableOperation } from '../runtime/calls.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
+import { assertRoomFor } from './journal-size.ts'
 import { type Action, halt, withAttempts } from './outcomes.ts'
 import { type Circumstances, countUnder, isTransactional, quotaOf } from './plan.ts'
 import type { Replay } from './replay.ts'
@@ -35,8 +36,6 @@ interface PlannerState {
   hasDueWork: boolean
   isDue(atMs: number): boolean
 }
-
-const JOURNAL = { entriesMax: 1_000, charsMax: 4 * 1024 * 1024 }
 
 /** Collects the attempts of one plan. */
 export class AttemptPlanner {
@@ -186,12 +185,8 @@ export class AttemptPlanner {
   create(request: StepIdentity): Entry {
     const journal = this.#journal
     const { name, kind, target, isPivot, compensation, mayStand } = request
-    const isFull = journal.size >= JOURNAL.entriesMax || journal.bytes > JOURNAL.charsMax
-    if (isFull && journal.get(name) === undefined && name !== ON_COMPENSATED)
-      throw workflowValues.invalidValue(
-        `Step '${name}' exceeds the limit of ${JOURNAL.entriesMax} steps and 4 MiB per cycle. ` +
-          'Use `w.fanOut` for many items, or `w.again` to repeat',
-      )
+    if (journal.get(name) === undefined && name !== ON_COMPENSATED && kind !== 'since')
+      assertRoomFor(name, journal, this.#planner.replay.reserves)
     const startedAtMs = this.#circumstances.now.earliestMs
     return {
       name,

@@ -4,6 +4,7 @@
 import { GroupCommit } from '../queue/group-commit.ts'
 import type { Wakeup } from '../base/async/wakeup.ts'
 import { assert } from '../base/errors/assert.ts'
+import { heapLimitBytes } from '../base/world/heap.ts'
 import type { Executor } from '../db/connection.ts'
 import { frameworkExecutor } from '../db/framework-schema.ts'
 import type { Transaction } from '../db/database.ts'
@@ -20,6 +21,7 @@ import { isDueSoon } from '../jobs/enqueue.ts'
 import { isForRunOfTenant, storeEvent } from './send-event.ts'
 import type { RunAccess } from './run-access.ts'
 import { JournalCache } from './journal-cache.ts'
+import { JournalMemory } from './journal-memory.ts'
 import { SAVE_GROUP } from './store.ts'
 import { workflowValues } from './values.ts'
 import { admitRelease } from './releases.ts'
@@ -27,11 +29,15 @@ import { quoteOwner } from '../model/worker-name.ts'
 
 const { checkIdentifier, invalidValue } = workflowValues
 
+/** The share of the heap for large journals. Reading one briefly needs as much again. */
+const HEAP_RATIO = 1 / 3
+
 /** The workflows of one database. A run is identified by its `id` in `hf.job`. */
 export class WorkflowEngine {
   readonly jobs: JobEngine
   readonly groupCommit: GroupCommit
   readonly journals: JournalCache = new JournalCache()
+  readonly memory: JournalMemory = new JournalMemory(heapLimitBytes() * HEAP_RATIO)
   readonly #context: Runtime
   #startId: string | undefined
   /** The waits in progress. Each belongs to a request in flight. */
@@ -87,7 +93,7 @@ export class WorkflowEngine {
     return { ...access, onChange, onDelayed, plannedOnce: { ...access.executor, query } }
   }
 
-  /** Wakes the requests that wait for a run that this process has ended. */
+  /** Wakes the requests that wait for a run that this process has ended or parked. */
   onEnded(id: string): void {
     for (const wakeup of this.#waits.get(id) ?? []) wakeup.signal()
     this.onOutput(id)

@@ -42,10 +42,16 @@ export class EntryIndex {
   #lastOrder: number | undefined = -1
   #lastPosition = -1
   #lastFanOut: Entry | undefined
+  #stepCount = 0
   #bytes = 0
 
   get size(): number {
     return this.#byName.size
+  }
+
+  /** The number of entries besides those of `w.since`. */
+  get stepCount(): number {
+    return this.#stepCount
   }
 
   /** The size of the results, and of the inputs of calls. */
@@ -93,12 +99,15 @@ export class EntryIndex {
     else if (this.#lastOrder !== undefined) this.#lastOrder = Math.max(this.#lastOrder, order)
     this.#lastPosition = Math.max(this.#lastPosition, position)
     if (kind === 'fanOut' && position >= (this.#lastFanOut?.position ?? 0)) this.#lastFanOut = entry
+    if (before === undefined && kind !== 'since') this.#stepCount += 1
     this.#bytes += growthOf(before?.step.input, entry.step.input)
     this.#bytes += growthOf(before && savedOutputOf(before), savedOutputOf(entry))
   }
 
-  /** Removes an entry that has neither a delivery nor a stored value. */
+  /** Removes a step that has neither a delivery nor a stored value. */
   delete(name: string): void {
+    if (this.get(name) === undefined) return
+    this.#stepCount -= 1
     this.#byName.delete(name)
     this.#active.delete(name)
     this.#allList = this.#activeList = undefined
@@ -111,6 +120,7 @@ export class EntryIndex {
     copy.#lastOrder = this.#lastOrder
     copy.#lastPosition = this.#lastPosition
     copy.#lastFanOut = this.#lastFanOut
+    copy.#stepCount = this.#stepCount
     copy.#bytes = this.#bytes
     return copy
   }

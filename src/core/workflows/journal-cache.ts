@@ -1,6 +1,6 @@
 /**
  * Keeps the long journals of runs that have given up their slots, with their suspended functions. A run does that for
- * every wait, and on a busy worker after every slow step. It would otherwise read and replay all of its earlier results.
+ * every wait, and on a busy worker after every slow step. It would otherwise read and replay all its earlier results.
  *
  * Invariants:
  *   kept-runs-match-their-rows: A journal is used only if the run's row is exactly as this worker has saved it. The
@@ -42,7 +42,11 @@ export class JournalCache {
   #bytes = 0
 
   /** Keeps a journal that has been saved, unless the next claim returns all of it anyway. */
-  keep({ id, enqueuedAtMs, commits, checkpoint }: Revision, run: KeptRun): void {
+  keep(
+    { id, enqueuedAtMs, commits, checkpoint }: Revision,
+    run: KeptRun,
+    freeBytes = Infinity,
+  ): void {
     const { journal } = run
     if (!journal.hasArchive) return
     const hasFailed = journal.failure !== undefined || journal.failing.length > 0
@@ -53,7 +57,7 @@ export class JournalCache {
     this.#drop(id)
     this.#kept.set(id, { ...revision, journal, replay, bytes, ending: replay?.ending })
     this.#bytes += bytes
-    this.shrink(KEPT_MAX.bytes)
+    this.shrink(Math.min(KEPT_MAX.bytes, freeBytes))
   }
 
   /** Removes the journal of a claimed run, and returns it if it is still current. */

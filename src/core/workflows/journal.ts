@@ -55,6 +55,10 @@ export interface Header extends Payments {
   readonly hasNothingToUndo?: boolean | undefined
   /** The types of the events that earlier cycles have taken (`repeated-waits.ts`). */
   readonly takenTypes?: readonly string[] | undefined
+  /** The step after whose outcome `w.isNearLimit` has returned true. */
+  readonly nearLimitAfter?: string | undefined
+  /** The number of chunks that the steps which have succeeded have written. */
+  readonly chunks?: number | undefined
   /** What the function has received as its input. */
   readonly received?: ReceivedRecord | undefined
   /** The names of the first few steps in progress. */
@@ -161,6 +165,15 @@ export class Journal {
     return this.#entries.size
   }
 
+  get stepCount(): number {
+    return this.#entries.stepCount
+  }
+
+  /** The `order` of the latest delivery, or -1. */
+  get lastOrder(): number {
+    return this.#entries.lastOrder
+  }
+
   get recentEntries(): readonly Entry[] {
     return [...this.#recent].flatMap((name) => this.get(name) ?? [])
   }
@@ -252,6 +265,12 @@ export class Journal {
     this.isChanged = true
   }
 
+  /** Notes the chunks of a step that has just succeeded. */
+  addChunks(step: string, count: number): void {
+    this.writtenChunks.set(step, count)
+    this.setHeader({ chunks: (this.#header.chunks ?? 0) + count })
+  }
+
   /** Decides to compensate the run. */
   fail(failure: StoredFailure): void {
     this.enter({ state: 'compensating', failure })
@@ -272,7 +291,7 @@ export class Journal {
 
   /** Notes that the function receives the outcome of a step now, and returns the new entry. */
   deliver(entry: Entry): Entry {
-    const order = this.#entries.lastOrder + 1
+    const order = this.lastOrder + 1
     return this.set(entry, { delivery: { state: 'delivered', order } })
   }
 

@@ -75,7 +75,7 @@ export class Losers {
 
   /** Returns the first of some ended steps whose outcome the function may receive (losers-take-no-new-effects). */
   async findDeliverable(ended: readonly Entry[]): Promise<Entry | undefined> {
-    if (this.#isRetracing) return ended[0]
+    if (this.isRetracing) return ended[0]
     const isCommitted = this.#journal.phase.state === 'committed'
     for (const entry of ended) {
       const [loser] = isCommitted || mayBeUndone(entry) ? await this.among([entry]) : []
@@ -88,7 +88,7 @@ export class Losers {
    * True until a repaired function has asked again for the steps whose effects stand. A helper may have lost only
    * because its earlier steps had to run again, and it cannot reach such a step without their results.
    */
-  get #isRetracing(): boolean {
+  get isRetracing(): boolean {
     return this.#journal.active.some(
       ({ name, delivery }) =>
         delivery.state === 'detached' && delivery.isExpected && !this.#replay.requests.has(name),

@@ -203,7 +203,8 @@ async function findLostInputs(
   const { delivered } = journal
   const follower = followers.get(running)
   const replay = follower?.replay ?? (await Replay.of({ ...source, progress: undefined }, journal))
-  for (const entry of delivered.slice(follower?.received ?? Infinity)) await replay.deliver(entry)
+  for (const entry of delivered.slice(follower?.received ?? Infinity))
+    await replay.deliver(entry, journal)
   followers.set(running, { replay, received: delivered.length })
   return [...observationOf(replay.scope).inputs]
     .filter(([, { settledBy }]) => settledBy)

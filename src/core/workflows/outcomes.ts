@@ -128,7 +128,7 @@ export function recordOutcome(journal: Journal, ended: EndedAction): void {
     entry = { ...entry, children: outcome.children, step: { ...entry.step, effect: 'possible' } }
   switch (outcome.kind) {
     case 'ok':
-      if (outcome.chunks) journal.writtenChunks.set(entry.name, outcome.chunks)
+      if (outcome.chunks) journal.addChunks(entry.name, outcome.chunks)
       return isCompensation
         ? recordCompensation(journal, entry, ended, outcome.undone)
         : recordSuccess(journal, entry, ended, outcome)

@@ -19,6 +19,7 @@ import { reportError } from '../telemetry/report-error.ts'
 import type { Lease } from '../queue/kind.ts'
 import { measureBytes, type Serialized } from '../model/serialization/serialize.ts'
 import type { Workflow } from '../model/workflows/workflow.ts'
+import { CYCLE_MAX } from './journal-size.ts'
 import { withShortLockWaits } from '../jobs/lock-waits.ts'
 
 const BATCH_MS = 50
@@ -29,7 +30,7 @@ const BATCH_MS = 50
  */
 const WATCHED_CHUNK_MS = 5
 
-const CHUNKS_MAX = 100_000
+const CHUNKS_MAX = CYCLE_MAX.chunks
 const CHUNK_BYTES_MAX = 16_384
 const UNSAVED_BYTES_MAX = 67_108_864
 

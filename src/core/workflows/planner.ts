@@ -37,6 +37,7 @@ import { toStoredText } from '../runtime/background/stored-values.ts'
 import { AttemptPlanner } from './attempt-planner.ts'
 import { ChildHolds, hasStoppedChildren, isStoppingChildren } from './child-holds.ts'
 import type { Journal } from './journal.ts'
+import { isNearLimit } from './journal-size.ts'
 import { Losers, paidLoserError } from './losers.ts'
 import { halt, stateAfter } from './outcomes.ts'
 import { CANNOT_CONTINUE } from './parking.ts'
@@ -61,6 +62,7 @@ import {
   type StoredFailure,
   taskOf,
 } from './states.ts'
+import { replaysNow } from './test-replays.ts'
 import { stepKeysOf } from './tree.ts'
 import { asSettled, isOutcomeUnknown, unansweredSince } from './unknown-outcomes.ts'
 import { UnsettledSteps } from './unsettled-steps.ts'
@@ -606,14 +608,16 @@ class Planner {
     const found = await this.#findNextOutcome()
     if (found === undefined) return false
     const entry = journal.deliver(found)
-    await this.replay.deliver(entry)
+    // A repaired function has to reach the steps that it has taken before.
+    const isNew = found.delivery.state !== 'detached' && !this.#losers.isRetracing
+    await this.replay.deliver(entry, journal, isNew && isNearLimit(journal))
     this.replay.recordValues(journal)
     // A detached step that the function has just missed can change the decision of a `since` (`since.ts`).
     const { decisions, problem } = this.replay
     if (decisions.size > 0 && this.replay.unreachedPositions.length > 0 && problem === undefined)
       this.replay = await Replay.of(this.#circumstances.source, journal)
     this.#recordChanges()
-    if (this.replay.problem === undefined && devHooks.replaysEachStep?.() === true)
+    if (this.replay.problem === undefined && replaysNow(journal, this.replay.ending !== undefined))
       await this.#continueFromReplay(entry)
     return true
   }

@@ -30,6 +30,7 @@ import type { Workflow } from '../model/workflows/workflow.ts'
 import { WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import type { Journal } from './journal.ts'
+import { MEMORY_BYTES_SQL } from './journal-size.ts'
 import { CANNOT_CONTINUE, IS_PARKED_SQL } from './parking.ts'
 import { type PendingEvent, pendingEventsSql } from './pending-events.ts'
 import { Replay, type ReplaySource } from './replay.ts'
@@ -67,6 +68,8 @@ interface StoredRun extends Key, Pick<ReplaySource, 'runId' | 'slotMs' | 'input'
   readonly principal: Principal | null
   readonly checkpoint: string
   readonly archive: string | null
+  /** Zero unless the journal is large. */
+  readonly memoryBytes: number
   readonly status: string
   readonly isParked: boolean
   readonly wakes: number
@@ -83,6 +86,8 @@ interface Verdict extends Pick<StoredRun, 'runId' | 'isParked' | 'savedBy'> {
 
 /** For each workflow: the runs to replay, the runs to choose them from per status, and the children per step. */
 const SAMPLE = { runs: 1_000, candidates: 5_000, children: 10 }
+/** A sample includes large journals until they have needed this much memory, one after another. */
+const SAMPLE_MEMORY_BYTES = 512 * 1024 * 1024
 const PAGE_RUNS = 100
 const LISTED_MAX = 1_000
 /** A start records this many unfinished runs of each workflow, and as many finished ones. */
@@ -140,14 +145,21 @@ const SELECT_CHILDREN = `
     and ${CHILD_STATE_SQL} = ${CHILD_STATES.completed}
   limit $2`
 
-/** Selects the `StoredRun`s with the name `$1` and the `Key`s in the JSON array `$2`. */
+/**
+ * Selects the `StoredRun`s with the name `$1` and the `Key`s in the JSON array `$2`. It includes the archive of a large
+ * journal only if that is the only key.
+ */
 const SELECT_RUNS = `
   select tenant, id, wakes, ${IS_PARKED_SQL} as "isParked", ${SAVED_BY_SQL} as "savedBy",
     run_id as "runId", context->'principal' as principal, context->'slotMs' as "slotMs",
     input::text, ${INPUT_VERSION_SQL} as version, checkpoint::text, status,
     -- Each event increases "wakes", so the lookup is skipped for a run that has received none.
     ${pendingEventsSql('run = job.id and wakes > 0')} as events,
-    case when checkpoint->'hasArchive' is not null then ${selectArchive('job.id')} end as archive
+    ${MEMORY_BYTES_SQL} as "memoryBytes",
+    case
+      when checkpoint->'hasArchive' is null then null
+      when ${MEMORY_BYTES_SQL} = 0 or json_array_length($2::text::json) = 1 then ${selectArchive('job.id')}
+    end as archive
   from json_to_recordset($2::text::json) as given(tenant text, id uuid)
   join hf.job using (tenant, id)
   where name = $1
@@ -174,6 +186,7 @@ class Checker {
   readonly #database: Database
   readonly #work: Work
   readonly #isSample: boolean
+  #largeBytes = 0
 
   constructor(database: Database, work: Work, { isSample }: { readonly isSample: boolean }) {
     this.#database = database
@@ -214,17 +227,29 @@ class Checker {
     keys: readonly Key[],
   ): AsyncGenerator<readonly [Verdict, Journal]> {
     const name = jobName.slice(WORKFLOW_JOB_PREFIX.length)
-    for (let from = 0; from < keys.length; from += PAGE_RUNS) {
-      const page = JSON.stringify(keys.slice(from, from + PAGE_RUNS))
-      for (const run of await this.query<StoredRun>(SELECT_RUNS, jobName, page)) {
-        if (this.#isSample && run.version > declaredVersion(this.#work, jobName)) continue
-        const { tenant, id, runId, isParked, savedBy, wakes, input, checkpoint } = run
-        const journal = toJournal(checkpoint, run.archive)
-        const problem = await findProblem(this.#work, name, run, journal)
-        const digest = hash('sha256', `${id} ${wakes} ${input} ${checkpoint}`, 'base64url')
-        yield [{ jobName, run: { tenant, id, digest }, runId, isParked, savedBy, problem }, journal]
-      }
+    for await (const run of this.#read(jobName, keys)) {
+      const { tenant, id, runId, isParked, savedBy, wakes, input, checkpoint } = run
+      const journal = toJournal(checkpoint, run.archive)
+      const problem = await findProblem(this.#work, name, run, journal)
+      const digest = hash('sha256', `${id} ${wakes} ${input} ${checkpoint}`, 'base64url')
+      yield [{ jobName, run: { tenant, id, digest }, runId, isParked, savedBy, problem }, journal]
     }
+  }
+
+  /** Reads runs in pages, and each large one by itself. */
+  async *#read(jobName: string, keys: readonly Key[]): AsyncGenerator<StoredRun> {
+    const select = (page: readonly Key[]) =>
+      this.query<StoredRun>(SELECT_RUNS, jobName, JSON.stringify(page))
+    for (let from = 0; from < keys.length; from += PAGE_RUNS)
+      for (const run of await select(keys.slice(from, from + PAGE_RUNS))) {
+        const { tenant, id, version, memoryBytes, archive } = run
+        if (this.#isSample && version > declaredVersion(this.#work, jobName)) continue
+        if (memoryBytes === 0 || archive !== null) yield run
+        else if (!this.#isSample || this.#largeBytes < SAMPLE_MEMORY_BYTES) {
+          this.#largeBytes += memoryBytes
+          yield* await select([{ tenant, id }])
+        }
+      }
   }
 }
 

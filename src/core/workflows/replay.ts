@@ -11,10 +11,12 @@
  *     when they are new and when they are replayed. `Promise.race` therefore has the same winner each time.
  *   suspending-throws-nothing: Nothing is thrown to suspend the function. Its promises are dropped, so no `catch` or
  *     `finally` runs.
+ *   near-limit-is-recorded: Only a new outcome can make `w.isNearLimit` true. A replay follows the journal's record
+ *     of that, and never its size, so a release with other limits takes the same path.
  *   first-mistake-is-final: The first mistake is final, even if the function catches its error.
  */
 import { HoldfastError } from '../base/errors/error.ts'
-import { drainMicrotasks, rejectionWatcher } from '../base/world/promises.ts'
+import { drainMicrotasks, rejectionWatcher, yieldToEventLoop } from '../base/world/promises.ts'
 import { toDate } from '../base/world/timestamp.ts'
 import { unqualifyId } from '../runtime/tenant-id.ts'
 import { describeError, toStoredKey, toStoredText } from '../runtime/background/stored-values.ts'
@@ -27,7 +29,7 @@ import type { Principal } from '../model/principal.ts'
 import { Refused } from '../model/refused.ts'
 import type { Work } from '../runtime/work.ts'
 import { StepFailed } from '../model/workflows/step-failed.ts'
-import type { Workflow } from '../model/workflows/workflow.ts'
+import { stepGroupOf, type Workflow } from '../model/workflows/workflow.ts'
 import { currentContext, runInContext, type WorkflowScope } from '../telemetry/context.ts'
 import { type Journal, ON_COMPENSATED } from './journal.ts'
 import { addPayment } from './payments.ts'
@@ -82,6 +84,7 @@ export type FunctionOutcome =
 
 /** The most arguments that each member of `w` takes. */
 const STEP_ARGUMENTS = {
+  isNearLimit: 0,
   again: 1,
   sleep: 2,
   step: 3,
@@ -108,6 +111,9 @@ export const PRETENDED_ROUNDS_MAX = 100
  * outcome costs `besideSteps` ticks, of which the AI SDK needs one.
  */
 const QUIET_TICKS = { besideSteps: 4, alone: 10_000 }
+
+/** A long replay lets the worker renew its leases and serve its other work after this many outcomes. */
+const OUTCOMES_PER_YIELD = 1_000
 
 const GUARD_IT =
   'Guard the change with `w.since`, or keep the old code until its runs have ended. ' +
@@ -195,6 +201,8 @@ export class Replay {
   readonly #unreached: Map<string, Entry>
   /** The decisions of `since` that the journal has recorded, or that the search is trying. */
   readonly #given: Decisions
+  /** The latest decision that the search has given, by the name of its change up to the colon. */
+  readonly #givenByGroup = new Map<string, boolean>()
   /** The step of each error that `deliver` has thrown into the function. */
   readonly #failedSteps = new Map<unknown, string>()
   readonly #hasPassedPivot: boolean
@@ -206,6 +214,13 @@ export class Replay {
   #isReplaying: boolean
   /** True once `pretend` has been called. */
   #isPretending = false
+  /** True once the planner has said so with an outcome. */
+  #isNearLimit = false
+  /** The step after whose outcome `w.isNearLimit` is true (near-limit-is-recorded). */
+  #nearLimitAfter: string | undefined
+  #hasAskedForLimit = false
+  /** True if a `since` has returned false, so the function has changed since the cycle began. */
+  #hasSkippedChange = false
 
   private constructor(source: ReplaySource, journal: Journal, given: Decisions) {
     this.#source = source
@@ -218,12 +233,14 @@ export class Replay {
     const recorded = journal.entries.filter(({ kind }) => kind === 'since')
     for (const { name } of recorded) this.#unreached.delete(name)
     this.#given = new Map([...recorded.map(({ name }) => [name, true] as const), ...given])
+    for (const [name, decision] of given)
+      if (name.includes(':')) this.#givenByGroup.set(stepGroupOf(name), decision)
     this.#hasPassedPivot = journal.phase.state === 'committed'
   }
 
   /** Runs the function until it has received every outcome that it received before. It never rejects. */
   static of(source: ReplaySource, journal: Journal): Promise<Replay> {
-    return searchDecisions((given) => Replay.#withDecisions(source, journal, given))
+    return searchDecisions((given) => Replay.#withDecisions(source, journal, given), journal.size)
   }
 
   static async #withDecisions(
@@ -238,9 +255,10 @@ export class Replay {
       return Object.assign(replay, { misfit: describeProblem(error) })
     }
     await replay.#runUntilBlocked()
-    for (const entry of journal.delivered) {
+    for (const [index, entry] of journal.delivered.entries()) {
       if (replay.problem !== undefined || !replay.#open.has(entry.name)) break
-      await replay.deliver(entry)
+      await replay.deliver(entry, journal)
+      if ((index + 1) % OUTCOMES_PER_YIELD === 0) await yieldToEventLoop()
     }
     replay.#isReplaying = false
     const missed = replay.unreached.toSorted((a, b) => a.position - b.position)[0]
@@ -260,6 +278,11 @@ export class Replay {
   get #isPast(): boolean {
     if (this.#isReplaying) return true
     return [...this.#unreached.values()].some((each) => hasEnded(each.step) || mayHaveEffect(each))
+  }
+
+  /** How many reserves the function may use (full-runs-can-be-rescued in `journal-size.ts`). */
+  get reserves(): number {
+    return Number(this.#hasAskedForLimit) + Number(this.#hasSkippedChange)
   }
 
   /** Why the run cannot go forward. */
@@ -329,6 +352,8 @@ export class Replay {
     const { isChanged, header } = journal
     if (isSound && header.received !== this.#inputRecord)
       journal.setHeader({ received: this.#inputRecord })
+    if (this.#nearLimitAfter !== undefined && header.nearLimitAfter !== this.#nearLimitAfter)
+      journal.setHeader({ nearLimitAfter: this.#nearLimitAfter })
     for (const [name, received] of this.#newRecords) {
       if (!isSound && !this.#newShapes.has(name)) continue
       const entry = journal.get(name)
@@ -349,9 +374,9 @@ export class Replay {
 
   /**
    * Gives the function the outcome of an open step, and lets it run until it waits again
-   * (outcomes-replay-in-stored-order).
+   * (outcomes-replay-in-stored-order). Only the planner passes `isNearLimit` (near-limit-is-recorded).
    */
-  async deliver(entry: Entry): Promise<void> {
+  async deliver(entry: Entry, { header }: Journal, isNearLimit = false): Promise<void> {
     const { name, step, target = name } = entry
     const failure = step.state === 'failed' ? step.failure : undefined
     const promise = this.#promises.get(name)
@@ -363,6 +388,8 @@ export class Replay {
       return
     }
     this.#noteOutcome(entry, value)
+    this.#isNearLimit ||= isNearLimit
+    if (header.nearLimitAfter === name) this.#nearLimitAfter ??= name
     this.#open.delete(name)
     this.scope.lastOutcome = name
     this.#isRunning = true
@@ -592,6 +619,7 @@ export class Replay {
       again: (input: unknown) => this.#again(input),
       progress: (given: JobProgress) => this.#reportProgress(given),
       abort: (code: string, options?: FailOptions) => this.#abort(code, options),
+      isNearLimit: () => this.#askForLimit(),
       since: (change: string) => this.#since(change),
     }
     return refusingSurplus('w', steps, STEP_ARGUMENTS, (where, problem) =>
@@ -627,6 +655,13 @@ export class Replay {
     throw new HoldfastError('HF_WORKFLOW_ABORTED', { detail: code })
   }
 
+  #askForLimit(): boolean {
+    this.#assertInFunction('`isNearLimit`')
+    this.#hasAskedForLimit = true
+    if (this.#isNearLimit) this.#nearLimitAfter ??= this.scope.lastOutcome
+    return this.#nearLimitAfter !== undefined
+  }
+
   /**
    * Implements `w.since`, which returns true if a change in the function applies to this run.
    *
@@ -636,10 +671,17 @@ export class Replay {
   #since(change: string): boolean {
     const name = `since ${workflowValues.checkIdentifier(change, 'the argument of `since`')}`
     this.#assertInFunction(`\`since('${change}')\``)
-    const isApplied = this.decisions.get(name) ?? this.#given.get(name) ?? !this.#isPast
+    const isApplied = this.decisions.get(name) ?? this.#given.get(name) ?? this.#guess(name)
+    this.#hasSkippedChange ||= !isApplied
     if (isApplied && !this.decisions.has(name)) this.#newChanges.push(name)
     this.decisions.set(name, isApplied)
     return isApplied
+  }
+
+  /** In the search, the later turns of a loop follow the last one that it has decided. */
+  #guess(name: string): boolean {
+    if (!this.#isPast) return true
+    return name.includes(':') && this.#givenByGroup.get(stepGroupOf(name)) === true
   }
 }
 

@@ -89,7 +89,7 @@ export class RivalWaits {
     const replay = await Replay.of(source, without)
     // The steps that follow from the wait are never asked for, so they receive nothing.
     for (const entry of later)
-      if (replay.requests.has(entry.name)) await replay.deliver(without.deliver(entry))
+      if (replay.requests.has(entry.name)) await replay.deliver(without.deliver(entry), without)
     if (!replay.requests.has(name)) return false
     // A wait that has won a `Promise.race` loses it in this replay.
     return (await findLostSteps(source, without, replay, [wait.name])).size === 0

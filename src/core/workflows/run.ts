@@ -46,7 +46,8 @@ import { WriteRetrier } from '../jobs/write-retrier.ts'
 import { findQuietSteps, isChildMistake, lookAtChildren, stopDescendants } from './children.ts'
 import { encodeDeclaredResult } from './declared-result.ts'
 import { type Journal, type Notice, ON_COMPENSATED } from './journal.ts'
-import { JournalSize } from './journal-size.ts'
+import { MEMORY_RETRY_MS } from './journal-memory.ts'
+import { JournalSize, memoryBytesOf } from './journal-size.ts'
 import {
   type Action,
   type EndedAction,
@@ -67,7 +68,8 @@ import type { WorkflowEngine } from './engine.ts'
 import type { StoredFailure } from './states.ts'
 import { outcomeOfScope, StepAttempt, type StepEnvironment, toErrorOutcome } from './steps.ts'
 import { readInbox, readJournal, type Save, toGroupWrite, toSave, toStatements } from './store.ts'
-import { toJournal } from './stored-journal.ts'
+import { readMemoryBytes, toJournal } from './stored-journal.ts'
+import { replaysEachStep } from './test-replays.ts'
 import { readDescendants, stepKeysOf } from './tree.ts'
 import { describeProblem, encodeResult } from './values.ts'
 import { savingReceipts } from '../jobs/receipts.ts'
@@ -249,6 +251,7 @@ export class WorkflowAttempt implements WorkAttempt {
         await Promise.all(this.#inFlight.values())
         return await this.#giveUp(error)
       } finally {
+        this.#engine.memory.release(this.lease.id)
         this.#retrier.close()
         this.#permits.assign([])
         this.#permits.afterFirstSettled(this.#start.resolve)
@@ -264,7 +267,11 @@ export class WorkflowAttempt implements WorkAttempt {
       const moved = await this.#moveToCurrentKey()
       if (moved !== undefined) return moved
     }
-    const kept = this.#engine.journals.take(claimed)
+    const { journals, memory } = this.#engine
+    if (!memory.admit(claimed.id, readMemoryBytes(claimed.checkpoint), this.#nowMs))
+      return this.#releaseUnchanged({ status: 'scheduled', due: { inMs: MEMORY_RETRY_MS } })
+    const kept = journals.take(claimed)
+    journals.shrink(memory.freeBytes)
     this.#replay = kept?.replay
     this.#replay?.reportProgressTo(this.#progress)
     this.#journal =
@@ -316,8 +323,8 @@ export class WorkflowAttempt implements WorkAttempt {
       const events = this.#leftOver ?? this.#inbox.events
       if (events.length > 0)
         this.#reporter.report({ change: 'event-left-over', detail: describeLeftOver(events) })
-      this.#engine.onEnded(claimed.id)
     }
+    if (status === 'completed' || status === 'parked') this.#engine.onEnded(claimed.id)
     return {
       status,
       dueInMs: wakeMs - this.#now().latestMs,
@@ -332,17 +339,19 @@ export class WorkflowAttempt implements WorkAttempt {
    */
   #keep(checkpoint: string): void {
     const { runtime, claimed } = this.#options
-    const mustReplay =
-      runtime.attemptScope?.around !== undefined || devHooks.replaysEachStep?.() === true
-    this.#engine.journals.keep(
+    const { journals, memory } = this.#engine
+    const mustReplay = runtime.attemptScope?.around !== undefined || replaysEachStep(this.#journal)
+    memory.release(claimed.id)
+    journals.keep(
       { ...claimed, checkpoint, commits: this.#commits },
       { journal: this.#journal, replay: mustReplay ? undefined : this.#replay },
+      memory.freeBytes,
     )
   }
 
   /** Releases the run if its key has changed (`current-key.ts`). */
   async #moveToCurrentKey(): Promise<Outcome | undefined> {
-    const { runtime, job, claimed } = this.#options
+    const { job, claimed } = this.#options
     let input: unknown
     try {
       input = await decodeValue(job, 'input', claimed.input, claimed.version)
@@ -351,10 +360,14 @@ export class WorkflowAttempt implements WorkAttempt {
       return undefined
     }
     const change = findKeyChange(job, claimed, input)
-    if (change === undefined) return undefined
-    const database = withShortLockWaits(runtime.database)
+    return change && this.#releaseUnchanged(change.release, change.assignment)
+  }
+
+  /** Releases a run whose journal has not been read. */
+  async #releaseUnchanged(next: Release, ...assignments: readonly string[]): Promise<Outcome> {
+    const database = withShortLockWaits(this.#options.runtime.database)
     const status = await this.#retrier.persist(() =>
-      release(database, 'job', this.lease, change.release, change.assignment),
+      release(database, 'job', this.lease, next, ...assignments),
     )
     return { status, isFailure: false }
   }
@@ -510,13 +523,16 @@ export class WorkflowAttempt implements WorkAttempt {
       this.#nowMs - this.#receivedMs >= TURN_MS &&
       this.#shouldYield()
     const isStopping = this.#stop !== undefined || runtime.shutdown?.deadline !== undefined
+    const { journals, memory } = this.#engine
+    const hasMemory = memory.grow(claimed.id, memoryBytesOf(journal), this.#nowMs)
+    journals.shrink(memory.freeBytes)
     const now = this.#now()
     const planned = await plan(journal, replay, {
       source: this.#source,
       inbox: this.#inbox,
       startedAtMs: claimed.enqueuedAtMs,
       now,
-      mayStart: !isTurnOver && !isStopping,
+      mayStart: !isTurnOver && !isStopping && hasMemory,
       isInTransaction: recordTransaction !== undefined,
       mayBeUndone: claimed.parent?.mayUndo === true,
       permits: this.#permits.held,

@@ -6,8 +6,10 @@
  *
  * Each name has one decision in a cycle. That is enough even in a loop that several releases have worked on, because a
  * release advances only a run whose whole journal it fits. A decision for each call would also accept journals that no
- * release can have written, and could skip or repeat a step that two conditions have moved.
+ * release can have written, and could skip or repeat a step that two conditions have moved. A loop whose later turns
+ * are to adopt a change therefore gives each turn its own name, such as `moderate:${turn}`.
  */
+import { hash } from 'node:crypto'
 
 /** What `since` returns, by the name of its entry. */
 export type Decisions = ReadonlyMap<string, boolean>
@@ -23,6 +25,12 @@ interface Trial {
 /** Enough for every combination of six conditions that no stored step separates. */
 const REPLAYS_MAX = 128
 
+/** A long journal gets fewer replays, so that they read about this many entries together, but not less than a few. */
+const LONG = { entriesMax: 128_000, replaysMin: 16 }
+
+/** Some decisions with one of them reversed. They are copied only when they are tried, because a loop has many. */
+type Alternative = () => Decisions
+
 /**
  * Returns the first replay that fits and reaches every step, or else the best one.
  *
@@ -31,14 +39,18 @@ const REPLAYS_MAX = 128
  */
 export async function searchDecisions<T extends Trial>(
   replay: (given: Decisions) => Promise<T>,
+  entries: number,
 ): Promise<T> {
   let best = await replay(new Map())
   if (isComplete(best)) return best
   const tried = new Set([keyOf(best.decisions)])
   const queue = listAlternatives(best.decisions)
-  for (let given = queue.shift(); given && tried.size < REPLAYS_MAX; given = queue.shift()) {
-    if (tried.has(keyOf(given))) continue
-    tried.add(keyOf(given))
+  const replaysMax = Math.min(Math.max(LONG.replaysMin, LONG.entriesMax / entries), REPLAYS_MAX)
+  for (let next = queue.shift(); next && tried.size < replaysMax; next = queue.shift()) {
+    const given = next()
+    const key = keyOf(given)
+    if (tried.has(key)) continue
+    tried.add(key)
     const trial = await replay(given)
     if (isComplete(trial)) return trial
     if (isBetter(trial, best)) {
@@ -64,13 +76,17 @@ function isBetter(one: Trial, other: Trial): boolean {
 }
 
 /** Reverses each decision in turn. The latest is first, because it is the closest to where the replay has stopped. */
-function listAlternatives(decisions: Decisions): Decisions[] {
+function listAlternatives(decisions: Decisions): Alternative[] {
   return [...decisions]
     .slice(-REPLAYS_MAX)
     .toReversed()
-    .map(([name, decision]) => new Map(decisions).set(name, !decision))
+    .map(
+      ([name, decision]) =>
+        () =>
+          new Map(decisions).set(name, !decision),
+    )
 }
 
 function keyOf(decisions: Decisions): string {
-  return JSON.stringify([...decisions])
+  return hash('sha256', JSON.stringify([...decisions]))
 }

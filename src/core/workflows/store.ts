@@ -22,6 +22,7 @@ import type { Job } from '../model/jobs/job.ts'
 import { type FenceForm, updateGroupSql, updateHeldSql } from '../jobs/lease.ts'
 import { isFailureReason, REJECTED_CODE } from '../jobs/failures.ts'
 import { IS_ON_HOLD_SQL, LIFT_ORPHANED_HOLD, WAKE_PARENT } from './child-holds-sql.ts'
+import { isActive } from './entry-index.ts'
 import type { Journal } from './journal.ts'
 import { ASSERT_CHUNKS, DELETE_REPLACED_CHUNKS, END_OUTPUT_CYCLE } from './output-sql.ts'
 import { pendingEventsSql } from './pending-events.ts'
@@ -30,6 +31,7 @@ import { listTakenTypes } from './repeated-waits.ts'
 import { toSavedBy } from './starts.ts'
 import {
   type SaveFields,
+  readMemoryBytes,
   selectArchive,
   toJournal,
   writeCheckpoint,
@@ -42,6 +44,9 @@ import { setErrorSql } from '../queue/error-pattern.ts'
 
 /** The recent entries are archived when the checkpoint would be longer than this. */
 const CHECKPOINT_CHARS_MAX = 6_000
+
+/** The time limit for reading a large journal. */
+const LARGE_READ = { timeoutMs: 60_000 }
 
 /** The columns of one save. */
 interface Row extends Pick<Lease, 'name' | 'tenant' | 'id' | 'owner'> {
@@ -133,15 +138,15 @@ export interface SaveOptions {
 }
 
 /**
- * Stores entries outside the run's row (row-holds-only-latest-entries). $1 is the row's ID, and $2 and $3 have each
- * entry's name and JSON.
+ * Stores entries outside the run's row (row-holds-only-latest-entries). $1 is the row's ID, and $2 to $5 have each
+ * entry's name, JSON and position, and whether it is active.
  */
 const ARCHIVE = `
-  insert into hf.workflow_step (run, name, entry)
-  select $1::uuid, name, entry::json
-  from unnest($2::text[], $3::text[]) as given(name, entry)
+  insert into hf.workflow_step (run, name, entry, step_position, is_active)
+  select $1::uuid, name, entry::json, step_position, is_active
+  from unnest($2::text[], $3::text[], $4::int[], $5::boolean[]) as given(name, entry, step_position, is_active)
   on conflict (run, name) do update
-  set entry = excluded.entry`
+  set entry = excluded.entry, step_position = excluded.step_position, is_active = excluded.is_active`
 
 /** Ends the previous cycle of the run $1 outside its row. $2 is the retention in milliseconds. */
 const BEGIN_CYCLE = `
@@ -178,7 +183,8 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
     add(BEGIN_CYCLE, id, options.job.retentionMs)
   } else if (checkpoint.length > charsMax && recentEntries.length > 0) {
     const names = recentEntries.map((each) => each.name)
-    add(ARCHIVE, id, names, recentEntries.map(writeEntry))
+    const positions = recentEntries.map((each) => each.position)
+    add(ARCHIVE, id, names, recentEntries.map(writeEntry), positions, recentEntries.map(isActive))
     journal.archive()
     checkpoint = writeCheckpoint(journal, {
       ...fields,
@@ -478,6 +484,10 @@ export async function readJournal(
   const journal = toJournal(checkpoint, null)
   if (!journal.hasArchive) return journal
   const statement = { text: `select ${selectArchive('$1::uuid')} as archive`, params: [id] }
-  const { rows } = await queryByIndex<{ archive: string | null }>(database, statement)
+  const options = readMemoryBytes(checkpoint) > 0 ? LARGE_READ : undefined
+  const { rows } = await queryByIndex<{ archive: string | null }>(
+    { queryAll: (all) => database.queryAll(all, options) },
+    statement,
+  )
   return toJournal(checkpoint, rows[0]?.archive ?? null)
 }

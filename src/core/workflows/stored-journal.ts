@@ -7,6 +7,7 @@
 import type { AttemptRecord } from '../queue/history.ts'
 import { EntryIndex } from './entry-index.ts'
 import { type Header, Journal } from './journal.ts'
+import { LARGE_MEMORY_BYTES, memoryBytesOf } from './journal-size.ts'
 import {
   type Attempts,
   type Children,
@@ -66,6 +67,8 @@ type StoredPhase = Fields<{ pivot: PivotState; failure: StoredFailure; hasUndone
 export interface Checkpoint extends Header, StoredPhase {
   readonly entries?: readonly StoredEntry[]
   readonly hasArchive?: boolean
+  /** The `memoryBytesOf` a large journal, so that a reader knows it before it reads the archive. */
+  readonly memoryBytes?: number
   /**
    * A hash of the checkpoint before this save archived its entries. A repeated save is recognized by the text
    * of its checkpoint (saves-are-fenced in `store.ts`), and without the hash two different saves could have the same
@@ -94,6 +97,7 @@ export function toJournal(checkpoint: string | null, archive: string | null): Jo
   const {
     entries = [],
     hasArchive = false,
+    memoryBytes: _memoryBytes,
     digest: _digest,
     parkedBySave: _parkedBySave,
     savedBy: _savedBy,
@@ -113,12 +117,20 @@ export function toJournal(checkpoint: string | null, archive: string | null): Jo
   })
 }
 
+/** Returns the `memoryBytesOf` the journal with this checkpoint, or 0 unless it is large. */
+export function readMemoryBytes(checkpoint: string | null): number {
+  const { memoryBytes = 0 }: Partial<Checkpoint> = JSON.parse(checkpoint ?? '{}')
+  return memoryBytes
+}
+
 /** Returns the checkpoint of a journal, with the entries that are not archived. */
 export function writeCheckpoint(journal: Journal, save?: SaveFields): string {
   const { header, phase, hasArchive, recentEntries } = journal
+  const memoryBytes = memoryBytesOf(journal)
   const rest = JSON.stringify({
     ...save,
     hasArchive: hasArchive || undefined,
+    memoryBytes: memoryBytes >= LARGE_MEMORY_BYTES ? memoryBytes : undefined,
     ...header,
     traceparent: save?.traceparent ?? header.traceparent,
     holdingSave: save?.holdingSave ?? header.holdingSave,

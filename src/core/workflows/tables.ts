@@ -127,6 +127,12 @@ begin
 end $$;
 `
 
+const STEP_PAGES = `
+alter table hf.workflow_step add column step_position int, add column is_active boolean;
+comment on column hf.workflow_step.step_position is 'Orders the pages of steps. Null if version 0.4 has added the row';
+comment on column hf.workflow_step.is_active     is 'True if the step is in progress or in doubt';
+`
+
 /** See `TableSet.migrations` for the rules. */
 export const WORKFLOW_MIGRATIONS: readonly Migration[] = [
   { number: 1, name: 'workflows', sql: INITIAL },
@@ -134,4 +140,5 @@ export const WORKFLOW_MIGRATIONS: readonly Migration[] = [
   { number: 3, name: 'starts', sql: STARTS },
   { number: 4, name: 'event_keys', sql: EVENT_KEYS },
   { number: 5, name: 'kept_failures', sql: KEPT_FAILURES },
+  { number: 6, name: 'step_pages', sql: STEP_PAGES },
 ]

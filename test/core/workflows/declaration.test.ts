@@ -73,11 +73,3 @@ for (const [message, steps] of STEPS) {
     assert.match(run.parkedReason, message)
   })
 }
-
-test('a cycle with more than 1,000 steps parks the run', async () => {
-  const run = await begin(async (w) => {
-    for (let n = 0; n <= 1_000; n += 1) await w.sleep(`s:${n}`, new Date(0))
-  })
-
-  assert.match(run.parkedReason, /Step 's:1000' exceeds the limit of 1000 steps/)
-})

@@ -48,7 +48,7 @@ test('kept-functions-equal-a-replay: a retry does not see what the failed attemp
 })
 
 test('kept-functions-equal-a-replay: a function that has gone on by itself is replayed', async (t) => {
-  let endRace = (_value: string): void => {}
+  let endRace: ((value: string) => void) | undefined
   const declared = workflow({
     ...task,
     async run(w) {
@@ -59,7 +59,7 @@ test('kept-functions-equal-a-replay: a function that has gone on by itself is re
   })
   const worker = await start(t, declared)
 
-  endRace('stray')
+  endRace?.('stray')
   await worker.workflows.send(declared, 'a', 'go', null)
 
   assert.equal((await worker.workflows.wait(declared, 'a'))?.result, 'event')

@@ -7,6 +7,7 @@ import { job, workflow } from 'holdfast'
 import { z } from 'zod'
 import { range } from '../../conformance/work-queue/rig.ts'
 import { openWatchRig } from '../watch/rig.ts'
+import { setLimits } from './limits.ts'
 
 const common = { name: 'large', input: z.string(), id: (id: string) => id }
 const text = 'é'.repeat(500_000)
@@ -61,12 +62,13 @@ test('a fan-out that fails for a large item names the limit and the remedy', asy
   assert.match((await ended)?.failure?.message ?? '', reason)
 })
 
-test('parallel steps whose results exceed the limit of the journal park their run', async () => {
+test('parallel steps whose results exceed the limit of the journal park their run', async (t) => {
+  setLimits(t, { bytes: 2_000_000 })
   await using rig = await openWatchRig()
   const large = workflow({
     ...common,
     async run(w) {
-      await Promise.all(range(17).map((index) => w.step(`read ${index}`, () => text)))
+      await Promise.all(range(4).map((index) => w.step(`read ${index}`, () => text)))
     },
   })
   await rig.addWorker({ workflows: [large] })
@@ -76,5 +78,5 @@ test('parallel steps whose results exceed the limit of the journal park their ru
 
   const run = await ended
   assert.equal(run?.status, 'parked')
-  assert.match(run.error ?? '', /more than 16777216 bytes of results/)
+  assert.match(run.error ?? '', /more than 3000000 bytes of results/)
 })

@@ -6,6 +6,7 @@ import type { WorkflowDetails } from '../api/types.ts'
 import { useQuery } from '../api/use-query.ts'
 import { Loaded } from '../components/loaded.tsx'
 import { Card, Facts, Page } from '../components/page.tsx'
+import { Pager } from '../components/pager.tsx'
 import { Progress } from '../components/progress.tsx'
 import { ServiceName, Time, TraceLink } from '../components/values.tsx'
 import { formatDuration } from '../format.ts'
@@ -18,11 +19,11 @@ import { errorClassOf, WorkStatus } from './work/work-status.tsx'
 import { WorkflowActions } from './workflow/workflow-actions.tsx'
 import { WorkflowTimeline } from './workflow/workflow-timeline.tsx'
 
-/** The address holds the run's `service`, `name` and `id`. */
+/** The address holds the run's `service`, `name` and `id`, and the `cursor` of a page of its steps. */
 export function WorkflowPage() {
   const { services } = useStatus()
-  const { service = services[0] ?? '', name = '', id = '' } = useAddress().parameters
-  const query = useQuery('GET /api/workflow', { service, name, id })
+  const { service = services[0] ?? '', name = '', id = '', cursor } = useAddress().parameters
+  const query = useQuery('GET /api/workflow', { service, name, id, before: cursor })
   return (
     <Page
       title={name || 'Workflow'}
@@ -36,6 +37,11 @@ export function WorkflowPage() {
             <Summary workflow={workflow} />
             <WaitReasons work={workflow} />
             {workflow.timeline.length > 0 && <WorkflowTimeline workflow={workflow} />}
+            {workflow.isPaged && (
+              <Pager next={workflow.olderBefore?.toString() ?? null}>
+                Every page also has the steps that are in progress or in doubt.
+              </Pager>
+            )}
             {workflow.history.length > 0 && (
               <Card title="Unsuccessful attempts outside any step">
                 <Attempts history={workflow.history} />

@@ -1,5 +1,5 @@
 /**
- * What running a workflow's function needs from the event loop. None of it lets a timer or I/O run.
+ * What running a workflow's function needs from the event loop. Only `yieldToEventLoop` lets a timer or I/O run.
  */
 import { type HookCallbacks, promiseHooks } from 'node:v8'
 import { isError } from '../errors/is-error.ts'
@@ -17,6 +17,11 @@ const rejections = processState('rejections', () => ({
 export async function drainMicrotasks(): Promise<void> {
   await Promise.resolve()
   await new Promise((resolve) => process.nextTick(resolve))
+}
+
+/** Resolves after the timers and the I/O that are due. */
+export function yieldToEventLoop(): Promise<void> {
+  return new Promise((resolve) => setImmediate(resolve))
 }
 
 /**

@@ -155,7 +155,7 @@ export type ReceivedWorkflowEvent<Events, Type extends keyof Events> = {
 
 /**
  * The steps of one run. A step's name identifies it in the journal, so each has its own, such as `charge:${n}` in a
- * loop. A result can have 1 MiB, and a cycle 1,000 steps and 4 MiB.
+ * loop. A result can have 1 MiB, and a cycle 20,000 steps and 64 MiB.
  *
  * A step that has used up its retries throws `StepFailed`, and a refused call throws `Refused`. If the function
  * catches the error, that step is compensated before the next one starts. Otherwise the whole run is.
@@ -243,12 +243,21 @@ export interface WorkflowSteps<
    * Write `return w.again(input)`.
    */
   again(input: Input): Promise<never>
+  /**
+   * Returns true once the cycle has used three quarters of its steps, results or chunks of output. A replay gets the same
+   * answers. Begin each turn of a long loop with `if (w.isNearLimit()) return w.again(input)`. That needs no `since`, and
+   * also continues a run that is parked at a limit.
+   */
+  isNearLimit(): boolean
   /** Throws, and compensates the run even if the error is caught. Inside a transaction, it rolls that back. */
   abort(code: string, options?: FailOptions): never
   /**
    * Returns false for a run that passed this line on the code from before a change. Use it to add or remove steps, with
    * a new name for each change. It can be added after the change was deployed, because the steps that a run has taken
    * decide. Remove it once no run is left for which it is false.
+   *
+   * Each name has one answer in a cycle. For the future turns of a loop to adopt a change, give each turn its own name,
+   * such as `moderate:${turn}`.
    */
   since(change: string): boolean
 }

@@ -7,6 +7,7 @@
 import { type Effect, JOB_EFFECT_SQL } from '../jobs/effects.ts'
 import { CHILD_STATE_SQL, CHILD_STATES } from '../../jobs/tables.ts'
 import { ON_COMPENSATED } from '../../workflows/journal.ts'
+import { MEMORY_BYTES_SQL } from '../../workflows/journal-size.ts'
 import type { Entry } from '../../workflows/states.ts'
 import { type ChildEffects, effectsOf } from './step-effects.ts'
 import { selectArchive, toJournal } from '../../workflows/stored-journal.ts'
@@ -54,13 +55,14 @@ const SELECT_CHILDREN = `
     ) as child
   order by state = ${CHILD_STATES.completed}`
 
-/** Selects the journals of the runs whose primary keys are in the JSON array $1. */
+/** Selects the journals of the runs whose primary keys are in the JSON array $1, unless they are very large. */
 const SELECT_JOURNALS = `
   select run.*
   from json_array_elements($1::text::json) as given(path), lateral (
     select id::text, checkpoint::text, ${selectArchive('job.id')} as archive
     from hf.job as job
     where (name, tenant, id) = (path->>0, path->>1, (path->>2)::uuid)
+      and ${MEMORY_BYTES_SQL} < ${LIMITS.journalChars}
     limit 1
   ) as run`
 

@@ -99,5 +99,6 @@ function describeSteps(run: WorkflowDetails): string[] {
   const left = [...list('stands', EFFECT_WORDS.stands), ...unknown]
   if (run.cycle > 0) left.push('Its earlier cycles are never undone.')
   const undone = list('undone', EFFECT_WORDS.undone)
+  if (run.isPaged) return [...left, ...undone, 'That covers only the steps on this page.']
   return [...(left.length > 0 ? left : [`No step is ${EFFECT_WORDS.stands}.`]), ...undone]
 }

@@ -34,6 +34,7 @@ import type { Selection } from '../search/selection.ts'
 import type { StatusCounts } from '../search/status-counts.ts'
 import type { WaitReason } from '../search/wait-reasons.ts'
 import {
+  BEFORE_MAX,
   listRuns,
   RUN_FILTERS,
   showRun,
@@ -109,9 +110,10 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
   'workflows.search': SEARCH.search,
   'workflows.counts': countOperation(readSelection),
   'workflows.find': findOperation<WorkflowSummary>(RUNS_FOR_OPERATORS, () => SUMMARY, present),
-  'workflows.show': read(['name', 'id'], async (call) => {
+  'workflows.show': read(['name', 'id', 'before'], async (call) => {
     const database = await findOwner(call)
-    const stored = await showRun(database, nameOf(call))
+    const before = call.parameters.number('before', 0, BEFORE_MAX) ?? BEFORE_MAX
+    const stored = await showRun(database, nameOf(call), Math.ceil(before))
     const row = { ...stored, name: WORKFLOW_JOB_PREFIX + stored.name }
     const waitsFor = [...(await readWaitReasons(call, database, row)), ...explainSteps(stored)]
     const run = withCurrentName(call.work, stored)

@@ -21,16 +21,12 @@ import { operatorStore } from '../../jobs/store.ts'
 import { readChildEffects } from './child-effects.ts'
 import { AWAITS_PARENT_SQL } from '../../workflows/child-holds-sql.ts'
 import { readChildren, type StepChildren } from './child-summaries.ts'
+import { isActive } from '../../workflows/entry-index.ts'
 import type { PendingEvent } from '../../workflows/pending-events.ts'
 import type { Entry } from '../../workflows/states.ts'
 import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from '../../workflows/status.ts'
 import type { ChildEffects } from './step-effects.ts'
-import {
-  type Checkpoint,
-  selectArchive,
-  toJournal,
-  toStoredPhase,
-} from '../../workflows/stored-journal.ts'
+import { type Checkpoint, toJournal, toStoredPhase } from '../../workflows/stored-journal.ts'
 import { RUN_PROGRESS_SQL } from '../../workflows/fan-out-progress.ts'
 import { notFound, type RunName } from './run-refusals.ts'
 import { HAS_NAME } from './change-run.ts'
@@ -62,7 +58,7 @@ export interface WorkflowSummary extends RunName {
   readonly wakeAtMs: number | null
 }
 
-/** Everything that is stored about one run. Values are JSON text, and null if the token may not read them. */
+/** One run with a page of its steps. Values are JSON text, and null if the token may not read them. */
 export interface WorkflowDetails
   extends Found<WorkflowSummary>, Pick<Checkpoint, 'cycle' | 'pivot' | 'failure'> {
   readonly phase: RunPhase | 'unmatched'
@@ -75,8 +71,12 @@ export interface WorkflowDetails
   /** True if it has stopped, and undoes nothing until its parent allows that. */
   readonly awaitsParent: boolean
   readonly parent: RunName | null
-  /** In the order in which the steps began. */
+  /** One page of steps, and those that are in progress or in doubt, in the order in which they began. */
   readonly entries: readonly Entry[]
+  /** True if the run has steps on other pages. */
+  readonly isPaged: boolean
+  /** The `before` of the page with the next older steps, if there is one. */
+  readonly olderBefore: number | null
   readonly children: readonly StepChildren[]
   readonly childEffects: readonly ChildEffects[]
   /** The unsuccessful attempts of the run itself, such as crashes and errors outside any step. */
@@ -136,9 +136,49 @@ interface StoredJournal {
   readonly archive: string | null
 }
 
-const JOURNAL = `checkpoint::text, ${selectArchive('job.id')} as archive`
+/** A page has this many archived entries, besides those in the run's row. */
+const PAGE = { entries: 200, bytes: 4 * 1024 * 1024 }
 
-/** Selects everything that is stored about one run. $1 and $2 are those of `HAS_NAME`. */
+/** The highest `before`, which selects the latest page. */
+export const BEFORE_MAX: number = 2 ** 31 - 1
+
+/** Selects the first position of the page that ends before $3, or null if no archived entry precedes that page. */
+const PAGE_START = `
+  select max(step_position) + 1 as position
+  from (
+    select step_position, count(*) over later as entries, sum(octet_length(entry::text)) over later as bytes
+    from (
+      select step_position, entry
+      from hf.workflow_step
+      where run = job.id
+        and step_position < $3::int
+      order by step_position desc
+      limit ${PAGE.entries + 1}
+    ) as candidate
+    window later as (order by step_position desc rows between unbounded preceding and 1 preceding)
+  ) as counted
+  where entries >= ${PAGE.entries} or bytes >= ${PAGE.bytes}`
+
+/** Selects the archived entries of that page, the active ones, and the at most 1,000 that version 0.4 has added. */
+const PAGE_ENTRIES = `
+  select json_agg(entry)::text
+  from hf.workflow_step
+  where run = job.id
+    and (
+      step_position is null
+      or step_position >= coalesce(page_start.position, 0) and step_position < $3::int
+      or name = any(array(
+        select name
+        from hf.workflow_step
+        where run = job.id
+          and is_active
+        order by step_position desc
+        limit ${PAGE.entries}))
+    )`
+
+const JOURNAL = `checkpoint::text, (${PAGE_ENTRIES}) as archive, page_start.position as "olderBefore"`
+
+/** Selects one run with a page of its steps. $1 and $2 are those of `HAS_NAME`, and $3 is the end of the page. */
 const SHOW = `
   select ${SUMMARY}, ${JOURNAL}, input::text, result::text, cancel_reason as "cancelReason",
     ${CURSOR_SQL} as cursor,
@@ -172,17 +212,25 @@ const SHOW = `
         limit 100
       ) as entry
     ) as audit
-  from hf.job
+  from hf.job as job, lateral (${PAGE_START}) as page_start
   where ${HAS_NAME}`
 
-/** Returns one run. @throws HF_USAGE if it does not exist. */
-export async function showRun(database: Database, run: RunName): Promise<WorkflowDetails> {
+/** Returns one run, with the page of steps that ends before a position. @throws HF_USAGE if it does not exist. */
+export async function showRun(
+  database: Database,
+  run: RunName,
+  before: number = BEFORE_MAX,
+): Promise<WorkflowDetails> {
   const {
     rows: [row],
-  } = await database.query<WorkflowDetails & StoredJournal>(SHOW, [run.name, run.id])
+  } = await database.query<WorkflowDetails & StoredJournal>(SHOW, [run.name, run.id, before])
   if (row === undefined) throw notFound(run)
   const { checkpoint, archive, ...details } = row
-  const { header, phase, entries } = toJournal(checkpoint, archive)
+  const { header, phase, entries: loaded } = toJournal(checkpoint, archive)
+  const start = details.olderBefore ?? 0
+  const entries = loaded.filter(
+    (each) => isActive(each) || (each.position >= start && each.position < before),
+  )
   const { pivot, failure } = toStoredPhase(phase)
   const effects = await readChildEffects((text, params) => database.query(text, params), entries)
   return {
@@ -194,6 +242,7 @@ export async function showRun(database: Database, run: RunName): Promise<Workflo
     ),
     children: await readChildren(database, entries, effects),
     childEffects: effects.steps,
+    isPaged: details.olderBefore !== null || before < BEFORE_MAX,
     cycle: header.cycle,
     pivot,
     failure,

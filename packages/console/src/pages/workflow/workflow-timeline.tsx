@@ -6,6 +6,7 @@ import type { WorkflowDetails, WorkflowStep } from '../../api/types.ts'
 import { Badge, StatusBadge, toneOf } from '../../components/badge.tsx'
 import { Card } from '../../components/page.tsx'
 import { formatDuration, formatTime } from '../../format.ts'
+import { useAddress } from '../../router.ts'
 import { StepDetails } from './step-details.tsx'
 
 interface Axis {
@@ -13,7 +14,7 @@ interface Axis {
   readonly lengthMs: number
 }
 
-/** The axis runs from the start of the cycle to its last step, or to now. */
+/** The axis runs from the first step of the page to its last one, or to now. */
 export function WorkflowTimeline({
   workflow: { service, timeline, endedAtMs },
 }: {
@@ -21,7 +22,8 @@ export function WorkflowTimeline({
 }) {
   const { nowAtMs } = useStatus()
   const times = timeline.flatMap((step) => [step.startedAtMs ?? [], step.endedAtMs ?? []].flat())
-  if (endedAtMs === null) times.push(nowAtMs)
+  const isLatest = useAddress().parameters['cursor'] === undefined
+  if (endedAtMs === null && isLatest) times.push(nowAtMs)
   const startAtMs = Math.min(...times)
   const axis = { startAtMs, lengthMs: Math.max(1, Math.max(...times) - startAtMs) }
   const compensations = timeline.filter(({ isCompensation }) => isCompensation)
