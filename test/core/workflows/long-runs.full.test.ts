@@ -1,6 +1,6 @@
 /**
- * An agent of 10,000 steps with results of 4 KB, on real workers with a heap of 512 MB. `long-runs.test.ts` guards the
- * cost of a late step with a count.
+ * An agent of 10,000 steps with results of 4 KB, on real workers with a heap of 512 MB. `long-runs.slow.test.ts` guards
+ * the cost of a late step with a count.
  */
 import assert from 'node:assert/strict'
 import { fork } from 'node:child_process'
