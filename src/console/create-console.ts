@@ -11,6 +11,7 @@ import type { ConsoleUser } from './context.ts'
 import { DatabaseBackend } from './database-backend.ts'
 import { type ConsoleRequest, handleRequest, json } from './handler.ts'
 import { messageOf } from './request-error.ts'
+import type { EncryptionOptions } from '../core/encryption/keys.ts'
 
 type MaybeUser = ConsoleUser | null | undefined
 
@@ -22,7 +23,7 @@ type MaybeUser = ConsoleUser | null | undefined
 type UntypedRequest = any
 
 /** Options for `createConsole`. `Incoming` is the request of the framework, or the context of Hono. */
-export interface ConsoleOptions<Incoming> extends DatabaseSource {
+export interface ConsoleOptions<Incoming> extends DatabaseSource, EncryptionOptions {
   /**
    * Returns the signed-in user with their permissions, or nothing, which results in 401. It is called for every
    * request, with the first argument of `node` or `fetch`. An error that it throws goes to the framework.
@@ -80,6 +81,7 @@ export function createConsole<Incoming = UntypedRequest>(
     'pool',
     'environment',
     'databaseCredentials',
+    'encryptionKeys',
   ])
   const backend = new DatabaseBackend(options)
   const handle = async (incoming: Incoming, request: ConsoleRequest): Promise<WireResponse> =>

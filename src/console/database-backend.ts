@@ -33,6 +33,7 @@ import { assertNeedsNoCode, readStoredWork } from './stored-work.ts'
 import { selectTables } from '../core/runtime/table-set.ts'
 import { WORK_TABLES } from '../core/workflows/table-set.ts'
 import { openApplicationDatabase } from '../core/client/open-database.ts'
+import { Keyring, type KeySource } from '../core/encryption/keyring.ts'
 
 const SLOTS = 2
 const WAITERS_MAX = 100
@@ -43,6 +44,7 @@ const READ_MS_MAX = 10_000
 export class DatabaseBackend implements ConsoleBackend<RouteContext> {
   readonly routes: ConsoleBackend<RouteContext>['routes'] = ROUTES
   readonly #options: DatabaseSource
+  readonly #keyring: Keyring
   readonly #operations = registerOperations(WORK_OPERATIONS)
   readonly #world = { clock: nodeClock, timers: createNodeTimerWheel(), random: nodeRandom }
   readonly #reads = this.#createSlots()
@@ -53,7 +55,8 @@ export class DatabaseBackend implements ConsoleBackend<RouteContext> {
   readonly #verified = new Set<string>()
   #isClosed = false
 
-  constructor(options: DatabaseSource) {
+  constructor(options: DatabaseSource & KeySource) {
+    this.#keyring = new Keyring({ ...options, environment: options.environment ?? process.env })
     this.#options = options
   }
 
@@ -98,7 +101,9 @@ export class DatabaseBackend implements ConsoleBackend<RouteContext> {
         assertNeedsNoCode(name, parameters)
         const opened = await this.#openVerified(work)
         const database = isChange ? opened : withReadTimeout(opened)
-        const target = { work, world: this.#world, database, databases: [database] }
+        const keyring = this.#keyring
+        await keyring.load(this.#world.timers)
+        const target = { work, keyring, world: this.#world, database, databases: [database] }
         return runOperation(
           operation,
           { ...target, canReadPayloads: user.canReadPayloads },

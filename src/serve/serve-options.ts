@@ -12,9 +12,10 @@ import type { DatabaseCredentials } from '../core/db/postgres/credentials.ts'
 import type { ExternalCredentials } from '../calls/model/external-credentials.ts'
 import type { System } from '../services/model/system.ts'
 import { type Config, readConfig } from '../services/config/config.ts'
+import type { EncryptionOptions } from '../core/encryption/keys.ts'
 
 /** Options for `serve`. */
-export interface ServeOptions extends InstrumentListeners {
+export interface ServeOptions extends EncryptionOptions, InstrumentListeners {
   /**
    * The environment variables, as listed in `docs/reference/configuration.md`. The services'
    * `dependencies` read them too.
@@ -103,6 +104,7 @@ export const SERVE_OPTIONS: readonly (keyof ServeOptions)[] = [
   'access',
   'etcd',
   'databaseCredentials',
+  'encryptionKeys',
   'externalCredentials',
 ]
 

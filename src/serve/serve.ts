@@ -69,7 +69,11 @@ export async function serveWith(
   )
   return {
     ...running,
-    ...createHostedClient(applicationOf(system), options, (name) => findWorker(workers, name)),
+    ...createHostedClient(
+      applicationOf(system),
+      { ...options, keyring: workers[0]?.runtime.keyring },
+      (name) => findWorker(workers, name),
+    ),
   }
 }
 

@@ -39,6 +39,7 @@ import type { BrokerFactory } from '../services/context/broker-factory.ts'
 import { assertTopicsHaveKafka } from '../services/host/publishing.ts'
 import { importModule } from '../core/base/modules/optional-module.ts'
 import { HoldfastError } from '../core/base/errors/error.ts'
+import { findKeyring } from '../core/encryption/keyring.ts'
 
 /** Does the work of `serve`. */
 export async function startSystem(
@@ -85,6 +86,7 @@ export async function startSystem(
       nodeEnv,
       replacements: options.replacements,
       worker: readWorkerSettings(options, environment),
+      keyring: findKeyring({ ...options, environment }),
       ...createConnectors(system, config, onTelemetry),
       onTelemetry: metrics.tap(onTelemetry),
       instruments,

@@ -71,6 +71,7 @@ test('the configuration reference lists exactly the environment variables that a
   const text = read(
     'src/core/telemetry/process/settings.ts',
     'src/core/worker/**/*-config.ts',
+    'src/core/encryption/keys.ts',
     'src/extensions/*/declarations/settings.ts',
     'src/calls/discovery/endpoint-config.ts',
     'src/services/config/*config.ts',

@@ -153,6 +153,11 @@ export const FUNCTION_GROUPS: readonly FunctionGroup[] = [
     names: /^(enqueue|notify_|send_notification|assert_not_erased)/,
   },
   {
+    title: 'Encryption',
+    text: 'A worker with keys adds triggers to the tables that get new values. This file leaves them out.',
+    names: /^(refuse_unencrypted|require_encryption|searchable)/,
+  },
+  {
     title: 'Claiming jobs',
     text: `
       A worker calls hf.job_claim. Begin there, and read upward. A claim serves lines, a line serves accounts, and an account serves

@@ -7,6 +7,7 @@ import { checkRelease } from '../../core/workflows/releases.ts'
 import { plural } from '../format.ts'
 import { type CheckResult, fail, fromError, pass, runCheck } from './check.ts'
 import type { Work } from '../../core/runtime/work.ts'
+import { findKeyring } from '../../core/encryption/keyring.ts'
 
 const HAS_TABLES = `select where to_regclass('hf.workflow_start') is not null`
 
@@ -19,7 +20,10 @@ export async function checkWorkflows(
   const result = await runCheck('workflows', work.name, async () => {
     try {
       hasTables = (await database.query(HAS_TABLES)).rows.length > 0
-      const unfit = hasTables ? (await checkRelease(database, work)).unfit : []
+      const unfit = hasTables
+        ? (await checkRelease(database, work, undefined, findKeyring({ environment: process.env })))
+            .unfit
+        : []
       if (unfit.length > 0)
         return fail(
           `this release can start, but would park ${plural(unfit.length, 'run')}`,

@@ -21,6 +21,7 @@ import { projectConfig } from '../project/load-system.ts'
 import { workOf } from '../../services/context/service-work.ts'
 import { isStoredSystem } from '../project/read-system.ts'
 import { assertNeedsNoCode } from '../../console/stored-work.ts'
+import { findKeyring } from '../../core/encryption/keyring.ts'
 
 const REGISTRY = registerOperations(SERVICE_OPERATIONS)
 
@@ -116,6 +117,7 @@ async function runDirectly<T>(
     system,
     service,
     world,
+    keyring: findKeyring({ environment: process.env }),
     database,
     databases,
     shardOperator,

@@ -11,6 +11,7 @@ import type { Job } from '../model/jobs/job.ts'
 import type { Application, WorkerDeclarations } from '../runtime/work.ts'
 import type { TelemetryEvent } from '../telemetry/events.ts'
 import type { WithDatabase } from '../routes/respond-once.ts'
+import type { Keyring } from '../encryption/keyring.ts'
 
 /** The source of a client's timestamps and IDs. A test's own code runs in real time, but its work needs the kit's. */
 export const CLIENT_WORLD: Pick<World, 'clock' | 'random'> = {
@@ -32,6 +33,8 @@ export type Transact = <T>(subject: Subject, work: (executor: Executor) => Promi
 export interface Backend {
   /** Absent if the client knows only the declarations that it is given. */
   readonly application: Application | undefined
+  /** Encrypts and decrypts the stored values. @defaultValue none */
+  readonly keyring?: Keyring | undefined
   /** The subscriptions of workers in other processes. */
   readonly subscriptions?: WorkerDeclarations['subscriptions']
   /** Directs the statements in the application's transaction to the client's tables. @defaultValue its search path */
@@ -64,6 +67,9 @@ export interface Backend {
   readonly waits?: WaitContext
   readonly onTelemetry?: ((subject: Subject, event: TelemetryEvent) => void) | undefined
 }
+
+/** What the verbs of a client need besides a database. */
+export type ClientContext = Pick<Backend, 'application' | 'keyring'>
 
 /** Like `Transact`, with a function that reports an event if the work commits. */
 export type Run = <T>(

@@ -25,7 +25,13 @@ import type { OverrideOptions, TenantOption, WorkOverride } from '../model/jobs/
 import { WORKER } from '../model/worker-name.ts'
 import type { WorkflowClient } from '../model/workflows/workflow-client.ts'
 import { currentActor, currentContext, currentPrincipal } from '../telemetry/context.ts'
-import { type Backend, CLIENT_WORLD, type Run, type Subject } from './client-backend.ts'
+import {
+  type Backend,
+  CLIENT_WORLD,
+  type ClientContext,
+  type Run,
+  type Subject,
+} from './client-backend.ts'
 import type { Application } from '../runtime/work.ts'
 
 /** Runs after a read, so that it reports no job as completed before the job's writes are visible. */
@@ -73,7 +79,7 @@ const executorOf = (run: Run, subject: Subject): Executor => ({
  * the current operation. Without one, the tenant of the current job, run or event is the default.
  */
 export function openStores(
-  application: Application | undefined,
+  { application, keyring }: ClientContext,
   run: Run,
   values: StoredValues,
   awaitCommits: AwaitCommits,
@@ -105,6 +111,7 @@ export function openStores(
         tenant: tenant ?? currentActor()?.tenant,
         isConfined: tenant !== undefined,
         declared,
+        keyring,
       },
     ]
   }
@@ -123,7 +130,7 @@ export function openStores(
 
 /** Creates the members that a transaction does not have. */
 export function createOwnVerbs(
-  { application, awaitCommits, feedOf, onOverride, waits }: Backend,
+  { application, awaitCommits, feedOf, onOverride, waits, keyring }: Backend,
   run: Run,
 ): {
   readonly jobs: Pick<JobClient, 'wait' | 'overview' | 'override'>
@@ -135,7 +142,7 @@ export function createOwnVerbs(
     values: StoredValues,
     toJobs: (given: unknown) => readonly Job[],
   ) => {
-    const [toChange, toRead] = openStores(application, run, values, (subject) =>
+    const [toChange, toRead] = openStores({ application, keyring }, run, values, (subject) =>
       awaitCommits?.(subject),
     )
     const contextOf = (jobs: readonly Job[]): WaitContext => {

@@ -42,6 +42,7 @@ import type { TelemetryEvent } from '../telemetry/events.ts'
 import {
   type Backend,
   CLIENT_WORLD,
+  type ClientContext,
   type Run,
   type Subject,
   type Transact,
@@ -55,6 +56,7 @@ import type { ErasureAccess } from './erase-tenant.ts'
 import { findSimulatedProcess } from './simulated-process.ts'
 import { createWatchVerbs } from './watches.ts'
 import { assertNoSurplus, refusingSurplus } from '../model/surplus-arguments.ts'
+import { nodeTimers } from '../base/world/node.ts'
 
 /** Emits events, for the subscriptions of workers or those of the client's `system`. */
 export interface EventWriter {
@@ -163,13 +165,15 @@ const unplaced = (executor: Executor): Executor => executor
 
 /** Builds a client. */
 export function createHoldfast(backend: Backend): Holdfast {
-  const { application, transact, autocommit = transact, place = unplaced } = backend
+  const { application, transact, autocommit = transact, place = unplaced, keyring } = backend
   const outboxes = new Outboxes(backend)
   const cleanup = new KeyCleanup()
   const committing =
     (run: Transact): Run =>
     async (subject, work) => {
       assertMayCommit()
+      const loading = keyring?.load(nodeTimers)
+      if (loading !== undefined) await loading
       let events: TelemetryEvent[] = []
       const result = await run(subject, (executor) => {
         events = []
@@ -179,10 +183,10 @@ export function createHoldfast(backend: Backend): Holdfast {
       return result
     }
   const awaitOwn: AwaitCommits = (subject) => backend.awaitCommits?.(subject)
-  const single = jobsWith(application, committing(autocommit), awaitOwn, undefined, true)
+  const single = jobsWith(backend, committing(autocommit), awaitOwn, undefined, true)
   const own = createOwnVerbs(backend, committing(transact))
-  const jobs = jobsWith(application, committing(transact), awaitOwn)
-  const workflows = workflowsWith(application, committing(transact), awaitOwn)
+  const jobs = jobsWith(backend, committing(transact), awaitOwn)
+  const workflows = workflowsWith(backend, committing(transact), awaitOwn)
   const watch = createWatchVerbs(backend, { jobs, workflows })
   return {
     jobs: refusingSurplus<JobClient>('jobs', {
@@ -204,7 +208,11 @@ export function createHoldfast(backend: Backend): Holdfast {
     }),
     emit: outboxes.emitWith(committing(transact)),
     eraseTenant: (tenant) => eraseTenant({ application, run: committing(transact) }, tenant),
-    respondOnce: createRespondOnce(backend.withDatabase ?? ((work) => work(undefined)), place),
+    respondOnce: createRespondOnce(
+      backend.withDatabase ?? ((work) => work(undefined)),
+      place,
+      keyring,
+    ),
     in(transaction, options = {}) {
       assertKnownOptions('holdfast.in', options, [], ['principal'])
       return joinTransaction(
@@ -228,8 +236,10 @@ function joinTransaction(
   executor: Executor,
   options: { readonly principal?: AnyPrincipal | undefined },
 ): HoldfastTransaction {
-  const { application, prepare } = backend
+  const { application, prepare, keyring } = backend
   const run: Run = async (subject, work) => {
+    const loading = keyring?.load(nodeTimers)
+    if (loading !== undefined) await loading
     const preparing = prepare?.(subject, executor)
     return work(preparing === undefined ? executor : await preparing, (event) =>
       findSimulatedProcess()?.onWritten(event),
@@ -241,16 +251,16 @@ function joinTransaction(
     return run({ service: undefined }, (tx) => work(tx, actor?.tenant))
   }
   return {
-    jobs: jobsWith(application, run, awaitCommits, options.principal),
-    workflows: workflowsWith(application, run, awaitCommits, options.principal),
+    jobs: jobsWith(backend, run, awaitCommits, options.principal),
+    workflows: workflowsWith(backend, run, awaitCommits, options.principal),
     emit: outboxes.emitWith(run, options.principal),
     runOnce: (key, work) =>
       inInbox(async (tx, tenant) => {
-        const result = await runOnce(tx, key, work, tenant)
+        const result = await runOnce(tx, key, work, tenant, keyring)
         await cleanup.afterRunOnce(tx)
         return result
       }),
-    cancelKey: (key) => inInbox((tx, tenant) => cancelKey(tx, key, tenant)),
+    cancelKey: (key) => inInbox((tx, tenant) => cancelKey(tx, key, tenant, keyring)),
     eraseTenant: (tenant) => eraseTenant({ application, run, transaction: options }, tenant),
   }
 }
@@ -275,12 +285,13 @@ export function serviceOfSubject(
 }
 
 function jobsWith(
-  application: Application | undefined,
+  context: ClientContext,
   run: Run,
   awaitCommits: AwaitCommits,
   given?: AnyPrincipal,
   isAutocommit = false,
 ): JobWriter {
+  const { application, keyring } = context
   const withJob: WithJob = async (reference, work) => {
     // Only `job` creates references.
     const job = reference as Job
@@ -291,6 +302,7 @@ function jobsWith(
       return work({
         job,
         executor,
+        keyring,
         isAutocommit,
         world: CLIENT_WORLD,
         principal,
@@ -303,15 +315,16 @@ function jobsWith(
       })
     })
   }
-  return createJobWriter(withJob, ...openStores(application, run, jobValues, awaitCommits, given))
+  return createJobWriter(withJob, ...openStores(context, run, jobValues, awaitCommits, given))
 }
 
 function workflowsWith(
-  application: Application | undefined,
+  context: ClientContext,
   run: Run,
   awaitCommits: AwaitCommits,
   given?: AnyPrincipal,
 ): WorkflowWriter {
+  const { application, keyring } = context
   const withWorkflow: WithWorkflow = async (reference, work) => {
     // Only `workflow` creates references.
     const workflow = reference as Workflow
@@ -328,6 +341,7 @@ function workflowsWith(
       return work({
         workflow,
         executor,
+        keyring,
         principal,
         trace,
         onChange(change, ids, detail) {
@@ -344,7 +358,7 @@ function workflowsWith(
   }
   return createWorkflowWriter(
     withWorkflow,
-    ...openStores(application, run, workflowValues, awaitCommits, given),
+    ...openStores(context, run, workflowValues, awaitCommits, given),
   )
 }
 
@@ -398,7 +412,10 @@ class Outboxes {
   /** For the events that belong to no worker, in the tables that the workers share. */
   readonly #shared: { readonly work: Work; readonly outbox: ApplicationOutbox } | undefined
 
-  constructor({ application, subscriptions }: Backend) {
+  readonly #keyring: Backend['keyring']
+
+  constructor({ application, subscriptions, keyring }: Backend) {
+    this.#keyring = keyring
     this.#works = application?.works ?? []
     // A client runs no handler, so it needs neither their `db` nor the dependency that provides it.
     const routes = subscriptions?.map((each) => Object.assign({}, each, { db: undefined }))
@@ -411,7 +428,7 @@ class Outboxes {
     const tracer = applicationTracer(work.name)
     this.#shared = {
       work,
-      outbox: new ApplicationOutbox({ work, world: CLIENT_WORLD, tracer, ...silent }),
+      outbox: new ApplicationOutbox({ work, world: CLIENT_WORLD, tracer, keyring, ...silent }),
     }
   }
 
@@ -462,7 +479,12 @@ class Outboxes {
     const logs: LogSink = { level: 'warn', write: ({ message }) => process.emitWarning(message) }
     const outbox =
       this.#byName.get(owner.name) ??
-      outboxOf(owner, { tracer: applicationTracer(owner.name), logs, world: CLIENT_WORLD })
+      outboxOf(owner, {
+        tracer: applicationTracer(owner.name),
+        logs,
+        world: CLIENT_WORLD,
+        keyring: this.#keyring,
+      })
     this.#byName.set(owner.name, outbox)
     return outbox
   }

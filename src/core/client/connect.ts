@@ -42,9 +42,11 @@ import { findSimulatedProcess } from './simulated-process.ts'
 import { loadDriver, openApplicationDatabase } from './open-database.ts'
 import { assertNoSurplus } from '../model/surplus-arguments.ts'
 import { assertKnownVariables } from '../runtime/known-variables.ts'
+import { Keyring } from '../encryption/keyring.ts'
+import type { EncryptionOptions } from '../encryption/keys.ts'
 
 /** Options for `connect`. */
-export interface ConnectOptions {
+export interface ConnectOptions extends EncryptionOptions {
   /**
    * The application's `pg.Pool`. The client opens up to four connections with the same settings.
    *
@@ -81,6 +83,7 @@ export const CONNECT_OPTIONS: readonly string[] = [
   'subscriptions',
   'environment',
   'databaseCredentials',
+  'encryptionKeys',
   'onTelemetry',
 ]
 
@@ -148,6 +151,7 @@ export function connectApplication(
     (lastTestDatabase = findTestDatabase() ?? lastTestDatabase)
   const holdfast = createHoldfast({
     application,
+    keyring: new Keyring({ ...options, environment: options.environment ?? process.env }),
     subscriptions: options.subscriptions,
     place: (executor) => (inTest() === undefined ? lookup : testLookup).place(executor),
     transact: (subject, work) =>

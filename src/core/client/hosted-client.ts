@@ -7,7 +7,7 @@ import type { Runtime } from '../runtime/runtime.ts'
 import { WatchedOverrides } from '../operate/overrides/watcher.ts'
 import type { Application } from '../runtime/work.ts'
 import { createHoldfast, type Holdfast, serviceOfSubject } from './client.ts'
-import type { Subject } from './client-backend.ts'
+import type { Backend, Subject } from './client-backend.ts'
 import { ConfiguredSchema, type SchemaOptions } from './configured-schema.ts'
 import { DatabaseCalls } from './database-calls.ts'
 
@@ -20,13 +20,13 @@ export interface HostedWorker {
 /**
  * Returns the client for the running workers. It leaves about half of each pool to the work that they run.
  *
- * @param source - The options with which the workers have started.
+ * @param source - The options with which the workers have started, and their keys.
  * @param find - Returns the worker with a name, or without one the worker whose database `respondOnce` uses.
  * @param isReplaced - True if a reload has stopped the worker's work, but not its client.
  */
 export function createHostedClient(
   application: Application,
-  source: SchemaOptions,
+  source: SchemaOptions & Pick<Backend, 'keyring'>,
   find: (name: string | undefined) => HostedWorker,
   isReplaced: () => boolean = () => false,
 ): Holdfast {
@@ -47,6 +47,7 @@ export function createHostedClient(
   const lookup = new SchemaLookup(new ConfiguredSchema(application, source))
   return createHoldfast({
     application,
+    keyring: source.keyring,
     place: (executor) => lookup.place(executor),
     transact: (subject, work) => callsOf(subject).transact(work),
     autocommit: (subject, work) => work(callsOf(subject).autocommit),

@@ -203,7 +203,7 @@ async function listJobs<Result, Input>(
     hasPayloads: true,
   })
   const items = page.items.map((row) =>
-    toSnapshot<Result, Input>(findDeclared(call, row.name), row),
+    toSnapshot<Result, Input>(findDeclared(call, row.name), row, call.store.keyring),
   )
   return { ...page, items: await Promise.all(items) }
 }

@@ -14,8 +14,18 @@ import { IS_ERASED_SQL } from '../jobs/columns.ts'
 import { missingTenantError, omitsTenant } from '../jobs/actor.ts'
 import { RUNS } from '../operate/search/run-snapshots.ts'
 import { workflowValues } from '../workflows/values.ts'
-import { HAS_KEY, hasRunWithoutTenant, keyOf, type RunAccess } from '../workflows/run-access.ts'
+import {
+  HAS_KEY,
+  hasRunWithoutTenant,
+  keyOf,
+  placeOfRun,
+  type RunAccess,
+} from '../workflows/run-access.ts'
 import { insertRuns, toRunRow } from '../workflows/insert-runs.ts'
+import { decrypt } from '../encryption/values.ts'
+
+/** Stands for the fingerprint of an erased run. */
+const ERASED = 'erased'
 
 /** Refuses a start without a tenant if only a tenant has a run with its ID, because the work would be done twice. */
 async function assertNotOfTenant(access: RunAccess, id: string): Promise<void> {
@@ -49,15 +59,15 @@ export async function startRun(
     if (due !== undefined) await access.onDelayed?.(due)
     return { id, isNew: true }
   }
-  const same = await access.executor.query(
-    `select 1
+  const { rows } = await access.executor.query<{ fingerprint: string }>(
+    `select case when ${IS_ERASED_SQL} then $4 else context->>'fingerprint' end as fingerprint
      from hf.job
      where ${HAS_KEY}
-       and (context->>'fingerprint' = $4 or ${IS_ERASED_SQL})
        and context->'principal'->>'id' is not distinct from $5`,
-    [...keyOf(access, id), row.fingerprint, access.principal?.id ?? null],
+    [...keyOf(access, id), ERASED, access.principal?.id ?? null],
   )
-  if (same.rowCount === 1) return { id, isNew: false }
+  const stored = decrypt(placeOfRun(access, id), 'fingerprint', rows[0]?.fingerprint)
+  if (stored === ERASED || stored === row.fingerprint) return { id, isNew: false }
   throw new HoldfastError('HF_WORKFLOW_CONFLICT', {
     detail:
       `'${access.workflow.name}' was already started for the ID '${toStoredText(id)}' ` +

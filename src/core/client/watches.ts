@@ -93,9 +93,11 @@ function identify(snapshot: Identity | undefined): Identity | undefined {
 class Watches {
   readonly #jobs: Watcher<JobState>
   readonly #runs: Watcher<RunPage>
+  readonly #keyring: Backend['keyring']
 
   constructor(backend: Backend, subject: Subject) {
     const { transact, readByIndex, awaitCommits, feedOf, isDraining, waits } = backend
+    this.#keyring = backend.keyring
     const world = waits?.world ?? { clock: nodeClock, timers: nodeTimers }
     const query: WatchedDatabase['query'] = async (statement) => {
       if (isDraining?.(subject) === true)
@@ -119,7 +121,7 @@ class Watches {
     const row = { ...toRow(key), needsInput: false }
     let sent = ''
     for await (const each of readJobChanges(this.#jobs, row, { ended, account: row.tenant })) {
-      const snapshot = await toSnapshot(job, each)
+      const snapshot = await toSnapshot(job, each, this.#keyring)
       const { status, progress, endedAt } = snapshot
       const state = JSON.stringify([status, progress])
       if (state !== sent) yield { type: 'progress', status, progress, position: START_POSITION }
@@ -136,7 +138,13 @@ class Watches {
     key: RowKey,
     ended: Abort,
   ): AsyncGenerator<WatchEvent> {
-    const row = { ...toRow(key), output: run.output, started: '', after: toPosition(run.after) }
+    const row = {
+      ...toRow(key),
+      keyring: this.#keyring,
+      output: run.output,
+      started: '',
+      after: toPosition(run.after),
+    }
     for await (const { events } of readRunChanges(this.#runs, row, { ended, account: row.tenant }))
       yield* events
   }

@@ -116,7 +116,7 @@ export function createWorkflowWait(
     const read = async (call: Call) => {
       const row = await findRun(call, id, options, step)
       staysParked = row?.staysParked === true
-      return row && toRunSnapshot<Result, Input>(call.jobs[0], row)
+      return row && toRunSnapshot<Result, Input>(call.jobs[0], row, call.store.keyring)
     }
     return waitFor<WorkflowSnapshot<Result, Input> & { hasReachedStep?: boolean }>(
       contextOf(jobs),
@@ -202,7 +202,7 @@ async function getRun<Result, Input>(
   options: TenantOption,
 ): Promise<WorkflowSnapshot<Result, Input> | undefined> {
   const row = await findRun(call, id, options)
-  return row && toRunSnapshot(call.jobs[0], row)
+  return row && toRunSnapshot(call.jobs[0], row, call.store.keyring)
 }
 
 type FoundRun = RunRow & { readonly staysParked: boolean }
@@ -237,7 +237,7 @@ async function listRuns<Result, Input>(
     hasPayloads: true,
   })
   const items = page.items.map((row) =>
-    toRunSnapshot<Result, Input>(findDeclared(call, row.name), row),
+    toRunSnapshot<Result, Input>(findDeclared(call, row.name), row, call.store.keyring),
   )
   return { ...page, items: await Promise.all(items) }
 }

@@ -22,6 +22,7 @@ import { STALE_TOKEN_SQLSTATE } from './tables/leases.ts'
 import { FOREIGN_ROW_SQLSTATE, WRONG_SHARD_SQLSTATE } from './tables/buckets.ts'
 import { REMOTE_WRITE_SQLSTATE } from './remote-writes.ts'
 import { UNFINISHED_SQLSTATE } from './distribution.ts'
+import { KEYLESS_SQLSTATE, UNSEARCHABLE_SQLSTATE } from './tables/encryption.ts'
 
 /** The fields that are read from a driver's error. */
 interface DriverError {
@@ -67,6 +68,15 @@ const KNOWN_ERRORS: Readonly<Record<string, KnownError>> = {
     'the transaction has written to a foreign table or a Citus table, which would commit separately',
     'Restart the process if Citus is new. Otherwise write to the other server from a job, with its own connection.',
   ],
+  [KEYLESS_SQLSTATE]: [
+    'HF_KEY_MISSING',
+    'the database is encrypted, and refuses a process or a statement that has no key',
+  ],
+  [UNSEARCHABLE_SQLSTATE]: [
+    'HF_DB_STATEMENT_FAILED',
+    'the filter `input` cannot compare encrypted inputs',
+    'Select the work by its ID, its key or its unique key.',
+  ],
   '53100': ['HF_DB_FULL', 'the database disk is full'],
   ENOSPC: ['HF_DB_FULL', 'the database disk is full'],
   EDQUOT: ['HF_DB_FULL', 'the database disk quota is exceeded'],
@@ -111,7 +121,7 @@ export function databaseError(error: unknown, sanitizedSql = ''): HoldfastError 
   })
 }
 
-const DATABASE_CODES = /^HF_(DB_|LEASE_LOST|PROJECTION_NOT_READY)/
+const DATABASE_CODES = /^HF_(DB_|KEY_MISSING|LEASE_LOST|PROJECTION_NOT_READY)/
 
 /**
  * Finds the database error in a thrown value's `cause` chain, because libraries such as Drizzle

@@ -216,6 +216,8 @@ export interface DeadLetterDetails extends DeadLetter {
   /** False if it is still being retried. */
   readonly isDead: boolean
   readonly payload: unknown
+  /** The version of the payload as it is stored, which says whether it is encrypted. */
+  readonly version?: number
   readonly emittedAt: string
   readonly traceparent: string
   /** The number of later messages with the same key that are waiting behind it. */
@@ -251,7 +253,8 @@ async function selectDetails(
   limit: number,
 ): Promise<readonly DeadLetterDetails[]> {
   const { rows } = await database.query<DeadLetterDetails>(
-    `select ${LETTER_COLUMNS}, ${HAS_ENDED} as "isDead", payload, headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
+    `select ${LETTER_COLUMNS}, ${HAS_ENDED} as "isDead", payload, coalesce(headers -> 'version', '1') as version,
+       headers ->> 'time' as "emittedAt", headers ->> 'traceparent' as traceparent,
        coalesce(attempt_history, '[]') as history,
        (select count(*)::int from hf.waiting_event where ${hasKeySql('dead.name', 'dead.ordering_key')}
           and seq > dead.seq and dead.status <> 'failed') as "blockedCount"

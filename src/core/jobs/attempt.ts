@@ -93,6 +93,8 @@ export interface ClaimedJob extends ClaimedItem {
     readonly principal?: Principal
     readonly origins?: string
     readonly slotMs?: number
+    /** Identifies the schedule to which an encrypted input is bound. */
+    readonly schedule?: string
     /** Set while the job stands for the missed slots of a schedule. */
     readonly missed?: MissedSlots
     /** The ID of the job that has taken over the later ones (`catch-up.ts`). */
@@ -130,6 +132,8 @@ export interface AttemptOptions {
   readonly calls: Calls
   readonly job: Job
   readonly claimed: ClaimedJob
+  /** Why the values of `claimed` could not be decrypted. The attempt then runs nothing. */
+  readonly unreadable?: HoldfastError
   /** A monotonic time before the claim. */
   readonly claimedMs: number
   readonly statistics: AttemptStatistics | undefined
@@ -251,6 +255,7 @@ export class Attempt implements WorkAttempt {
       leaseMs,
       commits: this.#commits,
       progress: this.#progress,
+      keyring: this.options.runtime.keyring,
     }
   }
 
@@ -283,7 +288,9 @@ export class Attempt implements WorkAttempt {
   async run(): Promise<Outcome> {
     try {
       return await this.#operation.run(() =>
-        runAround(this.options.runtime, this.#work, (refusal) => this.#run(refusal)),
+        runAround(this.options.runtime, this.#work, (refusal) =>
+          this.#run(this.options.unreadable ?? refusal),
+        ),
       )
     } finally {
       this.#retrier.close()
@@ -320,7 +327,8 @@ export class Attempt implements WorkAttempt {
   async #run(refusal: HoldfastError | undefined): Promise<Outcome> {
     const { runtime, job, claimed } = this.options
     const { proposal } = claimed.context
-    if (claimed.version < 0 && proposal !== undefined) return this.#settle(proposal)
+    if (claimed.version < 0 && proposal !== undefined && this.options.unreadable === undefined)
+      return this.#settle(proposal)
     // Version 0.2 has counted crashes without storing a code.
     const lastCode = claimed.crashes > 0 ? 'HF_LEASE_EXPIRED' : claimed.errorCode
     if (
@@ -671,7 +679,7 @@ export class Attempt implements WorkAttempt {
       transaction,
       saveCheckpoint: (value) => transaction(({ saveCheckpoint }) => saveCheckpoint(value)),
       progress: (progress) => {
-        this.#progress = encodeProgress(progress)
+        this.#progress = encodeProgress(progress, this.lease)
         this.hasNewProgress = true
         this.#slot.onProgress(claimed.id)
       },

@@ -124,6 +124,7 @@ export function openReadStore(
     tenant: currentActor()?.tenant ?? '',
     isConfined: currentPrincipal() !== undefined,
     declared: context.work.jobs,
+    keyring: context.keyring,
     transact: () => Promise.reject(values.invalidValue('this handler can only read')),
   }
 }
@@ -148,6 +149,7 @@ function openJob(context: Runtime, executor: Executor, reference: JobReference):
     job,
     executor,
     world,
+    keyring: context.keyring,
     principal: currentActor(),
     place: placement.checkNewJob(context, job, principal, jobValues),
     placeKey: (key) => placement.assertRateKeyIsHere(context, job, principal, key, jobValues),

@@ -35,6 +35,8 @@ import { currentOrigins } from '../runtime/origins.ts'
 import { noteStarted } from '../transaction/erased-responses.ts'
 import { forTenant, storedPrincipalOf } from './actor.ts'
 import { jobValues } from './values.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { encrypt } from '../encryption/values.ts'
 
 /** One declared job, as one principal uses it in one transaction. */
 export interface JobAccess {
@@ -46,6 +48,7 @@ export interface JobAccess {
   readonly defer?: (statement: Statement) => Promise<void>
   readonly world: Pick<World, 'clock' | 'random'>
   readonly principal: Actor | undefined
+  readonly keyring: Keyring | undefined
   /** The span that asks for the work. @defaultValue that of the current operation */
   readonly trace?: Trace | undefined
   /** Checks that a job belongs to the transaction's bucket, and returns its shard key. */
@@ -127,7 +130,8 @@ export async function enqueueJobs(
   for (const entry of entries) {
     const own = forTenant(access, entry.tenant, jobValues)
     const checked = await toRow(own, entry, rows.length)
-    const { input } = checked
+    const tenant = own.principal?.tenant ?? ''
+    const input = encryptInput(access, tenant, checked)
     totalBytes += Buffer.byteLength(input ?? '')
     if (totalBytes > BATCH_BYTES_MAX)
       throw invalidValue(
@@ -137,7 +141,7 @@ export async function enqueueJobs(
     if (isLarge && access.isAutocommit === true) throw new TransactionNeededError()
     rows.push({
       ...checked,
-      tenant: own.principal?.tenant ?? '',
+      tenant,
       input: isLarge && input !== undefined ? Buffer.from(input) : input,
       idempotency_key: idempotencyKeys[rows.length],
     })
@@ -159,6 +163,20 @@ export async function enqueueJobs(
   if (rows.some((row) => isDueSoon(row.in_ms, row.at_ms, access.world.clock)))
     await access.onDueSoon?.()
   return enqueued
+}
+
+/** An entry with a unique key can replace the input of another job (`SHARED_ID_SQL`). */
+function encryptInput(
+  { keyring, job }: JobAccess,
+  tenant: string,
+  row: NewJob,
+): string | undefined {
+  if (keyring?.isEncrypting !== true) return row.input
+  return encrypt(
+    { keyring, name: job.name, tenant, id: row.unique_key ?? row.id },
+    'input',
+    row.input,
+  )
 }
 
 /** True if a delay or a time is too close for the workers to find it by polling. */

@@ -16,10 +16,14 @@ import type { Lease } from '../queue/kind.ts'
 import { renewSql } from '../queue/transitions.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 import { dropProposalSql } from './proposals.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { encrypt, type Part } from '../encryption/values.ts'
 
 /** A lease, and the number of transactions that its job has committed. */
 export interface JobLease extends Lease {
   readonly commits: number
+  /** Encrypts what the fences and the completion store. */
+  readonly keyring?: Keyring | undefined
 }
 
 const RENEW = renewSql('job', '$7')
@@ -168,6 +172,14 @@ export type FencedChange =
   | readonly [kind: 'input', json: string, version: number]
   | readonly [kind: 'extend', ms: number, error: string | null]
 
+/** The fences whose first value is the application's. */
+const STORED_PARTS: Readonly<Partial<Record<FencedChange[0], Part>>> = {
+  input: 'input',
+  checkpoint: 'checkpoint',
+  complete: 'result',
+  assume: 'result',
+}
+
 /**
  * Returns the statement that fences a transaction (only-the-owning-attempt-commits,
  * lost-transaction-aborts-the-attempt).
@@ -178,6 +190,9 @@ export function fence(
   form: FenceForm = 'upsert',
 ): Statement {
   const { name, tenant, id, owner, progress, commits, leaseMs } = lease
+  const part = STORED_PARTS[kind]
+  if (part !== undefined && typeof values[0] === 'string')
+    values[0] = encrypt(lease, part, values[0])
   const params = [name, tenant, id, owner, progress, commits, leaseMs, ...values]
   return { text: FENCES[kind][form], params, isPlannedOnce: true }
 }
@@ -215,6 +230,6 @@ export function toCompletion(lease: JobLease, result: string | null): string {
     owner,
     commits,
     progress: progress ?? undefined,
-    result: result ?? undefined,
+    result: encrypt(lease, 'result', result) ?? undefined,
   })
 }

@@ -12,6 +12,8 @@
 import { INPUT_VERSION_SQL } from '../db/tables/copies.ts'
 import { setStatusSql } from '../queue/transitions.ts'
 import { RETRIED_CONTEXT_SQL } from './columns.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import type { Place } from '../encryption/values.ts'
 
 /** What an operator has said about a job. */
 export interface Proposal {
@@ -19,6 +21,11 @@ export interface Proposal {
   readonly result: string
   /** True if the operator accepts that the writes of the job's `complete` are skipped. */
   readonly mayBeIncomplete: boolean
+}
+
+/** An operator can give one result for many jobs, so it is bound only to their name. */
+export function proposalPlace(keyring: Keyring | undefined, name: string): Place {
+  return { keyring, name, tenant: '', id: '' }
 }
 
 /** Returns the assignments that store a `Proposal`, whose JSON is the parameter. */

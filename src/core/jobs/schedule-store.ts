@@ -164,7 +164,13 @@ export interface SlotTarget {
   readonly job: Job
   /** The values of such a schedule, which come from its declaration instead of its row. */
   readonly template:
-    | { readonly key: string; readonly input: string | null; readonly version: number }
+    | {
+        readonly key: string
+        readonly input: string | null
+        readonly version: number
+        /** What an encrypted input is bound to (`SHARED_ID_SQL`). */
+        readonly schedule: string | undefined
+      }
     | undefined
   /** The first checkpoint of a run, as JSON. */
   readonly checkpoint: string | undefined
@@ -250,11 +256,12 @@ export async function enqueueSlots(
   jobs: readonly SlotJob[],
   status: 'ready' | 'scheduled' = 'ready',
 ): Promise<string[]> {
-  const { version = null, key = null, input = null } = template ?? {}
+  const { version = null, key = null, input = null, schedule } = template ?? {}
   // The worker corrects the retention that a declaration without `run` has assumed (`retention.ts`).
-  const context = JSON.stringify(
-    job.run === undefined ? { assumedRetentionMs: job.retentionMs } : {},
-  )
+  const context = JSON.stringify({
+    assumedRetentionMs: job.run === undefined ? job.retentionMs : undefined,
+    schedule,
+  })
   const shared = [job.retentionMs, job.name, checkpoint ?? null, version, key, input, context]
   const statement = { text: ENQUEUE, params: [JSON.stringify(jobs), ...shared, status] }
   return (await queryByIndex<{ id: string }>(tx, statement)).rows.map(({ id }) => id)

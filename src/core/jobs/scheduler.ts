@@ -148,7 +148,7 @@ export class JobScheduler implements BackgroundWorker {
       undefined,
     )
     if (overrides?.some(({ stored }) => stored.limits.pause) === true) return false
-    const target = await findTarget(this.#context.work, job)
+    const target = await findTarget(this.#context.work, job, this.#context.keyring)
     const steps = await this.#context.database.transaction(TIMEOUT, async (tx) => {
       const planned = this.#plan(target, await lockDue(tx, cursor))
       return planned.length > 0 ? this.#save(tx, target, planned) : []

@@ -32,9 +32,10 @@ import {
 import type { JobAccess } from './enqueue.ts'
 import { REPLACED_TIMING_SQL } from './replaced-timing.ts'
 import { jobValues } from './values.ts'
+import { encrypt } from '../encryption/values.ts'
 
 /** A job, or that of a workflow, as one principal uses it in one transaction. */
-interface ScheduleAccess extends Pick<JobAccess, 'job' | 'executor' | 'place'> {
+interface ScheduleAccess extends Pick<JobAccess, 'job' | 'executor' | 'place' | 'keyring'> {
   readonly principal: Partial<Principal> | undefined
 }
 
@@ -108,7 +109,7 @@ export async function scheduleJob(
   values: StoredValues = jobValues,
 ): Promise<void> {
   const access = forTenant(given, options.tenant, values)
-  const { job, executor, principal, place } = access
+  const { job, executor, principal, place, keyring } = access
   const where = `a schedule of '${job.workflow ?? job.name}'`
   assertKnownOptions(where, options, [...TIMING_OPTIONS, 'input', 'tenant'])
   if (job.workflow !== undefined && job.shardBy !== undefined)
@@ -121,11 +122,14 @@ export async function scheduleJob(
   const now = `select ${epochMs('clock_timestamp()')}::text as ms`
   const [time] = (await executor.query<{ ms: string }>(now, [])).rows
   assert(time !== undefined, 'a select without a table returns one row')
+  const [name, tenant, storedId] = selection
+  const schedule = keyring?.isEncrypting === true ? `schedule ${storedId}` : undefined
   const template = [
     key,
     job.version,
-    input,
+    encrypt({ keyring, name, tenant, id: schedule ?? '' }, 'input', input),
     JSON.stringify({
+      schedule,
       principal: storedPrincipalOf(principal),
       origins: currentOrigins(),
       ...(timing.missed === 'latest' && { keepsOnlyLatest: true }),
@@ -199,7 +203,7 @@ function select(
   { job, principal }: ScheduleAccess,
   id: string,
   values: StoredValues,
-): readonly string[] {
+): readonly [name: string, tenant: string, id: string] {
   const what = 'the ID of a schedule'
   const stored =
     job.workflow === undefined ? values.checkKey(id, what) : values.checkIdentifier(id, what)

@@ -12,13 +12,19 @@ import type { SlotSource } from './missed-slots.ts'
 import type { SlotJob, SlotTarget } from './schedule-store.ts'
 import type { StoredSchedule } from './stored-schedules.ts'
 import { toTemplate } from './schedules.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { encrypt } from '../encryption/values.ts'
 
 /**
  * Returns the target of the schedules that are stored under the name of `owner`.
  *
  * @throws HF_JOB_INVALID if the input of a declared schedule is invalid.
  */
-export async function findTarget({ jobs, workflows }: Work, owner: Job): Promise<SlotTarget> {
+export async function findTarget(
+  { jobs, workflows }: Work,
+  owner: Job,
+  keyring: Keyring | undefined,
+): Promise<SlotTarget> {
   const starts = owner.schedule?.starts
   const given = starts?.job ?? owner
   const listed = jobs.find(({ name }) => name === given.name)
@@ -26,10 +32,21 @@ export async function findTarget({ jobs, workflows }: Work, owner: Job): Promise
   const workflow = workflows.find((each) => each.job.name === job.name) ?? starts?.workflow
   // A run keeps the longest deadline that it has met, so that of its worker replaces 0.
   const timeoutMs = job.run === undefined ? 0 : workflow?.timeoutMs
+  const template = starts && (await toTemplate({ job }, starts.input()))
+  const schedule = keyring?.isEncrypting === true ? `declared ${owner.name}` : undefined
   return {
     owner,
     job,
-    template: starts && { ...(await toTemplate({ job }, starts.input())), version: job.version },
+    template: template && {
+      key: template.key,
+      input: encrypt(
+        { keyring, name: job.name, tenant: '', id: schedule ?? '' },
+        'input',
+        template.input,
+      ),
+      version: job.version,
+      schedule,
+    },
     checkpoint: workflow && JSON.stringify({ cycle: 0, timeoutMs }),
     // A job that is replaced never reaches its `onFailed`, and only the worker that runs a job knows if it has one.
     canReplace: listed !== undefined && listed.onFailed === undefined,

@@ -11,6 +11,7 @@ import { queryByIndex } from '../db/planner-settings.ts'
 import type { ChangeReport } from '../model/jobs/work-filter.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { Rows } from '../model/executor.ts'
+import type { Keyring } from '../encryption/keyring.ts'
 
 /** A transaction of a `Store`. */
 export interface StoreTransaction {
@@ -24,6 +25,8 @@ export interface StoreTransaction {
 /** Reads and changes the table of jobs. */
 export interface Store {
   readonly executor: Executor
+  /** It is needed to read or write the application's values. */
+  readonly keyring?: Keyring | undefined
   /** Runs one batch of a change, perhaps more than once. It commits, unless the caller has its own transaction. */
   transact<T>(work: (tx: StoreTransaction) => Promise<T>): Promise<T>
 }
@@ -47,8 +50,9 @@ export type WithStore = <T>(
 const TIMEOUT = { timeoutMs: 30_000 }
 
 /** Returns the store of an operator. It tells the workers before it returns, because a command then exits. */
-export function operatorStore(database: Database): Store {
+export function operatorStore(database: Database, keyring?: Keyring): Store {
   return {
+    keyring,
     executor: { query: (text, params) => database.query(text, params, TIMEOUT) },
     async transact(work) {
       let hasChanged = false

@@ -10,6 +10,7 @@ import { StoredValues, toStorableLines } from '../runtime/background/stored-valu
 import { assertKnownOptions } from '../model/options.ts'
 import type { Job } from '../model/jobs/job.ts'
 import type { JobProgress } from '../model/jobs/work-filter.ts'
+import { encryptMessage, type Place } from '../encryption/values.ts'
 
 /** The checks for the values of jobs, which throw HF_JOB_INVALID. */
 export const jobValues: StoredValues = new StoredValues('HF_JOB_INVALID', STORED_BYTES_MAX)
@@ -79,7 +80,11 @@ export async function fillInput(
 }
 
 /** Returns a progress as JSON text. */
-export function encodeProgress(progress: JobProgress, values: StoredValues = jobValues): string {
+export function encodeProgress(
+  progress: JobProgress,
+  place: Place | undefined,
+  values: StoredValues = jobValues,
+): string {
   assertKnownOptions('progress', progress, ['done', 'total', 'message'])
   const { done, total = 0, message = '' } = progress
   if (!Number.isFinite(done) || !Number.isFinite(total))
@@ -88,5 +93,6 @@ export function encodeProgress(progress: JobProgress, values: StoredValues = job
     throw values.invalidValue(
       `the message of a progress must be text of at most ${MESSAGE_CHARS_MAX} characters`,
     )
-  return JSON.stringify({ ...progress, message: progress.message && toStorableLines(message) })
+  const stored = encryptMessage(place, progress.message && toStorableLines(message))
+  return JSON.stringify({ ...progress, ...stored })
 }

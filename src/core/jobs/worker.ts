@@ -26,6 +26,7 @@ import type { JobEngine } from './engine.ts'
 import { JOBS_CHANNEL } from './enqueue.ts'
 import { describeLateRetries, UNANSWERED_SINCE_SQL } from './unknown-outcome.ts'
 import { createLogger } from '../telemetry/logger.ts'
+import { decryptClaimed } from './decrypt-claimed.ts'
 
 const SELECT_PARENT = `
   select
@@ -108,7 +109,9 @@ export function createJobWorker(
       // The bucket is negative for a job that was enqueued before the service was sharded. No bucket moves
       // until every job has one, so the transactions of such a job need no fence against a move.
       const runtime = bucket >= 0 ? placement.runtimeFor(keyless, { bucket }) : keyless
-      const options = { runtime, calls, job, claimed, claimedMs: slot.claimedMs, statistics }
+      const given = { runtime, calls, job, claimed, claimedMs: slot.claimedMs, statistics }
+      const decrypted = decryptClaimed(context.keyring, claimed)
+      const options = decrypted === undefined ? given : { ...given, ...decrypted }
       const { missed } = claimed.context
       if (missed !== undefined) return new CatchUpAttempt(options, missed)
       if (job.workflow === undefined) return new Attempt(options, slot)

@@ -61,11 +61,24 @@ const ISSUE_CHARS_MAX = 1_000
 export function describeIssues(issues: readonly Issue[]): string {
   return issues
     .slice(0, 5)
-    .map(({ path, message }) =>
-      path?.length ? `${path.map(formatSegment).join('.')}: ${message}` : message,
-    )
+    .map(({ path, message }) => {
+      const text = withoutValue(message)
+      return path?.length ? `${path.map(formatSegment).join('.')}: ${text}` : text
+    })
     .map((text) => escapeText(text.slice(0, ISSUE_CHARS_MAX)))
     .join('; ')
+}
+
+/**
+ * Some libraries quote the value in a message, which is then stored and logged. Valibot and Zod 3 put it after
+ * "received", Effect after "actual" and Yup after "was:". ArkType has it in parentheses, at the end or at the start.
+ */
+function withoutValue(message: string): string {
+  return message
+    .slice(0, ISSUE_CHARS_MAX)
+    .replace(/\(["'\d[{-].*?\) must be/s, 'must be')
+    .replace(/ \(was ["'\d[{-].*/s, '')
+    .replace(/\b([Rr]eceived|actual|was:) (?:["'`\d[{-]|true|false).*/s, '$1 another value')
 }
 
 function formatSegment(part: PropertyKey | { readonly key: PropertyKey }): string {

@@ -9,11 +9,13 @@ import type { Work } from '../runtime/work.ts'
 import type { Parameters } from './parameters.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import type { OverrideWatcher } from './overrides/watcher.ts'
+import type { Keyring } from '../encryption/keyring.ts'
 
 /** The worker on whose tables an operation runs. */
 export interface OperationTarget {
   readonly work: Work
   readonly world: Pick<World, 'clock' | 'timers' | 'random'>
+  readonly keyring?: Keyring | undefined
   /** The only database, or the first shard. */
   readonly database: Database
   /** All databases, beginning with `database`. */

@@ -15,6 +15,7 @@ import { redactStack } from '../telemetry/redact.ts'
 import { describeError, toStorableLines } from '../runtime/background/stored-values.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { errorCodeOf, isFenced, unwrapError } from './classify-error.ts'
+import { KEYED_OWNER } from '../encryption/ciphertext.ts'
 
 const RECORDS = { max: 10, first: 3 }
 
@@ -116,8 +117,15 @@ export const ATTEMPT_SQL: string = attemptSql('')
  * Returns the `owner` of a claim: its ID, the worker's name and the release, separated by spaces. A worker that
  * crashes cannot write its record, so the worker that finds the expired lease reads them from there.
  */
-export function toOwner(claimId: string, { settings }: Pick<Runtime, 'settings'>): string {
-  const parts = [claimId, settings?.name, settings?.release]
+export function toOwner(
+  claimId: string,
+  { settings, keyring }: Pick<Runtime, 'settings' | 'keyring'>,
+): string {
+  const parts = [
+    keyring === undefined ? claimId : claimId + KEYED_OWNER,
+    settings?.name,
+    settings?.release,
+  ]
   // `trimEnd` would return a slice of the text, which `JSON.stringify` takes three times as long to write.
   return parts.slice(0, parts.findLastIndex(Boolean) + 1).join(' ')
 }

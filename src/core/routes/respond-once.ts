@@ -24,7 +24,7 @@ import { hasMethods } from '../db/sql-clients/members.ts'
 import { toExecutor } from '../db/sql-clients/executor.ts'
 import { transactThrough } from '../db/sql-clients/client-transaction.ts'
 import { type Claim, tryClaimKey } from '../transaction/inbox.ts'
-import { executeOnce, ONCE_SCOPE } from '../transaction/external-transaction.ts'
+import { executeOnce } from '../transaction/external-transaction.ts'
 import { type ResponseOwner, withLabels } from '../transaction/erased-responses.ts'
 import { fingerprint, slowFingerprint } from '../transaction/fingerprint.ts'
 import { whenKeyIsFree } from '../transaction/key-wait.ts'
@@ -42,6 +42,8 @@ import { mayHoldSecret } from './request-secrets.ts'
 import type { Restore } from './saved-response.ts'
 import { refuseThrownSuccess, type RouteResponse, serializeResponse } from './route-response.ts'
 import { fromStandardRequest, isStandardRequest } from './standard-request.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { ONCE_SCOPE } from '../transaction/inbox-id.ts'
 
 /** Options for `respondOnce`. */
 export interface RespondOnceOptions<Db> {
@@ -128,8 +130,12 @@ class Rollback extends Error {
 }
 
 /** Builds the `respondOnce` of one client. */
-export function createRespondOnce(withDatabase: WithDatabase, place: Place): RespondOnce {
-  const routes = new IdempotentRoutes(withDatabase, place)
+export function createRespondOnce(
+  withDatabase: WithDatabase,
+  place: Place,
+  keyring?: Keyring,
+): RespondOnce {
+  const routes = new IdempotentRoutes(withDatabase, place, keyring)
   const respondOnce = async (
     target: object,
     options: RespondOnceOptions<object>,
@@ -178,11 +184,13 @@ export function createRespondOnce(withDatabase: WithDatabase, place: Place): Res
 class IdempotentRoutes {
   readonly #withDatabase: WithDatabase
   readonly #place: Place
+  readonly #keyring: Keyring | undefined
   readonly #cleanup = new KeyCleanup()
   /** The requests that share this object take turns with a key. */
   readonly #world = { clock: nodeClock, timers: nodeTimers, random: nodeRandom }
 
-  constructor(withDatabase: WithDatabase, place: Place) {
+  constructor(withDatabase: WithDatabase, place: Place, keyring: Keyring | undefined) {
+    this.#keyring = keyring
     this.#withDatabase = withDatabase
     this.#place = place
   }
@@ -194,8 +202,11 @@ class IdempotentRoutes {
     produce: Produce,
   ): Promise<SerializedResponse> {
     const { db } = options
-    const claim = await readClaim(exchange, options)
-    if (claim === undefined) return this.#transact(db, ({ tx }) => produce(tx))
+    // The key service is asked before the transaction begins.
+    await this.#keyring?.load(nodeTimers)
+    const read = await readClaim(exchange, options)
+    if (read === undefined) return this.#transact(db, ({ tx }) => produce(tx))
+    const claim = { ...read, keyring: this.#keyring }
     const owner = readOwner(options)
     const response = await whenKeyIsFree({ world: this.#world }, claim, LIMITS, () =>
       this.#runOnce(db, claim, owner, produce).catch((error: unknown) => {

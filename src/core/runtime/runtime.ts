@@ -16,6 +16,7 @@ import { OperatorOverrides } from './active-overrides.ts'
 import type { Hooks } from './handler-hooks.ts'
 import type { OutboxOf } from './outbox.ts'
 import type { PlacementOf } from './placement.ts'
+import type { Keyring } from '../encryption/keyring.ts'
 
 /** What a worker gets from the process that it runs in. */
 export interface Platform {
@@ -30,6 +31,8 @@ export interface Platform {
   readonly shutdown?: { deadline?: Deadline }
   /** Read it with `placementOf`. @defaultValue everything is in `database` */
   readonly placement?: Placement | undefined
+  /** Encrypts and decrypts the stored values. @defaultValue none */
+  readonly keyring?: Keyring | undefined
   readonly onTelemetry: TelemetryListener
   /** Receives each committed event with its JSON payload, for tests. It must not throw. */
   readonly onEmitted?:

@@ -24,6 +24,7 @@ import { RECOVERY_TABLES } from '../db/tables/recovery.ts'
 import { OVERRIDE_TABLES } from '../db/tables/overrides.ts'
 import { attemptColumnsSql, patternColumnSql } from '../queue/tables.ts'
 import { OLD_ROWS } from './old-rows.ts'
+import { ENCRYPTION_FUNCTIONS } from '../db/tables/encryption.ts'
 
 /** Creates the table that records applied migrations. Runs before the first migration. */
 export const MIGRATION_TABLE = `
@@ -96,7 +97,7 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
   { number: 10, name: 'claim', sql: QUEUE.claim },
   { number: 11, name: 'turn_triggers', sql: QUEUE.triggers },
   { number: 12, name: 'lost_turns', sql: QUEUE.backfill },
-  { number: 13, name: 'erasure', sql: ERASURE_FENCE },
+  { number: 13, name: 'erasure', sql: ERASURE_FENCE + ENCRYPTION_FUNCTIONS },
   { number: 14, name: 'old_rows', sql: OLD_ROWS },
   { number: 15, name: 'lifelines', sql: LIFELINE_TABLES },
 ]

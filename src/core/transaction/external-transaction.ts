@@ -24,6 +24,8 @@ import { withLabels } from './erased-responses.ts'
 import { type Claim, claim, insertTombstone, storeResponse, findVisibleRecord } from './inbox.ts'
 import { inProgressError } from './key-wait.ts'
 import { capture } from '../model/serialization/serialize.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { ONCE_SCOPE } from './inbox-id.ts'
 
 /** Describes the result of `runOnce`. */
 export interface OnceResult<T> {
@@ -31,9 +33,6 @@ export interface OnceResult<T> {
   /** True if an earlier transaction did the work, in which case `value` is its stored result. */
   readonly isReplayed: boolean
 }
-
-/** The inbox scope of the keys that `runOnce` stores. The scopes of routes begin with it, and share its retention. */
-export const ONCE_SCOPE = 'once'
 
 const ANY_JSON = unchecked()
 
@@ -75,13 +74,14 @@ async function takeOwnedKey(
   key: unknown,
   owner: string,
   take: Take,
+  keyring: Keyring | undefined,
 ): Promise<TakenKey> {
   if (!isName(key))
     throw new HoldfastError('HF_CONFIG_INVALID', {
       detail: 'the key of `runOnce` or `cancelKey` is empty, or is neither a string nor a number',
       fix: "Pass a key that identifies the work, such as 'invoice-17'.",
     })
-  const first = { scope: ONCE_SCOPE, id: String(key) }
+  const first = { scope: ONCE_SCOPE, id: String(key), keyring }
   const own = { ...first, scope: `${ONCE_SCOPE}:${JSON.stringify(['tenant', owner])}` }
   // The tenant's own row is younger than the first one, and can remain when that has expired.
   if ((await findVisibleRecord(inbox, own)) !== undefined) return { keyClaim: own, isNew: false }
@@ -110,10 +110,12 @@ export async function runOnce<T>(
   key: OnceKey,
   work: () => Promise<T>,
   tenant?: unknown,
+  keyring?: Keyring,
 ): Promise<OnceResult<T>> {
   let first: OnceResult<T> | undefined
   const owner = toOwner(tenant)
-  const take = (inbox: SqlExecutor): Promise<TakenKey> => takeOwnedKey(inbox, key, owner, claim)
+  const take = (inbox: SqlExecutor): Promise<TakenKey> =>
+    takeOwnedKey(inbox, key, owner, claim, keyring)
   const { body } = await executeOnce(executor, take, async () => {
     const { value, erasedWith } = await withLabels({ tenant: owner }, async () => ({
       value: await work(),
@@ -172,10 +174,11 @@ export async function cancelKey(
   executor: SqlExecutor,
   key: OnceKey,
   tenant?: unknown,
+  keyring?: Keyring,
 ): Promise<boolean> {
   const framework = await openInbox(executor)
   const owner = toOwner(tenant)
-  const { keyClaim, isNew } = await takeOwnedKey(framework, key, owner, insertTombstone)
+  const { keyClaim, isNew } = await takeOwnedKey(framework, key, owner, insertTombstone, keyring)
   if (!isNew) return (await findVisibleRecord(framework, keyClaim))?.state === 'cancelled'
   await storeResponse(framework, keyClaim, { status: 200, body: JSON.stringify({ owner }) })
   return true

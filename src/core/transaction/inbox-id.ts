@@ -41,3 +41,6 @@ export function inboxKind(scope: string, origin?: KeyOrigin): number {
   const name = origin === undefined ? command : `${command}:${origin}`
   return kinds.getOrInsertComputed(name, () => hash('sha256', name, 'buffer').readInt32BE())
 }
+
+/** The inbox scope of the keys that `runOnce` stores. The scopes of routes begin with it, and share its retention. */
+export const ONCE_SCOPE = 'once'

@@ -30,6 +30,8 @@ import { sqlTag } from '../db/statement-tags.ts'
 import type { IdempotencyScope } from '../model/principal.ts'
 import type { Rows } from '../model/executor.ts'
 import { inboxId, inboxKind, type KeyOrigin } from './inbox-id.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { decryptResponse, encryptResponse, storedFingerprint } from './encrypted-records.ts'
 
 /** Identifies an inbox row. `id` is unique within `scope` while the row is retained. */
 export interface Claim {
@@ -41,6 +43,8 @@ export interface Claim {
   readonly origin?: KeyOrigin | undefined
   /** The input's fingerprint. Set it if a different input with the same ID must be rejected. */
   readonly fingerprint?: Uint8Array | undefined
+  /** Encrypts the response and the fingerprint. */
+  readonly keyring?: Keyring | undefined
   /** Which requests share the ID, if that is more than those of one principal. */
   readonly sharedBy?: IdempotencyScope | undefined
   /** True if the request does not make this claim, but undoes the call that made it. */
@@ -109,7 +113,10 @@ export async function lockKey(
     findRecordStatement(keyClaim),
   ])
   // The select list determines the row type.
-  return { record: toRecord((found?.rows ?? []) as readonly InboxRow[]), isLocked: hasLocked(lock) }
+  return {
+    record: toRecord(keyClaim, (found?.rows ?? []) as readonly InboxRow[]),
+    isLocked: hasLocked(lock),
+  }
 }
 
 const INSERT_SQL = `insert into hf.inbox (id, kind, fingerprint, status, response)
@@ -120,7 +127,8 @@ export function insertRecordStatement(
   keyClaim: Claim,
   response?: StoredResponse,
 ): Statement & { readonly params: readonly unknown[] } {
-  const values = [keyClaim.fingerprint ?? null, response?.status ?? null, response?.body ?? null]
+  const body = response === undefined ? null : encryptResponse(keyClaim, response.body)
+  const values = [storedFingerprint(keyClaim), response?.status ?? null, body]
   return { text: INSERT_SQL, params: [...idAndKind(keyClaim), ...values], isPlannedOnce: true }
 }
 
@@ -151,7 +159,7 @@ export async function tryClaimKey(executor: Executor, keyClaim: Claim): Promise<
 }
 
 function claimKeyParams(keyClaim: Claim): readonly unknown[] {
-  return [lockOf(keyClaim), ...idAndKind(keyClaim), keyClaim.fingerprint ?? null]
+  return [lockOf(keyClaim), ...idAndKind(keyClaim), storedFingerprint(keyClaim)]
 }
 
 /**
@@ -240,7 +248,7 @@ export async function findRecord(
 ): Promise<InboxRecord | undefined> {
   const { text, params } = findRecordStatement(keyClaim)
   const { rows } = await executor.query<InboxRow>(text, params)
-  return toRecord(rows)
+  return toRecord(keyClaim, rows)
 }
 
 /**
@@ -256,7 +264,7 @@ export async function findVisibleRecord(
     rowIdOf(keyClaim),
   ])
   if (rows[0]?.barrier) await executor.query('select hf.await_commits()', [])
-  return toRecord(rows)
+  return toRecord(keyClaim, rows)
 }
 
 /**
@@ -278,7 +286,7 @@ export async function findRecordWithTimeout(
     timeoutMs,
   })
   // The select list determines the row type.
-  return toRecord((results.at(-1)?.rows ?? []) as readonly InboxRow[])
+  return toRecord(keyClaim, (results.at(-1)?.rows ?? []) as readonly InboxRow[])
 }
 
 interface InboxRow {
@@ -295,13 +303,13 @@ function findRecordStatement(keyClaim: Claim): Statement & { readonly params: re
   return { text: FIND_SQL, params: [rowIdOf(keyClaim)] }
 }
 
-function toRecord([row]: readonly InboxRow[]): InboxRecord | undefined {
+function toRecord(keyClaim: Claim, [row]: readonly InboxRow[]): InboxRecord | undefined {
   if (row === undefined) return undefined
   return {
     state: row.state,
     fingerprint: row.fingerprint === null ? undefined : Buffer.from(row.fingerprint, 'hex'),
     status: row.status ?? undefined,
-    body: row.response ?? undefined,
+    body: row.response === null ? undefined : decryptResponse(keyClaim, row.response),
   }
 }
 
@@ -330,7 +338,10 @@ export function storeResponseStatement(
   keyClaim: Claim,
   { status, body }: StoredResponse,
 ): Statement {
-  return { text: STORE_RESPONSE_SQL, params: [...idAndKind(keyClaim), status, body] }
+  return {
+    text: STORE_RESPONSE_SQL,
+    params: [...idAndKind(keyClaim), status, encryptResponse(keyClaim, body)],
+  }
 }
 
 const STORE_RESPONSE_SQL = `

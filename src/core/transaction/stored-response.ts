@@ -4,7 +4,7 @@
 import { HoldfastError } from '../base/errors/error.ts'
 import type { Claim, InboxRecord } from './inbox.ts'
 import { ERASED_RESPONSE } from './erased-responses.ts'
-import { isSameInput } from './fingerprint.ts'
+import { hasSameInput } from './encrypted-records.ts'
 
 /** Holds a command's response, which is either new or replayed from the inbox. */
 export interface CommandResponse {
@@ -26,7 +26,7 @@ export function toStoredResponse(record: InboxRecord, keyClaim: Claim): CommandR
       detail: `the key '${keyClaim.id}' has been used, and its response was erased`,
     })
   }
-  if (!isSameInput(record.fingerprint, keyClaim.fingerprint)) {
+  if (!hasSameInput(record.fingerprint, keyClaim)) {
     throw new HoldfastError('HF_IDEMPOTENCY_KEY_MISMATCH', {
       detail: `the key '${keyClaim.id}' was first used with a different input`,
     })

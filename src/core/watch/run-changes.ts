@@ -24,6 +24,8 @@ import { decodeResult, workflowValues } from '../workflows/values.ts'
 import { digestSql, IS_WANTED_SQL, type WatchedRow } from './job-changes.ts'
 import type { Lookup, WaitRequest, Watcher } from './watcher.ts'
 import { RUN_STATUS_SQL } from '../workflows/status.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { decrypt, decryptProgress, placeOf } from '../encryption/values.ts'
 
 /** A position that no run has. */
 export const UNKNOWN_POSITION = '-1'
@@ -155,6 +157,7 @@ export interface WatchedRun extends WatchedRow {
   readonly started: string
   /** A result of `toPosition`. */
   readonly after: string
+  readonly keyring: Keyring | undefined
 }
 
 /** The events of one lookup. */
@@ -172,32 +175,37 @@ export function toPosition(given: string | null | undefined): string {
 /** Yields the changes of a run, until it has ended or `ended` aborts. */
 export async function* readRunChanges(
   watcher: Watcher<RunPage>,
-  { output, after, ...row }: WatchedRun,
+  { output, after, keyring, ...row }: WatchedRun,
   options: Omit<WaitRequest, 'isLikely'>,
 ): AsyncGenerator<RunChange> {
   using following = watcher.follow(row)
   let position = output === undefined ? START_POSITION : after
   let last: RunPage | undefined
+  const place = placeOf(keyring, row)
   for (;;) {
     const seen = output === undefined ? null : position
     const wanted = { ...row, seen, digest: last?.digest ?? '', done: countedOf(last) }
     const isLikely = last === undefined || !last.isKnown || mayContinue(last)
     const page = await watcher.wait(wanted, { ...options, following, isLikely })
     if (page === undefined) return
-    const { status, progress, receipts } = page
+    const { status, receipts } = page
+    const progress = decryptProgress(place, page.progress)
     const events: WatchEvent<WorkflowStatus>[] = []
     if (!page.isKnown) events.push({ type: 'reset', position: (position = START_POSITION) })
     for (const chunk of page.chunks)
       events.push({
         type: 'output',
-        value: await parseChunk(output, chunk.data),
+        value: await parseChunk(
+          output,
+          decrypt(place, `chunk ${chunk.position.split('.')[0]}`, chunk.data),
+        ),
         position: (position = chunk.position),
       })
     const isOver = status === null || (page.hasEnded && page.isKnown && page.chunks.length === 0)
     if (status !== null && (last === undefined || stateOf(last) !== stateOf(page)))
       events.push({ type: 'progress', status, progress: progress ?? undefined, position })
     if (isOver) {
-      const result = decodeResult(page.result)
+      const result = decodeResult(decrypt(place, 'result', page.result))
       events.push({ type: 'end', status: status ?? 'not-found', result, position: END_POSITION })
     }
     if (events.length > 0) yield { events, receipts }

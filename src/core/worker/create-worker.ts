@@ -57,13 +57,15 @@ import { createRunAttempt } from '../workflows/run.ts'
 import { measureDatabase } from '../metrics/measure-database.ts'
 import { explainStandbyWait } from '../db/standby-hint.ts'
 import type { BackgroundWorker } from '../runtime/background/background-worker.ts'
+import { findKeyring, type KeySource } from '../encryption/keyring.ts'
 
 /** What `createWorker` needs. Any further members of `R`, such as those of a service, are copied into the runtime. */
 export type WorkerPlatform<R extends Runtime = Runtime> = Omit<
   R,
   'work' | 'sqlClient' | 'operatorOverrides' | 'hooks' | 'outbox' | 'wake'
 > &
-  Platform & {
+  Platform &
+  KeySource & {
     /** The pool behind `database`, whose usage is reported. */
     readonly connections: Pick<ConnectionPool, 'usage'>
     /** The application's own migrations. @defaultValue none */
@@ -127,6 +129,7 @@ export class Worker<R extends Runtime = Runtime> {
     const hooks: Hooks<R>[] = []
     const own: Runtime = {
       ...platform,
+      keyring: platform.keyring ?? findKeyring(platform),
       work,
       hooks,
       outbox: HANDLER_OUTBOX,
@@ -156,9 +159,10 @@ export class Worker<R extends Runtime = Runtime> {
 
   /** Checks and migrates the database. @throws HF_CONFIG_INVALID, HF_DB_*, HF_MIGRATION_* (effect none) */
   migrate(): Promise<MigrateResult> {
-    const { work, database } = this.runtime
+    const { work, database, keyring, world } = this.runtime
     const shard = placementOf(this.runtime).name
     return this.#explained(async () => {
+      if (keyring !== undefined) await keyring.load(world.timers)
       for (const { attached } of this.#extensions) await attached.beforeMigrations?.()
       await claimSchema(database, work.name, { jobs: work.jobs })
       const migrated = await migrate(database, this.#platform.migrations ?? [], {
@@ -189,6 +193,12 @@ export class Worker<R extends Runtime = Runtime> {
       for (const each of this.#installedExtensions()) await each.beforeStart?.()
       await admitSubscribers(this.runtime)
       await activateSubscriptions(this.runtime)
+      // A release that has been refused must not shut the running one out.
+      const { keyring, database } = this.runtime
+      if (keyring !== undefined)
+        await database.transaction({ timeoutMs: 30_000 }, (tx) =>
+          tx.query('select hf.require_encryption($1)', [keyring.isRequired]),
+        )
     })
   }
 

@@ -18,7 +18,8 @@ import { createHeartbeat } from '../jobs/live-workers.ts'
 export async function declareJobs({ work, database }: Runtime): Promise<void> {
   if (work.jobs.length === 0) return
   // An invalid input of a declared schedule fails the start instead of the first slot.
-  for (const job of work.jobs) if (job.schedule?.starts !== undefined) await findTarget(work, job)
+  for (const job of work.jobs)
+    if (job.schedule?.starts !== undefined) await findTarget(work, job, undefined)
   await database.queryAll([declareStatement(work.jobs, 'replace')])
 }
 

@@ -67,8 +67,8 @@ export async function openObservers(
     adminOrigin: await admin?.openPort(resources),
     observe(launched) {
       const { worker } = launched
-      const { world, database } = worker.runtime
-      const target = { work, world, database, databases: [database], running: [worker] }
+      const { world, database, keyring } = worker.runtime
+      const target = { work, world, keyring, database, databases: [database], running: [worker] }
       admin?.api.add({ target, inspect: () => launched.inspect() })
       metrics.observe(async () => {
         const snapshot = await launched.inspect()

@@ -8,7 +8,7 @@ import type { InstrumentOptions } from '../telemetry/process/instruments.ts'
 /** A worker, as its options and its environment describe it. */
 export interface SimulatedWorker extends Pick<
   LaunchPlatform,
-  'environment' | 'replacements' | 'settings' | 'shutdownGraceMs'
+  'environment' | 'encryptionKeys' | 'replacements' | 'settings' | 'shutdownGraceMs'
 > {
   readonly options: WorkerDeclarations &
     Pick<InstrumentOptions, 'around' | 'onError' | 'onTelemetry'>

@@ -29,9 +29,11 @@ import { loadDriver, openApplicationDatabase } from '../client/open-database.ts'
 import { createNodeTimerWheel, nodeClock, nodeRandom } from '../base/world/node.ts'
 import { createHostedClient } from '../client/hosted-client.ts'
 import { assertNoSurplus } from '../model/surplus-arguments.ts'
+import { findKeyring } from '../encryption/keyring.ts'
+import type { EncryptionOptions } from '../encryption/keys.ts'
 
 /** Options for `startWorker`. */
-export interface WorkerOptions extends WorkerDeclarations, InstrumentListeners {
+export interface WorkerOptions extends EncryptionOptions, WorkerDeclarations, InstrumentListeners {
   /**
    * The environment variables, as listed in `docs/reference/library.md`. The `dependencies` read them too.
    *
@@ -113,6 +115,7 @@ export const WORKER_OPTIONS: readonly string[] = [
   'lease',
   'replacements',
   'databaseCredentials',
+  'encryptionKeys',
   'onTelemetry',
   'around',
   'onError',
@@ -161,11 +164,14 @@ async function start(options: WorkerOptions, starter: Starter | undefined): Prom
       detail: '`startWorker` has no job, workflow, schedule or subscription to run',
       fix: 'List them. A process that only enqueues needs no worker, and uses `connect`.',
     })
-  const { environment = process.env, replacements, lease, concurrency } = options
+  const { environment = process.env, replacements, lease, concurrency, encryptionKeys } = options
   const config = readWorkerConfig(environment)
   const settings = readWorkerSettings({ lease, jobConcurrency: concurrency }, environment)
   const address = await locateDatabase('`startWorker`', options)
-  const common = { environment, replacements, settings, shutdownGraceMs: config.shutdownGraceMs }
+  // Invalid keys are refused before anything is opened.
+  findKeyring({ environment, encryptionKeys })
+  const { shutdownGraceMs } = config
+  const common = { environment, encryptionKeys, replacements, settings, shutdownGraceMs }
   const resources = new AsyncDisposableStack()
   const simulated = findWorkerSimulator()
   // A simulated worker opens no ports and exports no telemetry.
@@ -219,7 +225,7 @@ function toRunningWorker(
   onStarted?: (retire: () => Promise<void>) => void,
 ): RunningWorker {
   const { worker } = launched
-  const { work } = worker.runtime
+  const { work, keyring } = worker.runtime
   const drainAndClose = async (graceMs: number | undefined): Promise<void> => {
     try {
       await launched.drain(graceMs)
@@ -234,7 +240,12 @@ function toRunningWorker(
   onStarted?.(() => (retiring ??= launched.stopWork().finally(() => resources.disposeAsync())))
   const isReplaced = (): boolean => retiring !== undefined && draining === undefined
   return {
-    ...createHostedClient({ name: work.name, works: [work] }, source, () => worker, isReplaced),
+    ...createHostedClient(
+      { name: work.name, works: [work] },
+      { ...source, keyring },
+      () => worker,
+      isReplaced,
+    ),
     inspect: () => launched.inspect(),
     settle: (options) => worker.settle(options),
     async drain(options) {

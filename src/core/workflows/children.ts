@@ -53,6 +53,7 @@ import {
   readDescendants,
 } from './tree.ts'
 import { describeProblem, encodeResult, workflowValues } from './values.ts'
+import { decrypt, encrypt, type Place, placeOf } from '../encryption/values.ts'
 
 /** The context of one transaction in which a step looks at its children. */
 export interface ChildLook extends Action<ChildRequest> {
@@ -216,7 +217,7 @@ const FIND_QUIET = `
   where (${childrenSql(IS_AWAITED, IS_AT_WORK, '1', 'step_key')})
     and (${childrenSql('true', `= ${failed}`, '1', 'step_key')}) is null`
 
-const READ_RESULT = childrenSql('result::text', `= ${completed}`, '1')
+const READ_RESULT = childrenSql('name, tenant, id, result::text', `= ${completed}`, '1')
 
 /**
  * Selects the newest receipts of the children. It reads one more than the parent's row keeps, and `addReceipts`
@@ -283,6 +284,8 @@ async function advance(look: ChildLook): Promise<StepOutcome> {
       invalid: 0,
       isExhausted: false,
       mayUndo,
+      // It is derived, so that the children get the same keys again after a restore.
+      salt: runtime.keyring?.hashes(look.parent.key)[0]?.toString('base64url'),
     }),
     generation: entry.generation || undefined,
   }
@@ -296,6 +299,7 @@ async function advance(look: ChildLook): Promise<StepOutcome> {
       queryIn(tx),
       children.key,
       await matchItems(look, access, children),
+      runtime.keyring,
     )
     await access.onChange('enqueued', [])
     if (hasMore)
@@ -393,13 +397,18 @@ async function proceed(look: ChildLook, known: Children): Promise<StepOutcome> {
     )
   const output =
     kind === 'child'
-      ? ((await query<{ result: string | null }>(look, READ_RESULT)).rows[0]?.result ?? '')
+      ? await readResult(look)
       : encodeResult({ completed: started + invalid - count, failed: count }, 'the counts')
   look.journalSize.add(output)
   const done = await readCompleted(look, children)
   const hasNothingToUndo = done?.isUndoable === false
   const hasCompletedUnsettled = done?.isUnsettled || undefined
   return { kind: 'ok', output, children: { ...children, hasNothingToUndo, hasCompletedUnsettled } }
+}
+
+async function readResult(look: ChildLook): Promise<string> {
+  const [row] = (await query<Place & { result: string | null }>(look, READ_RESULT)).rows
+  return (row && decrypt(placeOf(look.runtime.keyring, row), 'result', row.result)) ?? ''
 }
 
 function describeFailure(
@@ -515,10 +524,15 @@ function textOf({ request }: ChildLook, item: unknown, copy = capture): string |
  * Returns a child's idempotency key, which depends on both the position and the content of its item. Two items can be
  * equal, and after a restore another item can have the same position.
  */
-function keyOfItem(look: ChildLook, position: number, item: unknown): string {
+function keyOfItem(
+  look: ChildLook,
+  salt: string | undefined,
+  position: number,
+  item: unknown,
+): string {
   // An item without a text gets no child.
   const text = textOf(look, item, captureForKey) ?? ''
-  return deriveKey(look.parent.key, position, withoutMarks(text))
+  return deriveKey(look.parent.key + (salt ?? ''), position, withoutMarks(text))
 }
 
 const ITEMS_CHANGED =
@@ -543,18 +557,20 @@ async function matchItems(
   // A row is built again when it is needed, because all inputs together can be too large to keep.
   const builders = new Map<string, () => Promise<{ readonly input: string | undefined }>>()
   for (const [position, input] of items.entries()) {
-    const key = keyOfItem(look, position, input)
+    const key = keyOfItem(look, children.salt, position, input)
     const build = () => (runs ? toRunRow(runs, input, key) : toJobRow(access, { input }, 0))
     // An invalid item has no child.
     const row = await build().catch(() => undefined)
     if (row !== undefined)
       builders.set('run_id' in row ? row.run_id : kind === 'child' ? '' : key, build)
   }
-  return async ({ id, idempotencyKey }) => {
+  return async ({ id, idempotencyKey }, place) => {
     const name = runs ? id : kind === 'child' ? '' : idempotencyKey
     const build = builders.get(name)
     if (build === undefined) throw invalidValue(ITEMS_CHANGED)
-    return { input: (await build()).input, version: job.version }
+    const { input } = await build()
+    // The row of a run has been encrypted for its place already.
+    return { input: runs ? input : encrypt(place, 'input', input), version: job.version }
   }
 }
 
@@ -563,7 +579,7 @@ async function start(
   look: ChildLook,
   access: JobAccess,
   inputs: readonly unknown[],
-  { started, invalid, mayUndo }: Children,
+  { started, invalid, mayUndo, salt }: Children,
 ): Promise<{ readonly count: number; readonly errors: readonly unknown[] }> {
   const { workflow, maxFailures } = look.request
   const parent: JobParent = {
@@ -578,7 +594,7 @@ async function start(
   ): Promise<Row[]> => {
     const rows: Row[] = []
     for (let bytes = 0; count < inputs.length && bytes < PAGE_BYTES; count += 1) {
-      const key = keyOfItem(look, started + invalid + count, inputs[count])
+      const key = keyOfItem(look, salt, started + invalid + count, inputs[count])
       try {
         const row = await toRow(inputs[count], key)
         bytes += Buffer.byteLength(row.input ?? '')

@@ -177,6 +177,7 @@ function openWorkflow(
   return {
     workflow,
     executor,
+    keyring: context.keyring,
     principal: currentActor(),
     place: placement.checkNewJob(context, workflow.job, principal, workflowValues),
     onChange() {},

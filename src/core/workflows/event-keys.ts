@@ -9,6 +9,7 @@
  */
 import { HoldfastError } from '../base/errors/error.ts'
 import type { Executor } from '../db/connection.ts'
+import { decrypt, type Place } from '../encryption/values.ts'
 
 /** What `workflows.send` returns. */
 export type SendResult = 'sent' | 'not-started' | 'too-late'
@@ -59,16 +60,17 @@ const SELECT_KEY = `
 /** Returns the result of the first `send` with a key, if there was one. @throws HF_WORKFLOW_CONFLICT (effect none) */
 export async function findFirstResult(
   executor: Executor,
-  run: { readonly rowId: string; readonly subject: string },
+  run: { readonly place: Place; readonly subject: string },
   { key, fingerprint }: EventKey,
 ): Promise<SendResult | undefined> {
   const {
     rows: [first],
   } = await executor.query<{ fingerprint: string; result: SendResult }>(SELECT_KEY, [
-    run.rowId,
+    run.place.id,
     key,
   ])
-  if (first === undefined || first.fingerprint === fingerprint) return first?.result
+  if (first === undefined) return undefined
+  if (decrypt(run.place, `event key ${key}`, first.fingerprint) === fingerprint) return first.result
   throw new HoldfastError('HF_WORKFLOW_CONFLICT', {
     detail: `${run.subject} has already received this idempotency key with a different event`,
     fix: 'Use a new `idempotencyKey` for each distinct event, and repeat one only with the same type and payload.',

@@ -15,7 +15,8 @@ import { checkStart, type JobParent } from '../jobs/enqueue.ts'
 import { storedPrincipalOf } from '../jobs/actor.ts'
 import type { Checkpoint } from './stored-journal.ts'
 import { encodeInput, workflowValues } from './values.ts'
-import { DELETE_EXPIRED, fingerprintOf, keyOf, type RunAccess } from './run-access.ts'
+import { DELETE_EXPIRED, fingerprintOf, placeOfRun, type RunAccess } from './run-access.ts'
+import { encrypt } from '../encryption/values.ts'
 
 const { checkIdentifier, checkKey } = workflowValues
 
@@ -24,6 +25,7 @@ export interface NewRun {
   readonly id: string
   readonly run_id: string
   readonly key: string
+  /** The text to store, which may be encrypted. */
   readonly input: string | undefined
   readonly fingerprint: string | undefined
   readonly idempotencyKey: string | undefined
@@ -47,11 +49,12 @@ export async function toRunRow(
     idempotencyKey === undefined
       ? await fingerprintOf(job.input, serialized, `${workflow.storedName}\0${id}\0`)
       : undefined
+  const row = placeOfRun(access, id)
   return {
-    id: keyOf(access, id)[2],
+    id: row.id,
     run_id: qualifyId(principal?.tenant, id),
     key,
-    input: text,
+    input: encrypt(row, 'input', text),
     fingerprint,
     idempotencyKey,
   }
@@ -208,7 +211,9 @@ export async function insertRuns(
   const started = new Set<NewRun>()
   const insert = async (text: string, isOne = false): Promise<void> => {
     const given = [...pending.values()].toReversed().map((row) => {
-      const { idempotencyKey, fingerprint } = row
+      const { id, idempotencyKey } = row
+      const place = { keyring: access.keyring, name, tenant, id }
+      const fingerprint = encrypt(place, 'fingerprint', row.fingerprint)
       const context = JSON.stringify({ ...common, idempotencyKey, fingerprint })
       return [row.id, row.run_id, row.key, row.input ?? null, context]
     })

@@ -26,6 +26,7 @@ import {
 } from './states.ts'
 import { deliveryOrderOf, type EntryIndex } from './entry-index.ts'
 import type { FanOutSummary } from './fan-out-progress.ts'
+import type { Place } from '../encryption/values.ts'
 
 /** The name of the entry for `onCompensated`. */
 export const ON_COMPENSATED = '(onCompensated)'
@@ -112,6 +113,8 @@ export class Journal {
   readonly writtenChunks: Map<string, number> = new Map()
   /** The JSON of the recent entries as they were last written, by name. Copies share it, because few entries change. */
   texts: Map<string, { readonly entry: Entry; readonly text: string }> = new Map()
+  /** Where its values are stored. Without it, the journal cannot be encrypted. Copies share it. */
+  place: Place | undefined
   isChanged = false
   /** True after `rewind`. An earlier execution of the function then no longer matches the journal. */
   isRewound = false
@@ -216,6 +219,7 @@ export class Journal {
       hasArchive,
     })
     copy.texts = this.texts
+    copy.place = this.place
     return copy
   }
 

@@ -21,6 +21,8 @@ import { measureBytes, type Serialized } from '../model/serialization/serialize.
 import type { Workflow } from '../model/workflows/workflow.ts'
 import { CYCLE_MAX } from './journal-size.ts'
 import { withShortLockWaits } from '../jobs/lock-waits.ts'
+import { encrypt, placeOf } from '../encryption/values.ts'
+import { earlierEndSql } from './output-sql.ts'
 
 const BATCH_MS = 50
 
@@ -47,6 +49,9 @@ const { invalidValue, serializeNow } = new StoredValues('HF_WORKFLOW_INVALID', C
 /** Selects the number of the last chunk of the run $1. */
 const SELECT_LAST =
   'select coalesce(max(number), 0) as last from hf.workflow_output where run = $1::uuid'
+
+/** An encrypted chunk is bound to its index in the whole stream, which continues after this one. */
+const SELECT_EARLIER_END = `select ${earlierEndSql('$1::uuid')} as last`
 
 /** Counts the chunks of the current cycle of the run $1. */
 const COUNT =
@@ -121,6 +126,7 @@ export class OutputWriter {
   #batch: Batch | undefined
   #writing: Promise<void> = Promise.resolve()
   #last: number | undefined
+  #earlierEnd: number | undefined
   #unsavedBytes = 0
   #flushedMs = -Infinity
 
@@ -268,9 +274,15 @@ export class OutputWriter {
       const stored = (await query<{ count: number }>(COUNT, id)).rows[0]?.count ?? 0
       if (stored + chunks.length > CHUNKS_MAX) throw tooManyChunks()
     }
+    if (runtime.keyring?.isEncrypting === true)
+      this.#earlierEnd ??= (await query<{ last: number }>(SELECT_EARLIER_END, id)).rows[0]?.last
     this.#last = last + chunks.length
     const steps = chunks.map(({ step }) => step)
-    const texts = chunks.map(({ data }) => data.toString())
+    const before = last + (this.#earlierEnd ?? 0)
+    const place = placeOf(runtime.keyring, lease)
+    const texts = chunks.map(({ data }, at) =>
+      encrypt(place, `chunk ${before + at + 1}`, data.toString()),
+    )
     await query(APPEND, name, tenant, id, owner, last, steps, texts)
     onSaved()
   }

@@ -20,6 +20,7 @@ import type { Request, TimerRequest } from './requests.ts'
 import { eventValue } from './value-schemas.ts'
 import type { StoredEvent } from './send-event.ts'
 import { describeProblem, workflowValues } from './values.ts'
+import { decrypt, eventPart, type Place } from '../encryption/values.ts'
 
 /** An event that no wait has taken. */
 export interface PendingEvent extends StoredEvent {
@@ -38,6 +39,14 @@ export const pendingEventsSql = (condition: string): string => `(
   from hf.workflow_event
   where ${condition}
 )`
+
+/** Returns the events of a run with their own payloads. @throws HF_KEY_MISSING, HF_DECRYPTION_FAILED */
+export function decryptEvents(
+  place: Place,
+  events: readonly PendingEvent[],
+): readonly PendingEvent[] {
+  return events.map((each) => ({ ...each, payload: decrypt(place, eventPart(each), each.payload) }))
+}
 
 /** The events of one run, as one release reads them. Each is parsed once. */
 export class EventReader {

@@ -8,18 +8,21 @@
 import type { JobProgress } from '../model/jobs/work-filter.ts'
 import { encodeProgress } from '../jobs/values.ts'
 import { workflowValues } from './values.ts'
+import type { Place } from '../encryption/values.ts'
 
 /** Each progress is JSON text, or null to keep the stored one. */
 export class RunProgress {
   readonly #publish: (progress: string) => void
+  readonly #findPlace: (() => Place) | undefined
   #latest: string | null = null
   /** What the function has reported during the current plan, unless a step has reported since. */
   #planned: string | null = null
   #usesHeartbeat = false
 
   /** `publish` passes a progress to the heartbeat. */
-  constructor(publish: (progress: string) => void) {
+  constructor(publish: (progress: string) => void, findPlace?: () => Place) {
     this.#publish = publish
+    this.#findPlace = findPlace
   }
 
   /** What the save of the current plan writes. */
@@ -29,7 +32,7 @@ export class RunProgress {
 
   /** @throws HF_WORKFLOW_INVALID */
   readonly reportFromStep = (progress: JobProgress): void => {
-    this.#latest = encodeProgress(progress, workflowValues)
+    this.#latest = encodeProgress(progress, this.#findPlace?.(), workflowValues)
     this.#planned = null
     this.#usesHeartbeat = true
     this.#publish(this.#latest)
@@ -37,7 +40,11 @@ export class RunProgress {
 
   /** @throws HF_WORKFLOW_INVALID, also in a replay, which must take the same path as the first execution. */
   reportFromFunction(progress: JobProgress, isReplayed: boolean): void {
-    const text = encodeProgress(progress, workflowValues)
+    const text = encodeProgress(
+      progress,
+      isReplayed ? undefined : this.#findPlace?.(),
+      workflowValues,
+    )
     if (!isReplayed) this.#planned = text
   }
 

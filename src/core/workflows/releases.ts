@@ -32,12 +32,14 @@ import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import type { Journal } from './journal.ts'
 import { MEMORY_BYTES_SQL } from './journal-size.ts'
 import { CANNOT_CONTINUE, IS_PARKED_SQL } from './parking.ts'
-import { type PendingEvent, pendingEventsSql } from './pending-events.ts'
+import { type PendingEvent, decryptEvents, pendingEventsSql } from './pending-events.ts'
 import { Replay, type ReplaySource } from './replay.ts'
 import { findChecked, isNewCode, recordStart, type RunVersion, SAVED_BY_SQL } from './starts.ts'
 import { selectArchive, toJournal } from './stored-journal.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
 import { quoteStoredId } from '../runtime/tenant-id.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { decrypt, isUnreadable, SHARED_ID_SQL } from '../encryption/values.ts'
 
 /** A run that a release cannot continue. */
 export interface UnfitRun {
@@ -66,6 +68,7 @@ interface Key {
 
 interface StoredRun extends Key, Pick<ReplaySource, 'runId' | 'slotMs' | 'input' | 'version'> {
   readonly principal: Principal | null
+  readonly sharedId: string | null
   readonly checkpoint: string
   readonly archive: string | null
   /** Zero unless the journal is large. */
@@ -76,6 +79,9 @@ interface StoredRun extends Key, Pick<ReplaySource, 'runId' | 'slotMs' | 'input'
   readonly savedBy: string | null
   readonly events: readonly PendingEvent[]
 }
+
+/** The code that is checked, and the database with its runs. */
+type CheckTarget = Pick<Runtime, 'database' | 'work' | 'keyring'>
 
 /** The result of one replay. */
 interface Verdict extends Pick<StoredRun, 'runId' | 'isParked' | 'savedBy'> {
@@ -153,6 +159,7 @@ const SELECT_RUNS = `
   select tenant, id, wakes, ${IS_PARKED_SQL} as "isParked", ${SAVED_BY_SQL} as "savedBy",
     run_id as "runId", context->'principal' as principal, context->'slotMs' as "slotMs",
     input::text, ${INPUT_VERSION_SQL} as version, checkpoint::text, status,
+    ${SHARED_ID_SQL} as "sharedId",
     -- Each event increases "wakes", so the lookup is skipped for a run that has received none.
     ${pendingEventsSql('run = job.id and wakes > 0')} as events,
     ${MEMORY_BYTES_SQL} as "memoryBytes",
@@ -186,9 +193,14 @@ class Checker {
   readonly #database: Database
   readonly #work: Work
   readonly #isSample: boolean
+  readonly #keyring: Keyring | undefined
   #largeBytes = 0
 
-  constructor(database: Database, work: Work, { isSample }: { readonly isSample: boolean }) {
+  constructor(
+    { database, work, keyring }: CheckTarget,
+    { isSample }: { readonly isSample: boolean },
+  ) {
+    this.#keyring = keyring
     this.#database = database
     this.#work = work
     this.#isSample = isSample
@@ -222,6 +234,16 @@ class Checker {
     return verdicts
   }
 
+  /** A run that cannot be decrypted says nothing about the code, so it does not keep a worker from starting. */
+  #open(jobName: string, run: StoredRun): ReturnType<typeof openRun> | undefined {
+    try {
+      return openRun(this.#keyring, jobName, run)
+    } catch (error) {
+      if (this.#isSample && isUnreadable(error)) return undefined
+      throw error
+    }
+  }
+
   async *#replay(
     jobName: string,
     keys: readonly Key[],
@@ -229,8 +251,10 @@ class Checker {
     const name = jobName.slice(WORKFLOW_JOB_PREFIX.length)
     for await (const run of this.#read(jobName, keys)) {
       const { tenant, id, runId, isParked, savedBy, wakes, input, checkpoint } = run
-      const journal = toJournal(checkpoint, run.archive)
-      const problem = await findProblem(this.#work, name, run, journal)
+      const opened = this.#open(jobName, run)
+      if (opened === undefined) continue
+      const { journal } = opened
+      const problem = await findProblem(this.#work, name, opened.run, journal)
       const digest = hash('sha256', `${id} ${wakes} ${input} ${checkpoint}`, 'base64url')
       yield [{ jobName, run: { tenant, id, digest }, runId, isParked, savedBy, problem }, journal]
     }
@@ -250,6 +274,20 @@ class Checker {
           yield* await select([{ tenant, id }])
         }
       }
+  }
+}
+
+/** @throws HF_KEY_MISSING, HF_DECRYPTION_FAILED (effect none) */
+function openRun(
+  keyring: Keyring | undefined,
+  name: string,
+  run: StoredRun,
+): { readonly run: StoredRun; readonly journal: Journal } {
+  const place = { keyring, name, tenant: run.tenant, id: run.id }
+  const input = decrypt(place, 'input', run.input, run.sharedId)
+  return {
+    run: { ...run, input, events: decryptEvents(place, run.events) },
+    journal: toJournal(run.checkpoint, run.archive, place),
   }
 }
 
@@ -279,8 +317,9 @@ export async function checkRuns(
   database: Database,
   work: Work,
   others: readonly string[],
+  keyring?: Keyring,
 ): Promise<ReleaseCheck> {
-  const checker = new Checker(database, work, { isSample: false })
+  const checker = new Checker({ database, work, keyring }, { isSample: false })
   const result = { checked: 0, unfitCount: 0, parkedCount: 0, unfit: new Array<UnfitRun>() }
   const { rows } = await database.query<{ name: string }>(SELECT_WORKFLOW_NAMES)
   for (const { name } of rows) {
@@ -308,15 +347,16 @@ export async function replayStoredRun(
   database: Database,
   work: Work,
   { name, id }: { readonly name: string; readonly id: string },
+  keyring: Keyring | undefined,
 ): Promise<{ readonly journal: Journal; readonly replay: Replay } | undefined> {
   const workflow = work.workflows.find((each) => each.storedName === name)
   if (workflow?.run === undefined) return undefined
-  const checker = new Checker(database, work, { isSample: false })
+  const checker = new Checker({ database, work, keyring }, { isSample: false })
   const keys = await checker.query<Key>(SELECT_KEY, workflow.job.name, id)
   const [run] = await checker.query<StoredRun>(SELECT_RUNS, workflow.job.name, JSON.stringify(keys))
   if (run === undefined) return undefined
-  const journal = toJournal(run.checkpoint, run.archive)
-  return { journal, replay: await replayOf(work, workflow, run, journal) }
+  const { journal, run: opened } = openRun(keyring, workflow.job.name, run)
+  return { journal, replay: await replayOf(work, workflow, opened, journal) }
 }
 
 function replayOf(
@@ -364,8 +404,9 @@ export async function checkRelease(
   database: Database,
   work: Work,
   release?: string,
+  keyring?: Keyring,
 ): Promise<Admission> {
-  const checker = new Checker(database, work, { isSample: true })
+  const checker = new Checker({ database, work, keyring }, { isSample: true })
   const fitted = new Map<Workflow, readonly RunVersion[]>()
   let verdicts: readonly Verdict[] = []
   for (const workflow of work.workflows) {
@@ -445,7 +486,7 @@ export async function admitRelease(context: Runtime): Promise<string | undefined
   const checked = await findChecked(database, work.workflows, settings?.release)
   const { unfit, fitted } =
     checked === undefined
-      ? await checkRelease(database, work, settings?.release)
+      ? await checkRelease(database, work, settings?.release, context.keyring)
       : { unfit: [], fitted: checked }
   const startId = await recordStart(database, fitted, settings?.release)
   const jobs = work.workflows.map(({ job }) => job)

@@ -10,6 +10,8 @@ import { CHILD_STATE_SQL, CHILD_STATES } from '../jobs/tables.ts'
 import { type Revival, revive } from './revival.ts'
 import { toJournal } from './stored-journal.ts'
 import { CANCELED_BY_PARENT, type Query } from './tree.ts'
+import type { Keyring } from '../encryption/keyring.ts'
+import { type Place, placeOfKey } from '../encryption/values.ts'
 
 const PAGE_CHILDREN = 500
 
@@ -27,6 +29,7 @@ export interface RepairedChild extends Pick<Revival, 'key' | 'nowMs'> {
 /** Returns the new input of a child, or `undefined` if it keeps its input. */
 export type InputOf = (
   child: RepairedChild,
+  place: Place,
 ) => Promise<Pick<Revival, 'input' | 'version'> | undefined>
 
 /** Locks a page of the children of the step with the key $1 that have a repair. */
@@ -51,15 +54,17 @@ export async function reviveChildren(
   query: Query,
   stepKey: string,
   inputOf: InputOf,
+  keyring: Keyring | undefined,
 ): Promise<boolean> {
   const { rows } = await query<RepairedChild>(SELECT_REPAIRED, [stepKey])
   const revivals: Revival[] = []
   let bytes = 0
   for (const child of rows) {
     if (bytes >= PAGE_BYTES) break
-    const journal = child.checkpoint === null ? undefined : toJournal(child.checkpoint, null)
+    const place = placeOfKey(keyring, child.key)
+    const journal = child.checkpoint === null ? undefined : toJournal(child.checkpoint, null, place)
     // The input of a later cycle has come from `again`.
-    const input = (journal?.header.cycle ?? 0) === 0 ? await inputOf(child) : undefined
+    const input = (journal?.header.cycle ?? 0) === 0 ? await inputOf(child, place) : undefined
     bytes += Buffer.byteLength(input?.input ?? '')
     revivals.push({ key: child.key, nowMs: child.nowMs, journal, ...input })
   }

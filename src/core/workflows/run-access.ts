@@ -18,9 +18,10 @@ import type { WorkflowChange } from '../telemetry/events.ts'
 import type { JobAccess } from '../jobs/enqueue.ts'
 import { IS_EXPIRED_SQL } from '../jobs/failures.ts'
 import { deriveKey } from '../jobs/idempotency-key.ts'
+import type { Place } from '../encryption/values.ts'
 
 /** One declared workflow, as one principal uses it in one transaction. */
-export interface RunAccess extends Pick<JobAccess, 'executor' | 'place' | 'trace'> {
+export interface RunAccess extends Pick<JobAccess, 'executor' | 'place' | 'trace' | 'keyring'> {
   readonly workflow: Workflow
   /**
    * An executor that caches the plans of its statements, if the transaction has one. It is only for
@@ -48,6 +49,12 @@ export function keyOf(
 ): RunKey {
   const { name } = workflow.job
   return [name, principal?.tenant ?? '', deriveKey(name, qualifyId(principal?.tenant, id))]
+}
+
+/** Returns the place of the values of the run with this ID. */
+export function placeOfRun(access: RunAccess, id: string): Place {
+  const [name, tenant, rowId] = keyOf(access, id)
+  return { keyring: access.keyring, name, tenant, id: rowId }
 }
 
 /** True for a run that has started, is on this shard and is still retained. */

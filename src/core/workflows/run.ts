@@ -74,6 +74,7 @@ import { readDescendants, stepKeysOf } from './tree.ts'
 import { describeProblem, encodeResult } from './values.ts'
 import { savingReceipts } from '../jobs/receipts.ts'
 import { RunPermits, type StepPermit } from './run-permits.ts'
+import { type Place, placeOf } from '../encryption/values.ts'
 
 /** A plan that is ready to be saved. */
 interface Prepared extends Plan {
@@ -112,7 +113,7 @@ class LeaseLost extends Error {}
 
 /** Call `run` once. */
 export class WorkflowAttempt implements WorkAttempt {
-  lease: Lease
+  lease: Lease & Place
   readonly started: Promise<void>
   hasNewProgress = false
   readonly #options: AttemptOptions
@@ -126,11 +127,14 @@ export class WorkflowAttempt implements WorkAttempt {
   readonly #onProgress: Slot['onProgress']
   readonly #start = Promise.withResolvers<void>()
   readonly #wakeup = new Wakeup()
-  readonly #progress = new RunProgress((progress) => {
-    this.lease = { ...this.lease, progress }
-    this.hasNewProgress = true
-    this.#onProgress(this.lease.id)
-  })
+  readonly #progress = new RunProgress(
+    (progress) => {
+      this.lease = { ...this.lease, progress }
+      this.hasNewProgress = true
+      this.#onProgress(this.lease.id)
+    },
+    () => this.lease,
+  )
   /** A monotonic time after the claim. */
   readonly #receivedMs: number
   readonly #inFlight = new Map<StepAttempt, Promise<void>>()
@@ -173,6 +177,7 @@ export class WorkflowAttempt implements WorkAttempt {
       bucket,
       leaseMs: leaseMsOf(runtime),
       progress: null,
+      keyring: runtime.keyring,
     }
     this.started = this.#start.promise
     this.#commits = claimed.commits
@@ -243,7 +248,8 @@ export class WorkflowAttempt implements WorkAttempt {
   run(): Promise<Outcome> {
     return this.#reporter.inRun(async (refusal) => {
       try {
-        if (refusal !== undefined) return await this.#giveUp(refusal)
+        const obstacle = this.#options.unreadable ?? refusal
+        if (obstacle !== undefined) return await this.#giveUp(obstacle)
         return await this.#run()
       } catch (error) {
         this.#stop ??= 'lost'
@@ -277,7 +283,7 @@ export class WorkflowAttempt implements WorkAttempt {
     this.#journal =
       kept?.journal ??
       (await this.#retrier.persist(() =>
-        readJournal(runtime.database, claimed.id, claimed.checkpoint),
+        readJournal(runtime.database, placeOf(runtime.keyring, claimed), claimed.checkpoint),
       ))
     const correction = correctRetention(this.#options, this.#retrier)
     if (correction !== undefined) await correction

@@ -37,8 +37,10 @@ import {
   HAS_KEY,
   hasRunWithoutTenant,
   keyOf,
+  placeOfRun,
   type RunAccess,
 } from './run-access.ts'
+import { encrypt, eventPart } from '../encryption/values.ts'
 
 const { checkIdentifier, checkKey, invalidValue, serializeBounded } = workflowValues
 
@@ -227,12 +229,19 @@ export async function storeEvent(
   const mayBeNeeded = run.status === 'running' || run.status === 'unmatched'
   const result = run.status === 'running' ? 'sent' : mayBeNeeded ? 'not-started' : 'too-late'
   const subject = `'${workflow.name}' with the ID '${toStoredText(id)}'`
-  const columns = [key[2], run.number, type, version, payload]
+  const place = placeOfRun(access, id)
+  const stored = encrypt(place, eventPart({ type, number: run.number }), payload)
+  const columns = [key[2], run.number, type, version, stored]
   const { rowCount } = await (eventKey === undefined
     ? executor.query(INSERT_EVENT, columns)
-    : executor.query(INSERT_KEYED_EVENT, [...columns, eventKey.key, eventKey.fingerprint, result]))
+    : executor.query(INSERT_KEYED_EVENT, [
+        ...columns,
+        eventKey.key,
+        encrypt(place, `event key ${eventKey.key}`, eventKey.fingerprint),
+        result,
+      ]))
   if (rowCount === 0 && eventKey !== undefined) {
-    const first = await findFirstResult(executor, { rowId: key[2], subject }, eventKey)
+    const first = await findFirstResult(executor, { place, subject }, eventKey)
     if (first !== undefined) return first
   }
   if (rowCount === 0 && mayBeNeeded)

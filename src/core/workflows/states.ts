@@ -181,6 +181,8 @@ export interface Children {
   readonly mayUndo: boolean
   /** True if the step has succeeded, and none of those workflows has anything to undo. */
   readonly hasNothingToUndo?: boolean | undefined
+  /** A secret in the keys of the children, which would otherwise confirm a guess of their encrypted inputs. */
+  readonly salt?: string | undefined
   /** The last item, as JSON text in this version of the child's input. */
   readonly after?: { readonly text: string; readonly version: number } | undefined
   /** The step's `generation` at its last look. A difference means that an operator has retried the step since. */

@@ -25,7 +25,7 @@ import { IS_ON_HOLD_SQL, LIFT_ORPHANED_HOLD, WAKE_PARENT } from './child-holds-s
 import { isActive } from './entry-index.ts'
 import type { Journal } from './journal.ts'
 import { ASSERT_CHUNKS, DELETE_REPLACED_CHUNKS, END_OUTPUT_CYCLE } from './output-sql.ts'
-import { pendingEventsSql } from './pending-events.ts'
+import { decryptEvents, pendingEventsSql } from './pending-events.ts'
 import type { Inbox, Next } from './plan.ts'
 import { listTakenTypes } from './repeated-waits.ts'
 import { toSavedBy } from './starts.ts'
@@ -41,6 +41,7 @@ import { stepKeysOf } from './tree.ts'
 import { PRIORITY_MAX } from '../queue/tables.ts'
 import { quotaIdOf } from '../queue/quotas.ts'
 import { setErrorSql } from '../queue/error-pattern.ts'
+import { encrypt, type Place } from '../encryption/values.ts'
 
 /** The recent entries are archived when the checkpoint would be longer than this. */
 const CHECKPOINT_CHARS_MAX = 6_000
@@ -183,8 +184,9 @@ export function toSave(journal: Journal, options: SaveOptions): Save {
     add(BEGIN_CYCLE, id, options.job.retentionMs)
   } else if (checkpoint.length > charsMax && recentEntries.length > 0) {
     const names = recentEntries.map((each) => each.name)
+    const texts = recentEntries.map((each) => writeEntry(each, journal.place))
     const positions = recentEntries.map((each) => each.position)
-    add(ARCHIVE, id, names, recentEntries.map(writeEntry), positions, recentEntries.map(isActive))
+    add(ARCHIVE, id, names, texts, positions, recentEntries.map(isActive))
     journal.archive()
     checkpoint = writeCheckpoint(journal, {
       ...fields,
@@ -247,7 +249,7 @@ function queueColumns(journal: Journal, { next, parked, job, lease, priority }: 
     failures: failing?.setback.failures ?? 0,
     since_ms: failing?.setback.sinceMs,
     result: undefined,
-    input: next.kind === 'again' ? next.input.text : undefined,
+    input: next.kind === 'again' ? encrypt(journal.place, 'input', next.input.text) : undefined,
     version: next.kind === 'again' ? job.version : undefined,
   }
   if (next.kind === 'finish') {
@@ -257,7 +259,7 @@ function queueColumns(journal: Journal, { next, parked, job, lease, priority }: 
       next_status: 'completed',
       error: failure?.message,
       error_code: failure && !isFailureReason(failure.reason) ? REJECTED_CODE : undefined,
-      result: next.result || undefined,
+      result: encrypt(journal.place, 'result', next.result) || undefined,
     } as const
   }
   if (next.kind === 'park') {
@@ -464,30 +466,32 @@ const READ_INBOX = `
 /** Returns the current inbox of a run, or `undefined` if the attempt can no longer save the run (saves-are-fenced). */
 export async function readInbox(
   database: Database,
-  { name, tenant, id, owner }: Lease,
+  lease: Lease & Place,
   commits: number,
   known: Inbox,
 ): Promise<Inbox | undefined> {
+  const { name, tenant, id, owner } = lease
   const params = [name, tenant, id, owner, commits, known.wakes]
   const {
     rows: [found],
   } = await queryByIndex<Inbox>(database, { text: READ_INBOX, params, isPlannedOnce: true })
-  return found?.wakes === known.wakes ? known : found
+  if (found?.wakes === known.wakes) return known
+  return found && { ...found, events: decryptEvents(lease, found.events) }
 }
 
 /** Returns the journal of a claimed run. @throws HF_DB_* */
 export async function readJournal(
   database: Database,
-  id: string,
+  place: Place,
   checkpoint: string | null,
 ): Promise<Journal> {
-  const journal = toJournal(checkpoint, null)
+  const journal = toJournal(checkpoint, null, place)
   if (!journal.hasArchive) return journal
-  const statement = { text: `select ${selectArchive('$1::uuid')} as archive`, params: [id] }
+  const statement = { text: `select ${selectArchive('$1::uuid')} as archive`, params: [place.id] }
   const options = readMemoryBytes(checkpoint) > 0 ? LARGE_READ : undefined
   const { rows } = await queryByIndex<{ archive: string | null }>(
     { queryAll: (all) => database.queryAll(all, options) },
     statement,
   )
-  return toJournal(checkpoint, rows[0]?.archive ?? null)
+  return toJournal(checkpoint, rows[0]?.archive ?? null, place)
 }

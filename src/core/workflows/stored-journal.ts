@@ -24,6 +24,8 @@ import {
   taskOf,
   type TaskState,
 } from './states.ts'
+import type { Place } from '../encryption/values.ts'
+import { decryptEntry, decryptHeader, encryptEntry, encryptHeader } from './encrypted-entries.ts'
 
 /** Each field is left out of the JSON if it is `undefined`. */
 type Fields<T> = { readonly [K in keyof T]?: T[K] | undefined }
@@ -59,6 +61,8 @@ type StoredEntry = StepIdentity &
     formerOrder: number
     isExpected: boolean
     isDropped: boolean
+    // The values, if `encrypted-entries.ts` has removed them from the other fields.
+    encrypted: string
   }>
 
 type StoredPhase = Fields<{ pivot: PivotState; failure: StoredFailure; hasUndone: boolean }>
@@ -79,6 +83,8 @@ export interface Checkpoint extends Header, StoredPhase {
   readonly parkedBySave?: number | undefined
   /** The process that has made this save, if its code fits the run (`starts.ts`). */
   readonly savedBy?: string | undefined
+  /** The `received` of the header, if it is encrypted. */
+  readonly encrypted?: string | undefined
 }
 
 /** The fields that a save adds to the journal. */
@@ -90,9 +96,34 @@ export type SaveFields = Pick<
 /** Version 0.3 has appended this to the stored `target` of a repaired step. It is not a part of the target. */
 const REPAIRED = ' (repaired)'
 
-/** Parses a checkpoint, and the JSON array of the archived entries. */
-export function toJournal(checkpoint: string | null, archive: string | null): Journal {
-  const parsed: Checkpoint = JSON.parse(checkpoint ?? '{"cycle":0}')
+/**
+ * Parses a checkpoint, and the JSON array of the archived entries.
+ *
+ * @throws HF_KEY_MISSING, HF_DECRYPTION_FAILED (effect none)
+ */
+export function toJournal(
+  checkpoint: string | null,
+  archive: string | null,
+  place?: Place,
+): Journal {
+  const parsed = decryptHeader(place, parseCheckpoint(checkpoint))
+  const journal = buildJournal(parsed, archive, (each) => readEntry(decryptEntry(place, each)))
+  journal.place = place
+  return journal
+}
+
+/** Like `toJournal`, but needs no key, because it leaves encrypted values out. The result must not be stored. */
+export function toOutline(checkpoint: string | null, archive: string | null): Journal {
+  return buildJournal(parseCheckpoint(checkpoint), archive, readEntry)
+}
+
+const parseCheckpoint = (text: string | null): Checkpoint => JSON.parse(text ?? '{"cycle":0}')
+
+function buildJournal(
+  parsed: Checkpoint,
+  archive: string | null,
+  read: (stored: StoredEntry) => Entry,
+): Journal {
   const archived: readonly StoredEntry[] = JSON.parse(archive ?? '[]')
   const {
     entries = [],
@@ -101,13 +132,14 @@ export function toJournal(checkpoint: string | null, archive: string | null): Jo
     digest: _digest,
     parkedBySave: _parkedBySave,
     savedBy: _savedBy,
+    encrypted: _encrypted,
     pivot,
     failure,
     hasUndone,
     ...header
   } = parsed
   const index = new EntryIndex()
-  for (const each of [...archived, ...entries]) index.set(readEntry(each))
+  for (const each of [...archived, ...entries]) index.set(read(each))
   return new Journal({
     header,
     phase: readPhase({ pivot, failure, hasUndone }),
@@ -135,19 +167,20 @@ export function writeCheckpoint(journal: Journal, save?: SaveFields): string {
     traceparent: save?.traceparent ?? header.traceparent,
     holdingSave: save?.holdingSave ?? header.holdingSave,
     ...toStoredPhase(phase),
+    ...encryptHeader(journal.place, header.received, journal.failure),
   })
   const texts = recentEntries.map((entry) => {
     let known = journal.texts.get(entry.name)
     if (known?.entry !== entry)
-      journal.texts.set(entry.name, (known = { entry, text: writeEntry(entry) }))
+      journal.texts.set(entry.name, (known = { entry, text: writeEntry(entry, journal.place) }))
     return known.text
   })
   return `{"entries":[${texts.join()}],${rest.slice(1)}`
 }
 
 /** Returns an entry as JSON text. */
-export function writeEntry(entry: Entry): string {
-  return JSON.stringify(toStoredEntry(entry))
+export function writeEntry(entry: Entry, place: Place | undefined): string {
+  return JSON.stringify(encryptEntry(place, toStoredEntry(entry)))
 }
 
 function readPhase({ pivot, failure, hasUndone }: StoredPhase): Phase {

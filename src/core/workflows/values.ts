@@ -23,6 +23,7 @@ import {
   mayHaveMarks,
   readTemporal,
 } from '../model/serialization/stored-json.ts'
+import { assertDecrypted } from '../encryption/ciphertext.ts'
 
 const UNTYPED = unchecked()
 const TEMPORAL_TAGS = TEMPORAL_TYPES.map((type) => [`~${type}`, type] as const)
@@ -58,6 +59,7 @@ function resultTooLarge(what: string): Error {
 /** Reverses `encodeResult`. Each call returns a new copy. */
 export function decodeResult(text: string | null | undefined): unknown {
   if (!text) return undefined
+  assertDecrypted(text)
   return text.includes('"~') || mayHaveMarks(text) ? JSON.parse(text, revive) : JSON.parse(text)
 }
 

@@ -37,6 +37,7 @@ import {
 import { BATCH_WAIT } from '../../core/events/envelope/results.ts'
 import type { Broker } from '../../core/events/transport/broker.ts'
 import type { Arrival, Deliver } from './queues.ts'
+import { encryptPayload } from '../../core/encryption/events.ts'
 
 /** An event from a broker. */
 export interface ReceivedEvent extends StoredEvent {
@@ -191,11 +192,26 @@ async function withAccounts(
     const account = accountNameOf(
       await findTopicPrincipal({ serviceContext: context, deadline }, envelope),
     )
-    stored.push(
-      account === undefined ? event : { ...event, headers: { ...event.headers, account } },
-    )
+    const own = encryptReceived(context, event)
+    stored.push(account === undefined ? own : { ...own, headers: { ...own.headers, account } })
   }
   return stored
+}
+
+/** The message of a topic, or of a producer without keys, arrives unencrypted, and may have to wait in the database. */
+function encryptReceived({ keyring }: ServiceContext, event: StoredEvent): StoredEvent {
+  const { id, headers } = event
+  const encrypted =
+    keyring && encryptPayload(keyring, { ...headers, id }, JSON.stringify(event.payload ?? null))
+  if (encrypted === undefined) return event
+  const { payload, version } = encrypted
+  const json = JSON.stringify(payload)
+  return {
+    ...event,
+    payload,
+    bytes: json.length,
+    headers: { ...headers, ...buildSizeHeader(json), version },
+  }
 }
 
 /**

@@ -8,10 +8,11 @@ import { OPTIMIZATION_FENCE } from '../../core/db/planner-hints.ts'
 import type { EventStreamRequest } from '../../services/context/event-stream.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import { RETENTION_MS } from './tables.ts'
-import { EVENT_BYTES_MAX, toWaitOptions } from './values.ts'
+import { EVENT_BYTES_MAX, toWaitOptions, placeOfChannel } from './values.ts'
 import { formatRetry } from '../../core/watch/server-sent-events.ts'
 import type { Lookup, Watcher } from '../../core/watch/watcher.ts'
 import { UNASSIGNED_BUCKET } from '../../core/db/tables/buckets.ts'
+import { decrypt } from '../../core/encryption/values.ts'
 
 /** The position in a channel that has no events. Any other position is the ID of an event. */
 const EMPTY = '0'
@@ -40,7 +41,7 @@ export const CHANNEL_LOOKUP: Lookup = {
         where channel = wanted.id and number > ${SEEN_NUMBER} and (seen = '${EMPTY}' or
           seen = (select ${EVENT_ID} from hf.pushed_event where channel = wanted.id and number = ${SEEN_NUMBER}))
         order by number limit ${PAGE_EVENTS}) as page
-      where bytes <= ${EVENT_BYTES_MAX} order by number))
+      where bytes <= greatest(${EVENT_BYTES_MAX}, octet_length(data)) order by number))
     from (select coalesce((select ${EVENT_ID} from hf.pushed_event where channel = wanted.id order by number desc limit 1),
       '${EMPTY}') as newest ${OPTIMIZATION_FENCE}) as head
     where newest <> seen`,
@@ -70,7 +71,10 @@ export async function* channelEvents(
       const eventId = seen === EMPTY ? emptyPrefix + nowMs() : seen
       yield `${formatRetry(world.random)}event: reload\nid: ${eventId}\ndata: {}\n\n`
     }
-    for (const event of events) yield `id: ${event.id}\ndata: ${event.data}\n\n`
+    for (const event of events) {
+      const data = decrypt(placeOfChannel(context, id), 'pushed event', event.data)
+      yield `id: ${event.id}\ndata: ${data}\n\n`
+    }
   }
 }
 

@@ -41,7 +41,7 @@ export async function* jobEvents(
   for await (const state of isJobId(id)
     ? readJobChanges(watcher, row, toWaitOptions(request))
     : []) {
-    const snapshot = await toSnapshot<never, unknown>(job, state)
+    const snapshot = await toSnapshot<never, unknown>(job, state, context.keyring)
     if (user !== undefined && (snapshot.enqueuedBy ?? user) !== user) break
     const data = await encodeEvent(route, toEvent(snapshot))
     const event = `${sent === undefined ? formatRetry(context.world.random) : ''}data: ${data}\n\n`

@@ -9,7 +9,8 @@ import type { WriteScopePart } from '../../core/runtime/handler-hooks.ts'
 import type { ServiceContext } from '../../services/context/service-context.ts'
 import type { Channel } from '../../calls/model/streamed-output.ts'
 import { captureContext } from '../../core/telemetry/context.ts'
-import { channelId, encodeEvent, invalidUse } from './values.ts'
+import { channelId, encodeEvent, invalidUse, placeOfChannel } from './values.ts'
+import { encrypt } from '../../core/encryption/values.ts'
 
 const EVENTS_MAX = 10_000
 
@@ -49,7 +50,10 @@ export function openPushScope(
     async close({ isDiscarded }) {
       isClosed = true
       if (isDiscarded || events.length === 0) return
-      tx.beforeCommit({ text: PUSH_SQL, params: [channels, await Promise.all(events)] })
+      const texts = (await Promise.all(events)).map((text, at) =>
+        encrypt(placeOfChannel(context, channels[at] ?? ''), 'pushed event', text),
+      )
+      tx.beforeCommit({ text: PUSH_SQL, params: [channels, texts] })
       tx.afterCommit(() => onCommit(channels))
     },
   }

@@ -10,6 +10,7 @@ import { describeIssues } from '../../core/model/schema.ts'
 import { parsedAsData, serialize } from '../../core/model/serialization/serialize.ts'
 import { accountNameOf, currentPrincipal } from '../../core/telemetry/context.ts'
 import type { WaitRequest } from '../../core/watch/watcher.ts'
+import type { Place } from '../../core/encryption/values.ts'
 
 /** The largest event, as JSON. */
 export const EVENT_BYTES_MAX = 16_384
@@ -91,4 +92,9 @@ export function formatReceipts(receipts: string | null | undefined): string {
 /** Returns how a connection waits. */
 export function toWaitOptions({ ended }: EventStreamRequest): Omit<WaitRequest, 'isLikely'> {
   return { ended, account: accountNameOf(currentPrincipal()) }
+}
+
+/** An event gets its number only when it commits, so an encrypted one is bound to its channel. */
+export function placeOfChannel({ keyring }: ServiceContext, id: string): Place {
+  return { keyring, name: '', tenant: '', id }
 }

@@ -56,7 +56,11 @@ export async function* workflowEvents(
     ended: request.ended,
     async *read() {
       if (started === UNKNOWN_POSITION) started = await identify()
-      yield* readRunChanges(watcher, { ...run, started }, toWaitOptions(request))
+      yield* readRunChanges(
+        watcher,
+        { ...run, started, keyring: context.keyring },
+        toWaitOptions(request),
+      )
     },
     // The run of a command cannot start later (repeats-stream-the-original-run).
     isMissing: ({ events }) => watch.started === undefined && events.some(isNotFound),

@@ -95,7 +95,14 @@ class HoldfastState {
 function connectWith(options: HoldfastWorkerOptions, work: readonly Type[]): ConnectedHoldfast {
   const where = 'HoldfastModule'
   assertKnownOptions(where, options, [...WORKER_OPTIONS, 'system', 'worker', 'concurrencyByJob'])
-  const { worker = true, pool, environment, databaseCredentials, onTelemetry } = options
+  const {
+    worker = true,
+    pool,
+    environment,
+    databaseCredentials,
+    encryptionKeys,
+    onTelemetry,
+  } = options
   // The text 'false' of an environment variable would otherwise start a worker.
   if (typeof worker !== 'boolean')
     throw invalidDeclaration(
@@ -110,6 +117,7 @@ function connectWith(options: HoldfastWorkerOptions, work: readonly Type[]): Con
     environment,
     onTelemetry,
     databaseCredentials,
+    encryptionKeys,
   })
 }
 

@@ -51,6 +51,8 @@ export interface HostOptions extends DependencySources {
   readonly access?: AccessMode | undefined
   /** The work that this host does, as with `HOLDFAST_ROLE`. @defaultValue 'all' */
   readonly role?: ServiceContext['role']
+  /** @defaultValue the keys in `environment` */
+  readonly keyring?: ServiceContext['keyring']
   /** The name, the release and the lease of this process. @defaultValue no name, and the default lease */
   readonly worker?: ServiceContext['settings']
   /** As with `HOLDFAST_SHUTDOWN_GRACE_MS`, how long running jobs may continue once draining begins. @defaultValue 5,000 */

@@ -85,13 +85,14 @@ export function serviceContextOf({ databases }: ServiceHost): ServiceContext {
 
 /** Returns the target for the operator actions on a running service. */
 export function targetOf({ databases }: ServiceHost): ServiceTarget {
-  const { work, system, service, world, database } = databases.first.runtime
+  const { work, system, service, world, database, keyring } = databases.first.runtime
   const all = databases.all.map(({ runtime }) => runtime.database)
   return {
     work,
     system,
     service,
     world,
+    keyring,
     database,
     databases: all,
     running: databases.all,

@@ -60,6 +60,7 @@ export interface SystemOptions extends DependencySources {
   readonly isDevelopment?: boolean
   readonly nodeEnv?: string | undefined
   readonly worker?: HostOptions['worker']
+  readonly keyring?: HostOptions['keyring']
   /** Opens the database of a service, or that of one of its shards. */
   readonly connect: (service: Service, shard?: string) => Promise<ConnectionPool>
   /** See `HostOptions.replicationUrlOf`. */
@@ -243,6 +244,7 @@ async function startAll(
     nodeEnv,
     replacements,
     worker,
+    keyring,
   }: SystemOptions,
   { localServices, hosts, resolve, topology }: StartupState,
 ): Promise<void> {
@@ -266,6 +268,7 @@ async function startAll(
       access: config.access,
       role: config.role,
       worker,
+      keyring,
       shutdownGraceMs: config.shutdownGraceMs,
       etcd: config.etcd,
       onTelemetry,

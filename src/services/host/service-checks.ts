@@ -9,6 +9,7 @@ import { confineToTenant, verifyTenancy } from '../auth/tenancy.ts'
 import { verifyKeyScopes } from '../server/verify-key-scopes.ts'
 import { purgeQuotas } from '../../core/db/rate-limit-store.ts'
 import { HoldfastError } from '../../core/base/errors/error.ts'
+import { verifyEncryption } from './verify-encryption.ts'
 
 /** Returns the extension of a service. `verifyDurability` checks that the database provides what it declares. */
 export function ownExtension(
@@ -22,6 +23,7 @@ export function ownExtension(
         hooks: hooksOf(context),
         async beforeMigrations() {
           verifyRole(context)
+          verifyEncryption(context)
           if (distribution !== undefined)
             await distribution.verifyService(service, database, replicas !== undefined)
           verifyLinearizable(service, database)

@@ -127,6 +127,7 @@ function copyOptions(options: HostOptions) {
     access,
     role,
     settings: options.worker,
+    keyring: options.keyring,
     onTelemetry,
     onEmitted,
     tracer,

@@ -25,7 +25,6 @@
 import { assert } from '../../core/base/errors/assert.ts'
 import type { Statement } from '../../core/db/connection.ts'
 import type { Transaction } from '../../core/db/database.ts'
-import { isSameInput } from '../../core/transaction/fingerprint.ts'
 import {
   type Claim,
   hasLocked,
@@ -34,6 +33,11 @@ import {
   rowIdOf,
 } from '../../core/transaction/inbox.ts'
 import { inProgressError } from '../../core/transaction/key-wait.ts'
+import {
+  decryptResponse,
+  hasSameInput,
+  storedFingerprint,
+} from '../../core/transaction/encrypted-records.ts'
 
 /** What a compensation finds under the original call's key. */
 export type CompensatedCall =
@@ -74,10 +78,12 @@ export async function lockCompensated(tx: Transaction, claim: Claim): Promise<Co
   assert(row !== undefined, 'an upsert returns its row')
   const { fingerprint, status, response } = row
   if (status === null) return { kind: 'absent' }
-  const isSame = isSameInput(fingerprint ?? undefined, claim.fingerprint)
+  const isSame = hasSameInput(fingerprint ?? undefined, claim)
   if (response === null)
     return { kind: 'compensated', isSameInput: isSame, wasUndone: status === UNDONE_STATUS }
-  return isSame ? { kind: 'committed', status, body: response } : { kind: 'other' }
+  // Without the key, this throws instead of reporting another input.
+  const body = decryptResponse(claim, response)
+  return isSame ? { kind: 'committed', status, body } : { kind: 'other' }
 }
 
 /** Builds the statement that cancels a locked key and keeps the response for a later undo. */
@@ -96,7 +102,7 @@ export function finishCompensationStatement(claim: Claim, wasUndone: boolean): S
            where id = $1`,
     params: [
       rowIdOf(claim),
-      claim.fingerprint ?? null,
+      storedFingerprint(claim),
       wasUndone ? UNDONE_STATUS : NOTHING_UNDONE_STATUS,
     ],
   }

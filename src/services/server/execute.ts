@@ -320,7 +320,7 @@ async function runTimedPrepare(
  * A compensation uses the claim of the command that it `compensates`.
  */
 async function buildClaim(
-  { slowHashes }: ServerContext,
+  { slowHashes, serviceContext: { keyring } }: ServerContext,
   incoming: RequestContext,
   compensates?: string,
 ): Promise<Claim | undefined> {
@@ -332,12 +332,13 @@ async function buildClaim(
   const origin = keyOriginOf(operation, incoming)
   const rowId = inboxId(scope, key)
   // A sender may change the payload when it redelivers an event, so a webhook has no fingerprint.
-  if (operation.http?.webhook !== undefined) return { scope, id: key, rowId, origin, sharedBy }
+  if (operation.http?.webhook !== undefined)
+    return { scope, id: key, rowId, origin, sharedBy, keyring }
   const salt = `${scope}\0${key}\0${incoming.files?.digest ?? ''}`
   const digest = holdsSecret(operation.input, rawInput, input)
     ? await slowHashes.run(incoming.deadline, () => slowFingerprint(rawInput, input, salt))
     : fingerprint(rawInput, input, salt)
-  return { scope, id: key, rowId, origin, fingerprint: digest, sharedBy }
+  return { scope, id: key, rowId, origin, fingerprint: digest, sharedBy, keyring }
 }
 
 function createEncoder(incoming: RequestContext): ResultEncoder {

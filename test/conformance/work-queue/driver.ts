@@ -67,6 +67,8 @@ export interface Driver {
   /** Returns the IDs. Either all items have a key or none has. */
   enqueue(tx: Executor, items: readonly Item[], user?: User, name?: 'other'): Promise<string[]>
   cancel(tx: Executor, id: string, user?: User): Promise<unknown>
+  /** The variables of the workers. */
+  readonly environment?: Readonly<Record<string, string>> | undefined
   /** Retries one item, or all, as an operator. */
   retry(database: Database, id?: string): Promise<unknown>
 }

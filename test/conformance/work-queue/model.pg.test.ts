@@ -9,6 +9,7 @@ import { ManualWorld } from '../../support/manual-world.ts'
 import { KINDS } from './kinds.ts'
 import { type ModelItem, type ModelLimits, QueueModel } from './model.ts'
 import { assertCovered, countTurns, range, SECOND, tenant, WorkRig } from './rig.ts'
+import { jobDriver } from '../../core/jobs/driver.ts'
 
 const STEPS = byLevel({ push: 60, full: 100 })
 const LIMITS: readonly ModelLimits[] = [
@@ -17,6 +18,9 @@ const LIMITS: readonly ModelLimits[] = [
   { perInstance: 4, maxPerKey: 1 },
   { perInstance: 20, max: 5, maxPerKey: 2 },
 ]
+
+/** It takes the place of plain jobs for every third seed. */
+const ENCRYPTED_JOBS = jobDriver('ignore', { HOLDFAST_ENCRYPTION_KEYS: 'a'.repeat(64) })
 
 class Comparison {
   readonly model: QueueModel
@@ -122,10 +126,14 @@ for (const engine of engines)
     for (const seed of range(byLevel({ push: 4, full: 20 })))
       test(`${kind.name} start as the model says, with seed ${seed} on ${engine.name}`, async () => {
         const concurrency = LIMITS[seed % LIMITS.length] ?? assert.fail()
-        await using rig = await WorkRig.open(engine, kind, {
-          concurrency,
-          retry: { maxDelay: '500ms' },
-        })
+        await using rig = await WorkRig.open(
+          engine,
+          kind.hasJobFeatures && seed % 3 === 2 ? ENCRYPTED_JOBS : kind,
+          {
+            concurrency,
+            retry: { maxDelay: '500ms' },
+          },
+        )
         const comparison = new Comparison(rig, concurrency, seed, kind.hasJobFeatures)
         for (let step = 0; step < STEPS; step += 1) {
           await comparison.takeRandomStep()

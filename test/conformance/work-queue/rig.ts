@@ -18,6 +18,7 @@ import type { TelemetryEvent } from '../../../src/core/telemetry/events.ts'
 import type { DatabaseEngine, FreshDatabase } from '../../support/databases.ts'
 import type { Driver, Ending, Item, User, Work } from './driver.ts'
 import { type VirtualProcess, VirtualTime } from './virtual-time.ts'
+import { findKeyring } from '../../../src/core/encryption/keyring.ts'
 
 export const SECOND = 1_000
 export const MINUTE = 60 * SECOND
@@ -50,7 +51,7 @@ export async function startHost(
   service: Service,
   { world, connections }: Pick<VirtualProcess, 'world' | 'connections'>,
   telemetry: TelemetryEvent[],
-  options: Pick<HostOptions, 'worker' | 'logs' | 'errorHook'> = {},
+  options: Pick<HostOptions, 'worker' | 'logs' | 'errorHook' | 'keyring'> = {},
 ): Promise<ServiceHost> {
   const host = assembleHost({
     ...options,
@@ -155,7 +156,11 @@ export class WorkRig implements AsyncDisposable {
       },
     })
     const process = this.time.createProcess()
-    this.workers.push({ process, host: await startHost(service, process, this.telemetry) })
+    const keyring = findKeyring(this.#driver)
+    this.workers.push({
+      process,
+      host: await startHost(service, process, this.telemetry, { keyring }),
+    })
     await this.time.settle()
   }
 

@@ -1,10 +1,11 @@
-/** An empty database, with the clients, workers and connections of one application. */
+/** A database, by default empty, with the clients, workers and connections of one application. */
 import { type ConnectOptions, connect, startWorker, type WorkerOptions } from 'holdfast'
 import { Client } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
+import type { Template } from '../../support/migrated-templates.ts'
 
-export async function openApplication() {
-  const url = await freshPostgresUrl()
+export async function openApplication(template?: Template) {
+  const url = await freshPostgresUrl(template)
   const environment = { DATABASE_URL: url, HOLDFAST_LOG_OUTPUT: 'none' }
   const stack = new AsyncDisposableStack()
   const session = async (): Promise<Client> => {

@@ -1,7 +1,7 @@
 /**
  * Lets the suites of the work queue run on jobs.
  */
-import { job } from 'holdfast'
+import { connect, job } from 'holdfast'
 import { contract, service, sql } from 'holdfast/services'
 import { z } from 'zod'
 import type { Executor } from '../../../src/core/db/connection.ts'
@@ -64,7 +64,8 @@ function declareJob(name: string, work: Work, onDuplicate: Mode) {
 }
 
 /** Returns the driver for jobs with this `onDuplicate`. */
-export function jobDriver(mode: Mode = 'ignore'): Driver {
+export function jobDriver(mode: Mode = 'ignore', environment?: Driver['environment']): Driver {
+  const client = environment === undefined ? holdfast : connect({ environment })
   return {
     name: 'jobs',
     table: 'job',
@@ -76,8 +77,9 @@ export function jobDriver(mode: Mode = 'ignore'): Driver {
         handlers: {},
         jobs: ['main', 'other'].map((name) => declareJob(name, work, mode)),
       }),
+    environment,
     async enqueue(tx, items, user, name) {
-      const enqueued = await holdfast.in(tx, { principal: user && { ...user } }).jobs.enqueueMany(
+      const enqueued = await client.in(tx, { principal: user && { ...user } }).jobs.enqueueMany(
         referTo(name, items[0]?.key !== undefined, mode),
         items.map(({ label, key = '', ...options }) => ({ input: { label, key }, ...options })),
       )

@@ -68,7 +68,7 @@ for (const [change, before, after, expected] of [
 ] as const) {
   test(`a release that ${change} ${typeof expected === 'string' ? 'continues' : 'parks'} a run`, async () => {
     const run = await beginWaiting(parse(before))
-    const stored = run.journal.entries.map(writeEntry)
+    const stored = run.journal.entries.map((each) => writeEntry(each, undefined))
 
     await run.deploy(parse(after))
 
@@ -79,7 +79,10 @@ for (const [change, before, after, expected] of [
     assert.match(run.parkedReason, expected)
     run.cancelReason = 'canceled'
     assert.deepEqual([await run.claim(), run.failure], [[], undefined])
-    assert.deepEqual(run.journal.entries.map(writeEntry), stored)
+    assert.deepEqual(
+      run.journal.entries.map((each) => writeEntry(each, undefined)),
+      stored,
+    )
   })
 }
 

@@ -104,6 +104,7 @@ export const workflowDriver: Driver = {
       executor,
       principal: user && { ...user },
       place: undefined,
+      keyring: undefined,
       onChange() {},
     }
     const rows = await Promise.all(

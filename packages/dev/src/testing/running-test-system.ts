@@ -22,6 +22,9 @@ import {
   toFetchResponse,
   validate,
   observeLoadedPg,
+  findKeyring,
+  KEYS_VARIABLE,
+  parseKeys,
 } from 'holdfast/internal'
 import { openPgliteMemory } from '../pglite/index.ts'
 import {
@@ -44,6 +47,7 @@ const OPTIONS = [
   'hosts',
   'replacements',
   'environment',
+  'encryptionKeys',
   'allow',
   'around',
   'onLog',
@@ -56,13 +60,14 @@ export async function openTestSystem(
   options: TestSystemOptions,
 ): Promise<TestSystem> {
   assertKnownOptions('startTestSystem', options, OPTIONS)
-  const runs = await startRuns(system, options)
+  const keyed = await withKeys(options)
+  const runs = await startRuns(system, keyed)
   const issuer = createTestIssuer({ system, clock: { wallMs: () => runs.current.wallMs } })
   const application = applicationOf(system)
-  observeLoadedPg()
   return {
     ...createHoldfast({
       application,
+      keyring: findKeyring(keyed),
       waits: waitInSimulatedTime(runs),
       onOverride: (subject) =>
         runs.current.refreshOverrides(serviceOfSubject(application, subject)),
@@ -127,6 +132,23 @@ function toAdvanceMs(by: Duration | PointInTime, wallMs: number): number {
   return toEpochMs(by, (detail) => new RangeError(detail), 'ceil') - Math.floor(wallMs)
 }
 
+/** Passes the keys to the kit's workers in their environment. */
+async function withKeys({
+  encryptionKeys,
+  ...options
+}: TestSystemOptions): Promise<TestSystemOptions> {
+  let text = options.environment?.[KEYS_VARIABLE]
+  if (encryptionKeys !== undefined) {
+    const given = typeof encryptionKeys === 'function' ? await encryptionKeys() : encryptionKeys
+    text = parseKeys(given, '`encryptionKeys`')
+      .map((key) => (key === 'none' ? key : Buffer.from(key).toString('hex')))
+      .join()
+  }
+  return text
+    ? { ...options, environment: { ...options.environment, [KEYS_VARIABLE]: text } }
+    : options
+}
+
 async function startRuns(system: System, options: TestSystemOptions): Promise<Runs> {
   using guards = new DisposableStack()
   guards.defer(refuseNativeDrivers())
@@ -137,6 +159,7 @@ async function startRuns(system: System, options: TestSystemOptions): Promise<Ru
     throw error
   })
   for (const { subject, reason } of runs.current.limits) warn(`${subject}: ${reason}`)
+  observeLoadedPg()
   return runs
 }
 

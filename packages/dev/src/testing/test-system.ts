@@ -20,6 +20,7 @@ import type {
   SettleOptions,
   SettleResult,
   TelemetryListener,
+  EncryptionKeys,
 } from 'holdfast/internal'
 import type { Allow, Client, PublishedMessage, ReadSql } from '../sim/index.ts'
 import type { ReadState, Stub } from '../stubs/index.ts'
@@ -54,6 +55,8 @@ export interface TestSystemOptions {
    * @defaultValue only those that trust `token`, the webhook secrets and the addresses of stubs
    */
   readonly environment?: Environment
+  /** The `encryptionKeys` of `startWorker`. @defaultValue the keys in `environment` */
+  readonly encryptionKeys?: EncryptionKeys | undefined
   /** Handler failures that take their production course instead of failing the test. @defaultValue none */
   readonly allow?: Pick<Allow, 'errors'>
   /** The `around` of `startWorker`, for work that depends on what it sets. @defaultValue none */

@@ -447,6 +447,18 @@ export const catalog: Readonly<Record<Code, CatalogEntry>> = {
     title: 'the consumer does not support this event version',
     fix: 'Deploy a subscriber that declares the newer version. The event is retried until then.',
   },
+  HF_KEY_MISSING: {
+    effect: 'none',
+    status: 503,
+    title: 'this process lacks an encryption key',
+    fix: 'Add the key to `encryptionKeys` or HOLDFAST_ENCRYPTION_KEYS. The work waits for a process that has it.',
+  },
+  HF_DECRYPTION_FAILED: {
+    effect: 'none',
+    status: 500,
+    title: 'an encrypted value is not authentic',
+    fix: 'Find out what has written to the row. Restore it from a backup, or cancel the work.',
+  },
   HF_EVENT_EXPIRED: {
     effect: 'none',
     status: 410,

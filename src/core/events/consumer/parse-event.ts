@@ -18,6 +18,7 @@ import { checkEventAge } from '../envelope/retention.ts'
 import { upcastPayload } from '../envelope/upcast.ts'
 import { awaitUntilDeadline, type DeliveryContext, type ReceivedEvent } from './delivery-context.ts'
 import { validatePrincipal } from './event-principal.ts'
+import { decryptEvent } from '../../encryption/events.ts'
 
 /** Validates one event, and builds the context in which its handler runs. `parent` is the trace of its request. */
 export async function parseReceivedEvent(
@@ -29,10 +30,11 @@ export async function parseReceivedEvent(
   const { runtime, deadline } = delivery
   const subscription = findSubscription(runtime, sent)
   checkEventAge(runtime, sent)
-  const decoding = delivery.topics?.decode(sent, subscription)
+  const opened = decryptEvent(runtime.keyring, sent)
+  const decoding = delivery.topics?.decode(opened, subscription)
   const { envelope, event } = decoding
     ? await awaitUntilDeadline(delivery, decoding, 'the message was decoded')
-    : { envelope: sent, event: await validatePayload(sent, subscription) }
+    : { envelope: opened, event: await validatePayload(opened, subscription) }
   const operation = operationNameOf(runtime, envelope)
   // A payload can contain bad input from a public client, which must not open a circuit breaker for
   // everyone. Breakers therefore count each subscription as one public client. Counting each event

@@ -18,6 +18,7 @@ import { BacklogGauge } from './backlog.ts'
 import { createEmitter } from './emit-buffer.ts'
 import { OUTBOX_CHANNEL, writeEvents } from './writer.ts'
 import type { Work } from '../../runtime/work.ts'
+import type { Keyring } from '../../encryption/keyring.ts'
 
 /** Describes the result of emitting an event. */
 export interface Emitted {
@@ -46,6 +47,7 @@ export function outboxOf(
     readonly world: Pick<World, 'clock' | 'random'>
     readonly tracer?: Tracer
     readonly logs?: LogSink
+    readonly keyring?: Keyring | undefined
   },
 ): OwnOutbox {
   // A placeholder for the caller's database. The backlog gauge uses only its identity.

@@ -39,6 +39,7 @@ import { KEY_LENGTH_MAX, partitionOf, type LockSlot, lockSlotOf } from './partit
 import { undeclaredFix } from './subscriptions.ts'
 import type { OutboxHeaders } from './stored-event.ts'
 import type { Work } from '../../runtime/work.ts'
+import { encryptPayload } from '../../encryption/events.ts'
 
 /** Payloads with at least this many characters have their size stored in the headers. */
 const LARGE_PAYLOAD_LENGTH_MIN = 4_096
@@ -53,7 +54,7 @@ export function buildSizeHeader(json: string): Pick<OutboxHeaders, 'bytes'> {
 /** The parts of the service context that the writer needs. */
 export interface WriterContext extends Pick<
   Runtime,
-  'work' | 'onTelemetry' | 'wake' | 'tracer' | 'onEmitted'
+  'work' | 'onTelemetry' | 'wake' | 'tracer' | 'onEmitted' | 'keyring'
 > {
   readonly world: Pick<Runtime['world'], 'clock' | 'random'>
   /**
@@ -77,8 +78,9 @@ interface OutgoingMessage {
   readonly id: string
   readonly hlc: string
   readonly pendingEvent: PendingEvent
-  /** The payload as JSON. */
+  /** The payload as JSON, and its version, as they are stored. */
   readonly payloadJson: string
+  readonly version: number
   readonly trace: Trace
   /** The edges that are expected to get a row, for the `event.emitted` telemetry event. */
   readonly edges: readonly string[]
@@ -177,10 +179,10 @@ function routeMessage(
   const edges = known.filter((edge) => admitEvent(runtime, edge, pendingEvent, writeState))
   const full = known.filter((edge) => !edges.includes(edge))
   const declared = own.filter((edge) => edges.includes(edge))
-  const payloadJson = serializePayload(runtime, pendingEvent)
   const { id, hlc } = pendingEvent.stored ?? pendingEvent.identity ?? createEventId(runtime.world)
+  const { payloadJson, version } = serializePayload(runtime, pendingEvent, id)
   const trace = traceCreation(runtime, pendingEvent, id, writeState.trace)
-  return { id, hlc, pendingEvent, payloadJson, trace, edges, declared, full }
+  return { id, hlc, pendingEvent, payloadJson, version, trace, edges, declared, full }
 }
 
 /** Returns the ID and the HLC timestamp of a new event. */
@@ -212,16 +214,28 @@ function findDeclaredEdges({ work }: WriterContext, event: string): readonly str
  * Serializes the payload and checks its size, so that an event too large for its consumer never
  * enters the outbox.
  */
-function serializePayload({ work }: WriterContext, { event, key, payload }: PendingEvent): string {
-  const payloadJson = JSON.stringify(payload ?? null)
+function serializePayload(
+  { work, keyring }: WriterContext,
+  { event, key, payload }: PendingEvent,
+  id: string,
+): Pick<OutgoingMessage, 'payloadJson' | 'version'> {
+  const declared = work.events['~contract'].operations[event]
+  assert(declared?.kind === 'event', `${work.name}.${event} must be an event`)
+  const json = JSON.stringify(payload ?? null)
+  const encrypted =
+    keyring &&
+    encryptPayload(keyring, { id, event: `${work.name}.${event}`, version: declared.version }, json)
+  const payloadJson = encrypted ? JSON.stringify(encrypted.payload) : json
+  const { version } = encrypted ?? declared
   // A UTF-16 code unit takes at most three bytes in UTF-8, so short payloads need not be encoded.
   const bytes =
     3 * payloadJson.length <= PAYLOAD_BYTES_MAX ? 0 : new TextEncoder().encode(payloadJson).length
-  if (bytes <= PAYLOAD_BYTES_MAX && key.length <= KEY_LENGTH_MAX) return payloadJson
+  if (bytes <= PAYLOAD_BYTES_MAX && key.length <= KEY_LENGTH_MAX) return { payloadJson, version }
   const isLarge = bytes > PAYLOAD_BYTES_MAX
+  const form = encrypted ? ' when it is encrypted' : ''
   throw new HoldfastError('HF_EVENT_INVALID', {
     detail: isLarge
-      ? `${work.name}.${event} has ${bytes} bytes, the limit is ${PAYLOAD_BYTES_MAX}`
+      ? `${work.name}.${event} has ${bytes} bytes${form}, the limit is ${PAYLOAD_BYTES_MAX}`
       : `the key of ${work.name}.${event} has ${key.length} characters, the limit is ${KEY_LENGTH_MAX}`,
     fix: isLarge
       ? 'Store the large data elsewhere and emit a reference to it.'
@@ -286,10 +300,7 @@ function createHeaderBuilder({
   world,
 }: WriterContext): (outgoing: OutgoingMessage) => OutboxHeaders {
   const wallMs = world.clock.wallMs()
-  const { operations } = work.events['~contract']
-  return ({ pendingEvent, hlc, trace, payloadJson }) => {
-    const event = operations[pendingEvent.event]
-    assert(event?.kind === 'event', `${work.name}.${pendingEvent.event} must be an event`)
+  return ({ pendingEvent, hlc, trace, payloadJson, version }) => {
     return {
       event: `${work.name}.${pendingEvent.event}`,
       traceparent: formatTraceparent(trace),
@@ -299,7 +310,7 @@ function createHeaderBuilder({
       ...(pendingEvent.account === undefined ? {} : { account: pendingEvent.account }),
       ...(pendingEvent.tenant === undefined ? {} : { tenant: pendingEvent.tenant }),
       ...(pendingEvent.origins === undefined ? {} : { origins: pendingEvent.origins }),
-      ...(event.version === 1 ? {} : { version: event.version }),
+      ...(version === 1 ? {} : { version }),
       ...(pendingEvent.stored === undefined
         ? {}
         : { streamPosition: pendingEvent.stored.position }),

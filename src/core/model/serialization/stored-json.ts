@@ -28,6 +28,7 @@ import {
 } from '../../base/time/temporal.ts'
 import { assert } from '../../base/errors/assert.ts'
 import { parseTimestamp, toDate } from '../../base/world/timestamp.ts'
+import { assertDecrypted } from '../../encryption/ciphertext.ts'
 
 /**
  * The mark of a timestamp that a schema declares as a date is its `T`. `markTemporal` describes that of a
@@ -113,6 +114,7 @@ export function mayHaveMarks(text: string): boolean {
  * upcasters expect and which that schema converts.
  */
 export function readStoredJson(text: string, { hasSchema }: { hasSchema: boolean }): unknown {
+  assertDecrypted(text)
   if (!mayHaveMarks(text)) return JSON.parse(text)
   return JSON.parse(text, (_key, value: unknown, context) => {
     // `JSON.parse` leaves a hole for `undefined`, which `map` would skip.

@@ -46,6 +46,8 @@ import {
   withoutKey,
 } from '../../operate/operation.ts'
 import type { Parameters } from '../../operate/parameters.ts'
+import { decryptEvent } from '../../encryption/events.ts'
+import { explainUnreadable } from '../../encryption/values.ts'
 
 /** The result of each operation. A change returns the number of events for each database. */
 export interface DeadLetterResults {
@@ -209,12 +211,26 @@ async function findRetirable(
 }
 
 function redact(
-  { canReadPayloads }: OperationCall,
+  { canReadPayloads, keyring }: OperationCall,
   letters: readonly DeadLetterDetails[],
 ): readonly DeadLetterDetails[] {
-  return canReadPayloads
-    ? letters
-    : letters.map((each) => ({ ...withoutAccount(withoutKey(each)), payload: null }))
+  return letters.map(({ version, ...each }) =>
+    canReadPayloads
+      ? withOwnPayload(keyring, each, version)
+      : { ...withoutAccount(withoutKey(each)), payload: null },
+  )
+}
+
+function withOwnPayload(
+  keyring: OperationCall['keyring'],
+  letter: DeadLetterDetails,
+  version: number | undefined,
+): DeadLetterDetails {
+  try {
+    return { ...letter, payload: decryptEvent(keyring, { ...letter, version }).payload }
+  } catch (error) {
+    return { ...letter, payload: explainUnreadable(error) }
+  }
 }
 
 function readFilter(parameters: Parameters): DeadLetterFilter {

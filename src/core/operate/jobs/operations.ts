@@ -40,7 +40,7 @@ import { UNKNOWN_OUTCOME } from './explanations.ts'
 import { isJobId } from '../search/filter.ts'
 import { assertDismissalReason, type Dismissal, readDismissal } from '../overview/dismissal.ts'
 import { countUnresolved } from '../overview/error-count.ts'
-import type { Proposal } from '../../jobs/proposals.ts'
+import { type Proposal, proposalPlace } from '../../jobs/proposals.ts'
 import { HAS_CHANGED, readSetRevision, REVISION_SQL, unchangedSince } from './revisions.ts'
 import { checkRisks, readAllowed } from './risks.ts'
 import {
@@ -51,7 +51,7 @@ import {
   TIME_RANGE,
 } from '../search/operations.ts'
 import type { Found } from '../search/search.ts'
-import type { Selection } from '../search/selection.ts'
+import { decryptPreview, type Selection } from '../search/selection.ts'
 import { JOBS } from '../search/job-snapshots.ts'
 import type { StatusCounts } from '../search/status-counts.ts'
 import { operatorStore } from '../../jobs/store.ts'
@@ -60,6 +60,7 @@ import { findOperation } from '../search/text-search.ts'
 import { readWaitReasons } from '../search/wait-facts.ts'
 import type { WaitReason } from '../search/wait-reasons.ts'
 import { toIdArguments } from '../../runtime/tenant-id.ts'
+import { decryptProgress, encrypt, placeOf, withoutMessage } from '../../encryption/values.ts'
 
 type Verb = 'retry' | 'cancel' | 'dismiss'
 
@@ -128,7 +129,7 @@ export const JOB_OPERATIONS: AdminOperations<JobResults> = {
   'jobs.find': findOperation<JobSummary>(JOBS, summarySql, redact),
   'jobs.show': read(['name', 'id', 'tenant'], async (call) => {
     const { database, job } = await findOne(call)
-    const payloads = call.canReadPayloads ? await readPayloads(database, job) : null
+    const payloads = call.canReadPayloads ? await readPayloads(database, job, call.keyring) : null
     const waitsFor = await readWaitReasons(call, database, job)
     const dismissal = await readDismissal(database, job)
     return {
@@ -157,7 +158,12 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
   if (status !== undefined && !CHANGEABLE[verb].includes(status))
     throw usage(`to ${verb} jobs, the status must be one of ${CHANGEABLE[verb].join(', ')}`)
   const [action, options] = readAction(call, verb)
-  if (options.proposal !== undefined) await assertFits(call, name, options.proposal)
+  const { proposal } = options
+  if (proposal !== undefined) await assertFits(call, name, proposal)
+  const place = proposalPlace(call.keyring, name)
+  const stored = proposal && {
+    proposal: { ...proposal, result: encrypt(place, 'proposal', proposal.result.trim()) },
+  }
   const scope = Object.entries({
     status,
     tenant: selection.account,
@@ -181,6 +187,7 @@ async function apply(call: OperationCall, verb: Verb): Promise<ChangedJobs> {
     const selected = { ...(await readSelection(call, database)), conditionSql: isAsSeen(database) }
     const { changed } = await changeJobs(operatorStore(database), action, selected, {
       ...options,
+      ...stored,
       isDryRun: parameters.flag('dryRun'),
       onSkip: (job) => skipped.add(job),
       onBatch(executor, count) {
@@ -347,12 +354,21 @@ function readFilter({ parameters }: OperationCall): Selection {
   }
 }
 
-function redact<Job extends JobSummary>({ canReadPayloads }: OperationCall, job: Job): Job {
-  if (canReadPayloads) return job
+function redact<Job extends JobSummary>(
+  { canReadPayloads, keyring }: OperationCall,
+  job: Job,
+): Job {
+  const place = placeOf(keyring, job)
+  if (canReadPayloads)
+    return {
+      ...job,
+      inputPreview: decryptPreview(place, job.inputPreview),
+      progress: decryptProgress(place, job.progress),
+    }
   return {
     ...withoutKey(job),
     inputPreview: null,
-    progress: job.progress && { ...job.progress, message: undefined },
+    progress: job.progress && withoutMessage(job.progress),
   }
 }
 

@@ -20,6 +20,8 @@ import { ENDED_AT_SQL, STARTED_AT_SQL } from '../../jobs/columns.ts'
 import { JOB_STATUS_SQL } from '../search/job-snapshots.ts'
 import { operatorStore } from '../../jobs/store.ts'
 import { HAS_UNKNOWN_OUTCOME_SQL } from '../../jobs/unknown-outcome.ts'
+import type { Keyring } from '../../encryption/keyring.ts'
+import { decryptToShow, SHARED_ID_SQL } from '../../encryption/values.ts'
 
 /** One line of a list of jobs. Times are milliseconds since the Unix epoch. */
 export interface JobSummary {
@@ -127,18 +129,21 @@ export function findJobs(
 export async function readPayloads(
   database: Database,
   { name, tenant, id }: JobSummary,
+  keyring: Keyring | undefined,
 ): Promise<JobPayloads | null> {
-  const { rows } = await database.query<Record<keyof JobPayloads, string | null>>(
-    'select input::text, checkpoint::text, result::text from hf.job where name = $1 and tenant = $2 and id = $3',
+  const { rows } = await database.query<Record<keyof JobPayloads | 'sharedId', string | null>>(
+    `select input::text, checkpoint::text, result::text, ${SHARED_ID_SQL} as "sharedId"
+     from hf.job
+     where name = $1 and tenant = $2 and id = $3`,
     [name, tenant, id],
   )
   const [row] = rows
   if (row === undefined) return null
-  return {
-    input: parseExactJson(row.input ?? 'null'),
-    checkpoint: parseExactJson(row.checkpoint ?? 'null'),
-    result: parseExactJson(row.result ?? 'null'),
-  }
+  const read = (part: keyof JobPayloads): unknown =>
+    parseExactJson(
+      decryptToShow({ keyring, name, tenant, id }, part, row[part], row.sharedId) ?? 'null',
+    )
+  return { input: read('input'), checkpoint: read('checkpoint'), result: read('result') }
 }
 
 /** Returns the first and the latest unsuccessful attempts of a job. */

@@ -23,10 +23,17 @@ import { PHASE_SQL } from '../../workflows/status.ts'
 import { RepairRefused } from './repair-request.ts'
 import type { EndedJob, RunTree } from './repair-tree.ts'
 import { hasRunEnded, type RunRepair } from './repair.ts'
-import { selectArchive, toJournal, writeCheckpoint } from '../../workflows/stored-journal.ts'
+import {
+  selectArchive,
+  toJournal,
+  toOutline,
+  writeCheckpoint,
+} from '../../workflows/stored-journal.ts'
 import { IS_IN_LEVEL_SQL, type Query } from '../../workflows/tree.ts'
 import { quoteStoredId, toIdArguments } from '../../runtime/tenant-id.ts'
 import { revive } from '../../workflows/revival.ts'
+import type { Keyring } from '../../encryption/keyring.ts'
+import { placeOfKey } from '../../encryption/values.ts'
 
 /** The end of the refusal for a run that a worker holds. It is usually over within a moment. */
 export const IN_FLIGHT = 'has an attempt in flight'
@@ -140,12 +147,23 @@ const CONTINUE = `
 export async function readTree(
   query: Query,
   row: StoredRow,
-  { repeat = [], locks }: { readonly repeat?: readonly string[]; readonly locks: boolean },
+  {
+    repeat = [],
+    locks,
+    keyring,
+  }: {
+    readonly repeat?: readonly string[]
+    readonly locks: boolean
+    readonly keyring?: Keyring | undefined
+  },
 ): Promise<{ readonly tree: RunTree; readonly levels: readonly string[] }> {
   const children = new Map<string, { others: number; runs: RunTree[]; jobs: EndedJob[] }>()
   const toTree = ({ checkpoint, archive, ...run }: StoredRow): RunTree => ({
     ...run,
-    journal: toJournal(checkpoint, archive),
+    // Without the locks, nothing is stored, so no key is needed.
+    journal: locks
+      ? toJournal(checkpoint, archive, placeOfKey(keyring, run.key))
+      : toOutline(checkpoint, archive),
     children,
   })
   const tree = toTree(row)
@@ -210,7 +228,7 @@ export async function assertAwaited(query: Query, run: StoredRow): Promise<void>
     ).rows
     const entry =
       row &&
-      toJournal(row.checkpoint, row.archive).entries.find(({ children }) => children?.key === key)
+      toOutline(row.checkpoint, row.archive).entries.find(({ children }) => children?.key === key)
     const subject =
       `belongs to the run of '${name.slice(WORKFLOW_JOB_PREFIX.length)}' ` +
       `with the ID ${quoteStoredId(link.runId)}`

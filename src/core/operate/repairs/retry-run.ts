@@ -56,6 +56,7 @@ export function retryRun(
   operator?: Operator,
 ): Promise<RepairReport> {
   const { repeat = [], isDryRun = false, filter, revision } = run
+  const { keyring } = store
   const changed = (): HoldfastError => refuse(run, HAS_CHANGED, 'Preview the repair again.')
   return changeRun<RepairReport>(store, run, operator, {
     lockChildren: async (query, row) =>
@@ -71,7 +72,7 @@ export function retryRun(
         const { problem, fix } = explainHeld(row)
         throw refuse(run, problem, fix)
       }
-      const { tree } = await readTree(query, row, { repeat, locks: true })
+      const { tree } = await readTree(query, row, { repeat, locks: true, keyring })
       const { repairs, report, risks } = planAllowing(tree, { ...run, nowMs: row.nowMs })
       // A name that is meant for many runs need not occur in each of them.
       if (filter === undefined) assertStepsExist(repairs, repeat)

@@ -221,7 +221,7 @@ const FIND_AUDITED = 'select 1 from hf.audit where id = $1::uuid'
 
 /** Enqueues extra slots of the selected schedule on the shard that has it. `count` says how many are new. */
 async function enqueue(
-  { work, world, databases, parameters, operator }: OperationCall,
+  { work, world, databases, parameters, operator, keyring }: OperationCall,
   action: 'run' | 'backfill',
   selectSlots: (stored: StoredSchedule) => readonly number[],
 ): Promise<{ readonly slots: readonly number[]; readonly count: number }> {
@@ -232,7 +232,7 @@ async function enqueue(
     throw usageError(
       `${quoteOwner(work.name)} declares no ${id ? 'job' : 'schedule'} with this name`,
     )
-  const target = await findTarget(work, job)
+  const target = await findTarget(work, job, keyring)
   const mayRepeat = action === 'run' || readAllowed(parameters).includes('duplicate')
   const item = tenant ? `${tenant}/${id}` : id
   const requestId = parameters.optionalText('requestId')

@@ -14,6 +14,8 @@ import { STORED_JOB_STATUSES, STORED_STATUSES, type WorkKind } from './selection
 import { ENDED_AT_SQL, IS_ERASED_SQL, STARTED_AT_SQL } from '../../jobs/columns.ts'
 import { HAS_UNKNOWN_OUTCOME_SQL } from '../../jobs/unknown-outcome.ts'
 import { decodeValue, jobValues } from '../../jobs/values.ts'
+import type { Keyring } from '../../encryption/keyring.ts'
+import { decrypt, decryptProgress, SHARED_ID_SQL } from '../../encryption/values.ts'
 
 /** The SQL for a `JobStatus`. */
 export const JOB_STATUS_SQL: string = `(case
@@ -58,7 +60,7 @@ export const SNAPSHOT_COLUMNS: string = `
     'progress', progress, 'error', error, 'errorCode', ${JOBS.errorCodeSql},
     'stack', case when error is not null then attempt_history -> -1 -> 'stack' end,
     'isCanceled', is_canceled, 'isErased', ${IS_ERASED_SQL}, 'receipts', ${RECEIPTS_SQL},
-    'isOutcomeUnknown', ${HAS_UNKNOWN_OUTCOME_SQL}
+    'isOutcomeUnknown', ${HAS_UNKNOWN_OUTCOME_SQL}, 'sharedId', ${SHARED_ID_SQL}
   ))::text as fields,
   name,
   input::text,
@@ -106,17 +108,19 @@ export async function addParsed(target: object, name: string, read: () => unknow
 export async function toSnapshot<Result, Input>(
   job: Job | undefined,
   row: SnapshotRow,
+  keyring: Keyring | undefined,
 ): Promise<JobSnapshot<Result, Input>> {
-  const { receipts, ...fields } = JSON.parse(row.fields)
+  const { receipts, sharedId, ...fields } = JSON.parse(row.fields)
   passReceiptsOn(receipts)
   const { tenant, key, enqueuedBy, progress, error, errorCode, stack } = fields
+  const place = { keyring, name: row.name, tenant: tenant ?? '', id: fields.id }
   const snapshot = {
     ...fields,
     // The JSON omits these if they are null.
     tenant,
     key,
     enqueuedBy,
-    progress,
+    progress: decryptProgress(place, progress),
     error,
     errorCode,
     stack,
@@ -126,9 +130,12 @@ export async function toSnapshot<Result, Input>(
     endedAt: toOptionalDate(fields.endedAt),
     dueAt: toOptionalDate(fields.dueAt),
   }
-  await addParsed(snapshot, 'input', () => readInput(job, row.input, fields.version))
-  await addParsed(snapshot, 'result', () =>
-    job === undefined ? readPlain(row.result) : decodeValue(job, 'result', row.result),
+  await addParsed(snapshot, 'input', () =>
+    readInput(job, decrypt(place, 'input', row.input, sharedId), fields.version),
   )
+  await addParsed(snapshot, 'result', () => {
+    const text = decrypt(place, 'result', row.result)
+    return job === undefined ? readPlain(text) : decodeValue(job, 'result', text)
+  })
   return snapshot
 }

@@ -16,6 +16,8 @@ import { RUN_STATUS_SQL } from '../../workflows/status.ts'
 import type { Checkpoint } from '../../workflows/stored-journal.ts'
 import { decodeResult } from '../../workflows/values.ts'
 import { RUN_PROGRESS_SQL } from '../../workflows/fan-out-progress.ts'
+import type { Keyring } from '../../encryption/keyring.ts'
+import { decrypt, decryptProgress, SHARED_ID_SQL } from '../../encryption/values.ts'
 
 const { unfinished, finished } = STORED_STATUSES
 
@@ -82,7 +84,7 @@ export const RUN_COLUMNS: string = `name, tenant, run_id as id, ${RUN_STATUS_SQL
   ${epochMs(ENDED_AT_SQL)} as "endedAtMs",
   checkpoint->'steps' as steps, checkpoint->'failure' as failure, input::text, result::text,
   checkpoint->'failures' as failures, checkpoint->'lastFailedAtMs' as "lastFailedAtMs",
-  ${RECEIPTS_SQL} as receipts,
+  ${RECEIPTS_SQL} as receipts, job.id::text as "rowId", ${SHARED_ID_SQL} as "sharedId",
   error,
   ${IS_ERASED_SQL} as "isErased"`
 
@@ -112,6 +114,8 @@ export interface RunRow {
   readonly input: string | null
   readonly result: string | null
   readonly receipts: string | null
+  readonly rowId: string
+  readonly sharedId: string | null
   readonly error: string | null
   readonly isErased: boolean
   readonly hasReachedStep?: boolean
@@ -126,9 +130,11 @@ export function workflowNameOf(job: Job | undefined, storedName: string): string
 export async function toRunSnapshot<Result, Input>(
   job: Job | undefined,
   row: RunRow,
+  keyring: Keyring | undefined,
 ): Promise<WorkflowSnapshot<Result, Input>> {
   const { status, version, isErased, hasReachedStep, failure } = row
   passReceiptsOn(row.receipts)
+  const place = { keyring, name: row.name, tenant: row.tenant, id: row.rowId }
   const snapshot: Omit<WorkflowSnapshot<unknown>, 'input'> = {
     name: workflowNameOf(job, row.name),
     id: unqualifyId(row.id),
@@ -143,15 +149,22 @@ export async function toRunSnapshot<Result, Input>(
     steps: row.steps ?? [],
     failures: row.failures ?? 0,
     lastFailedAt: toOptionalDate(row.lastFailedAtMs),
-    progress: row.progress ?? undefined,
-    result: decodeResult(row.result),
+    progress: decryptProgress(place, row.progress) ?? undefined,
+    result: decodeResult(decrypt(place, 'result', row.result)),
     failure: failure
-      ? { ...failure, ...(failure.data !== undefined && { data: decodeResult(failure.data) }) }
+      ? {
+          ...failure,
+          ...(failure.data !== undefined && {
+            data: decodeResult(decrypt(place, 'failure', failure.data)),
+          }),
+        }
       : undefined,
     error: status === 'retrying' || status === 'parked' ? (row.error ?? undefined) : undefined,
     ...(hasReachedStep !== undefined && { hasReachedStep }),
   }
-  await addParsed(snapshot, 'input', () => readInput(job, row.input, version))
+  await addParsed(snapshot, 'input', () =>
+    readInput(job, decrypt(place, 'input', row.input, row.sharedId), version),
+  )
   // This workflow was started with the input, and its function has returned the result.
   return snapshot as WorkflowSnapshot<Result, Input>
 }

@@ -7,6 +7,9 @@ import { atMs } from '../../db/sql-times.ts'
 import type { Statement } from '../../db/connection.ts'
 import { hasHashSql } from '../../jobs/unique-keys.ts'
 import { ENDED_AT_SQL, STARTED_AT_SQL, STARTER_SQL } from '../../jobs/columns.ts'
+import { isCiphertext, isCiphertextSql } from '../../encryption/ciphertext.ts'
+import { decrypt, isUnreadable, type Place, SHARED_ID_SQL } from '../../encryption/values.ts'
+import { withoutMarks } from '../../model/serialization/stored-json.ts'
 
 /** Adds a parameter to the statement that is being built, and returns the SQL for its text. */
 export type Bind = (value: string | number) => string
@@ -137,10 +140,29 @@ const UNMARKED_INPUT_SQL = TIME_MARKS.reduce(
   'left(input::text, 400)',
 )
 
-/** The beginning of the input's JSON text. It is null for a large input, which would have to be read in full. */
+const PREVIEW_CHARS = 200
+
+/**
+ * The beginning of the input's JSON text, or what `decryptPreview` needs to find it. It is null for a large input,
+ * which would have to be read in full.
+ */
 export const INPUT_PREVIEW_SQL: string = `(case
-  when pg_column_size(input) < 20000 then left(${UNMARKED_INPUT_SQL}, 200)
+  when pg_column_size(input) >= 20000 then null
+  when ${isCiphertextSql('input::text')} then concat_ws(chr(10), input::text, ${SHARED_ID_SQL})
+  else left(${UNMARKED_INPUT_SQL}, ${PREVIEW_CHARS})
 end)`
+
+/** Returns the preview for a result of `INPUT_PREVIEW_SQL`, or null if its input cannot be decrypted. */
+export function decryptPreview(place: Place, selected: string | null): string | null {
+  if (selected === null || !isCiphertext(selected)) return selected
+  const [input = '', ...sharedId] = selected.split('\n')
+  try {
+    return withoutMarks(decrypt(place, 'input', input, sharedId.join('\n'))).slice(0, PREVIEW_CHARS)
+  } catch (error) {
+    if (isUnreadable(error)) return null
+    throw error
+  }
+}
 
 /** A shorter text would be a part of many IDs by chance. */
 const ID_PART_CHARS_MIN = 8
@@ -154,7 +176,7 @@ function hasTextSql(bind: Bind, { value, inPayloads }: SearchText): string {
     conditions.push(
       `job.key = ${text}`,
       `job.unique_key is not null and ${hasUniqueKeySql(bind, value, 'job')}`,
-      `input::text ~* ${bind(toInputPattern(value))}`,
+      `input::text ~* ${bind(toInputPattern(value))} and not ${isCiphertextSql('input::text')}`,
     )
   return `(${conditions.join(' or ')})`
 }
@@ -216,7 +238,7 @@ export function matchesSql(bind: Bind, selection: Selection): string {
     selection.conditionSql !== undefined && `(${selection.conditionSql(bind)}) is true`,
     selection.text !== undefined && hasTextSql(bind, selection.text),
     input !== undefined &&
-      `${comparableSql('input::text')} @> (select ${comparableSql(bind(input))})`,
+      `${comparableSql('hf.searchable(input::text)')} @> (select ${comparableSql(bind(input))})`,
   ]
   return `((${conditions.filter((each) => each !== false).join('\n    and ')}) is true)`
 }

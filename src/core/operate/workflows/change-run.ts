@@ -14,7 +14,7 @@ import { type Store, type StoreTransaction, withJsonRows } from '../../jobs/stor
 import { RepairRefused } from '../repairs/repair-request.ts'
 import { ROW_COLUMNS, type StoredRow } from '../repairs/repair-store.ts'
 import { RUN_STATUS_SQL } from '../../workflows/status.ts'
-import { toJournal } from '../../workflows/stored-journal.ts'
+import { toOutline } from '../../workflows/stored-journal.ts'
 import { lockAllBelow, type Query } from '../../workflows/tree.ts'
 import { notFound, refuse, type RunName } from './run-refusals.ts'
 
@@ -111,5 +111,5 @@ export async function lockUnfinished(
   query: Query,
   { checkpoint, archive }: StoredRow,
 ): Promise<void> {
-  await lockAllBelow(query, toJournal(checkpoint, archive))
+  await lockAllBelow(query, toOutline(checkpoint, archive))
 }

@@ -10,7 +10,7 @@ import { ON_COMPENSATED } from '../../workflows/journal.ts'
 import { MEMORY_BYTES_SQL } from '../../workflows/journal-size.ts'
 import type { Entry } from '../../workflows/states.ts'
 import { type ChildEffects, effectsOf } from './step-effects.ts'
-import { selectArchive, toJournal } from '../../workflows/stored-journal.ts'
+import { selectArchive, toOutline } from '../../workflows/stored-journal.ts'
 import type { Query } from '../../workflows/tree.ts'
 
 /** What the children of some steps have left. */
@@ -124,7 +124,7 @@ class EffectReader {
       for (const { id, checkpoint, archive } of rows) {
         this.#journals += 1
         this.#journalChars += (checkpoint?.length ?? 0) + (archive?.length ?? 0)
-        const { entries, header } = toJournal(checkpoint, archive)
+        const { entries, header } = toOutline(checkpoint, archive)
         runs.set(id, { entries, hasEarlierCycle: header.cycle > 0 })
       }
     }

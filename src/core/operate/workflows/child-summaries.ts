@@ -10,7 +10,7 @@ import { JOB_STATUS_SQL } from '../search/job-snapshots.ts'
 import type { TreeEffects } from './child-effects.ts'
 import { RUN_STATUS_SQL } from '../../workflows/status.ts'
 import { attemptOf, type Entry, taskOf } from '../../workflows/states.ts'
-import { toJournal } from '../../workflows/stored-journal.ts'
+import { toOutline } from '../../workflows/stored-journal.ts'
 
 /** A job or a run that a step has started. */
 export interface ChildSummary {
@@ -136,6 +136,6 @@ function toSummary(
 }
 
 function countAttempts(checkpoint: string): number {
-  const failing = toJournal(checkpoint, null).entries.filter((entry) => rankOf(entry) === 0)
+  const failing = toOutline(checkpoint, null).entries.filter((entry) => rankOf(entry) === 0)
   return Math.max(1, ...failing.map(attemptOf)) - 1
 }

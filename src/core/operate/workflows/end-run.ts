@@ -16,10 +16,11 @@ import { lockLevels, readTree } from '../repairs/repair-store.ts'
 import { hasRunEnded } from '../repairs/repair.ts'
 import type { Entry } from '../../workflows/states.ts'
 import { effectsOf } from './step-effects.ts'
-import { toJournal, writeCheckpoint } from '../../workflows/stored-journal.ts'
+import { toJournal, toOutline, writeCheckpoint } from '../../workflows/stored-journal.ts'
 import { abandonDescendants, CANCELED_BY_PARENT } from '../../workflows/tree.ts'
 import { alreadyEnded, notFound, refuse, type RunName } from './run-refusals.ts'
 import { changeRun, HAS_NAME, lockUnfinished, type RunTarget } from './change-run.ts'
+import { placeOfKey } from '../../encryption/values.ts'
 
 /** The result of a cancellation. A status means that the run had already stopped going forward. */
 export type OperatorCancelResult =
@@ -83,17 +84,18 @@ export function abandonRun(
           'has not started, and stands for missed occurrences',
           'Cancel it. The later occurrences then become a failed run, which you can dismiss.',
         )
-      const journal = toJournal(row.checkpoint, row.archive)
+      const journal = toOutline(row.checkpoint, row.archive)
       const children = await abandonDescendants(query, journal)
       const { steps } = await readChildEffects(query, journal.entries)
       const isUnsettled = (entry: Entry): boolean =>
         entry.mayStand !== true && effectsOf(entry, steps).includes('unknown')
       if (row.parent !== null && journal.entries.some(isUnsettled)) {
-        journal.setHeader({ hasUnsettled: true })
+        const whole = toJournal(row.checkpoint, row.archive, placeOfKey(store.keyring, row.key))
+        whole.setHeader({ hasUnsettled: true })
         await query(`update hf.job set checkpoint = $3::text::json where ${HAS_NAME}`, [
           run.name,
           run.id,
-          writeCheckpoint(journal),
+          writeCheckpoint(whole),
         ])
       }
       const remaining = journal.entries

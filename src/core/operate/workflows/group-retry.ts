@@ -24,7 +24,7 @@ import type { Journal } from '../../workflows/journal.ts'
 import { describeRepair, type RepairedStep, type RepairReport } from '../repairs/repair-report.ts'
 import { listRepeatable } from '../repairs/repair-request.ts'
 import { RUNS_FOR_OPERATORS } from '../search/run-snapshots.ts'
-import { selectArchive, toJournal } from '../../workflows/stored-journal.ts'
+import { selectArchive, toOutline } from '../../workflows/stored-journal.ts'
 
 const NOT_ENDED_BY_CHILD: RepairOutcome = {
   isRepaired: false,
@@ -90,7 +90,7 @@ async function findFailedAncestor(
           and (status in ('completed', 'parked') and ${hasOldError(bind)}) is true`,
     )
     const [row] = (await database.query<AncestorRow>(text, params)).rows
-    if (row === undefined || !hasStoppedAt(toJournal(row.checkpoint, row.archive), link)) break
+    if (row === undefined || !hasStoppedAt(toOutline(row.checkpoint, row.archive), link)) break
     ancestor = link
     link = row.parent
   }
@@ -110,7 +110,7 @@ async function retryOne(
     repeatableJobs: listRepeatable(work.jobs),
   }
   try {
-    const report = await retryRun(operatorStore(database), request, operator)
+    const report = await retryRun(operatorStore(database, call.keyring), request, operator)
     return {
       isRepaired: true,
       lines: [`${subject} continues.`, ...summarize(report, canReadPayloads)],

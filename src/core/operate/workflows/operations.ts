@@ -41,6 +41,7 @@ import {
   SUMMARY,
   type WorkflowDetails,
   type WorkflowSummary,
+  decryptSummary,
 } from './show-runs.ts'
 import {
   type AbandonedRun,
@@ -62,6 +63,7 @@ import { RUNS, RUNS_FOR_OPERATORS } from '../search/run-snapshots.ts'
 import type { Task } from '../../workflows/states.ts'
 import { explainSteps } from './timeline.ts'
 import { decodeResult, encodeResult } from '../../workflows/values.ts'
+import { withoutMessage } from '../../encryption/values.ts'
 
 /** The result of each operation. */
 export interface WorkflowResults {
@@ -113,7 +115,7 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
   'workflows.show': read(['name', 'id', 'before'], async (call) => {
     const database = await findOwner(call)
     const before = call.parameters.number('before', 0, BEFORE_MAX) ?? BEFORE_MAX
-    const stored = await showRun(database, nameOf(call), Math.ceil(before))
+    const stored = await showRun(database, nameOf(call), call.keyring, Math.ceil(before))
     const row = { ...stored, name: WORKFLOW_JOB_PREFIX + stored.name }
     const waitsFor = [...(await readWaitReasons(call, database, row)), ...explainSteps(stored)]
     const run = withCurrentName(call.work, stored)
@@ -123,7 +125,9 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
   'workflows.check': {
     ...read(['other'], async (call) => {
       const others = readList(call, 'other')
-      const checks = await onEachDatabase(call, (each) => checkRuns(each, call.work, others))
+      const checks = await onEachDatabase(call, (each) =>
+        checkRuns(each, call.work, others, call.keyring),
+      )
       const sum = (field: 'checked' | 'unfitCount' | 'parkedCount'): number =>
         checks.reduce((total, each) => total + each[field], 0)
       return {
@@ -158,7 +162,11 @@ export const WORKFLOW_OPERATIONS: AdminOperations<WorkflowResults> = {
       "abandoning a run needs --reason, which says what happens to its steps' effects",
     )
     const database = await findOwner(call)
-    const result = await abandonRun(operatorStore(database), targetOf(call), call.operator)
+    const result = await abandonRun(
+      operatorStore(database, call.keyring),
+      targetOf(call),
+      call.operator,
+    )
     await reportLeftOver(call, database)
     return result
   }),
@@ -190,7 +198,7 @@ function readSelection({ parameters }: OperationCall): Selection {
 async function reportLeftOver(call: OperationCall, database: Database): Promise<void> {
   if (call.running === undefined) return
   // The change has committed, so it must not fail now. The list of unmatched runs still has the events.
-  const run = await showRun(database, nameOf(call)).catch(() => undefined)
+  const run = await showRun(database, nameOf(call), call.keyring).catch(() => undefined)
   if (run === undefined || run.events === 0) return
   call.running[0]?.runtime.onTelemetry({
     type: 'workflow',
@@ -233,8 +241,8 @@ async function repair(call: OperationCall): Promise<RepairReport> {
     throw usageError("the parameter 'listRisks' needs 'dryRun'")
   const database = await findOwner(call)
   if (request.assumption !== undefined)
-    await assertResultFits(database, call.work, target, request.assumption)
-  return retryRun(operatorStore(database), request, call.operator)
+    await assertResultFits(database, call, target, request.assumption)
+  return retryRun(operatorStore(database, call.keyring), request, call.operator)
 }
 
 function readList({ parameters }: OperationCall, name: string): string[] {
@@ -304,14 +312,17 @@ async function findOwner(call: OperationCall): Promise<Database> {
 }
 
 function present<Run extends WorkflowSummary>(call: OperationCall, run: Run): Run {
-  return withCurrentName(call.work, call.canReadPayloads ? run : redact(run))
+  return withCurrentName(
+    call.work,
+    call.canReadPayloads ? decryptSummary(call.keyring, run) : redact(run),
+  )
 }
 
 function redact<Run extends WorkflowSummary>(run: Run): Run {
   return {
     ...withoutKey(run),
     inputPreview: null,
-    progress: run.progress && { ...run.progress, message: undefined },
+    progress: run.progress && withoutMessage(run.progress),
   }
 }
 
@@ -321,7 +332,7 @@ function withoutPayloads(run: WorkflowDetails): WorkflowDetails {
     step: withoutValues(entry.step),
     received: undefined,
     undo: entry.undo && withoutValues(entry.undo),
-    children: entry.children && { ...entry.children, after: undefined },
+    children: entry.children && { ...entry.children, after: undefined, salt: undefined },
   }))
   const pendingEvents = run.pendingEvents.map((event) => ({ ...event, payload: '' }))
   const failure = run.failure && { ...run.failure, data: undefined }

@@ -4,7 +4,7 @@
  */
 import { usageError } from '../../base/errors/error.ts'
 import type { Database } from '../../db/database.ts'
-import type { Work } from '../../runtime/work.ts'
+import type { OperationTarget } from '../operation.ts'
 import type { RunName } from './run-refusals.ts'
 import { receive } from '../../workflows/received-values.ts'
 import { replayStoredRun } from '../../workflows/releases.ts'
@@ -16,11 +16,12 @@ import { describeProblem } from '../../workflows/values.ts'
 /** Leaves every other mistake in the assumption to the repair. @throws HF_USAGE (effect none); HF_DB_* */
 export async function assertResultFits(
   database: Database,
-  work: Work,
+  { work, keyring }: Pick<OperationTarget, 'work' | 'keyring'>,
   run: RunName,
   { outcome, result, step }: Assumption,
 ): Promise<void> {
-  const replayed = result === undefined ? undefined : await replayStoredRun(database, work, run)
+  const replayed =
+    result === undefined ? undefined : await replayStoredRun(database, work, run, keyring)
   if (result === undefined || replayed === undefined) return
   const { journal, replay } = replayed
   const [failing, other] = journal.failing

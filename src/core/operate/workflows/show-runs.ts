@@ -13,7 +13,7 @@ import {
 import type { JobProgress, WorkPage } from '../../model/jobs/work-filter.ts'
 import { WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
 import { withoutMarks } from '../../model/serialization/stored-json.ts'
-import { INPUT_PREVIEW_SQL, type Selection } from '../search/selection.ts'
+import { decryptPreview, INPUT_PREVIEW_SQL, type Selection } from '../search/selection.ts'
 import { ENDED_AT_SQL, IS_ERASED_SQL } from '../../jobs/columns.ts'
 import { CURSOR_SQL, findPage, type Found } from '../search/search.ts'
 import { EFFECT_WORDS } from '../jobs/effects.ts'
@@ -26,10 +26,21 @@ import type { PendingEvent } from '../../workflows/pending-events.ts'
 import type { Entry } from '../../workflows/states.ts'
 import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from '../../workflows/status.ts'
 import type { ChildEffects } from './step-effects.ts'
-import { type Checkpoint, toJournal, toStoredPhase } from '../../workflows/stored-journal.ts'
+import { type Checkpoint, toJournal, toOutline, toStoredPhase } from '../../workflows/stored-journal.ts'
 import { RUN_PROGRESS_SQL } from '../../workflows/fan-out-progress.ts'
 import { notFound, type RunName } from './run-refusals.ts'
 import { HAS_NAME } from './change-run.ts'
+import type { Keyring } from '../../encryption/keyring.ts'
+import {
+  decryptProgress,
+  decryptToShow,
+  eventPart,
+  isUnreadable,
+  type Place,
+  SHARED_ID_SQL,
+} from '../../encryption/values.ts'
+import { deriveKey } from '../../jobs/idempotency-key.ts'
+import type { Journal } from '../../workflows/journal.ts'
 
 /** One line of a list of runs. Times are milliseconds since the Unix epoch. */
 export interface WorkflowSummary extends RunName {
@@ -134,6 +145,7 @@ export function listRuns(
 interface StoredJournal {
   readonly checkpoint: string | null
   readonly archive: string | null
+  readonly sharedId: string | null
 }
 
 /** A page has this many archived entries, besides those in the run's row. */
@@ -181,6 +193,7 @@ const JOURNAL = `checkpoint::text, (${PAGE_ENTRIES}) as archive, page_start.posi
 /** Selects one run with a page of its steps. $1 and $2 are those of `HAS_NAME`, and $3 is the end of the page. */
 const SHOW = `
   select ${SUMMARY}, ${JOURNAL}, input::text, result::text, cancel_reason as "cancelReason",
+    ${SHARED_ID_SQL} as "sharedId",
     ${CURSOR_SQL} as cursor,
     ${PHASE_SQL} as phase,
     ${IS_ERASED_SQL} as "isErased",
@@ -215,18 +228,51 @@ const SHOW = `
   from hf.job as job, lateral (${PAGE_START}) as page_start
   where ${HAS_NAME}`
 
+function placeOfSummary(
+  keyring: Keyring | undefined,
+  { name, tenant, id }: WorkflowSummary,
+): Place {
+  const jobName = WORKFLOW_JOB_PREFIX + name
+  return { keyring, name: jobName, tenant, id: deriveKey(jobName, id) }
+}
+
+/** Returns a run with its preview and the message of its progress. Its `name` must be the stored one. */
+export function decryptSummary<Run extends WorkflowSummary>(
+  keyring: Keyring | undefined,
+  run: Run,
+): Run {
+  const place = placeOfSummary(keyring, run)
+  return {
+    ...run,
+    inputPreview: decryptPreview(place, run.inputPreview),
+    progress: decryptProgress(place, run.progress),
+  }
+}
+
+/** Without the key, an operator still sees the steps. */
+function readToShow({ checkpoint, archive }: StoredJournal, place: Place): Journal {
+  try {
+    return toJournal(checkpoint, archive, place)
+  } catch (error) {
+    if (!isUnreadable(error)) throw error
+    return toOutline(checkpoint, archive)
+  }
+}
+
 /** Returns one run, with the page of steps that ends before a position. @throws HF_USAGE if it does not exist. */
 export async function showRun(
   database: Database,
   run: RunName,
+  keyring?: Keyring,
   before: number = BEFORE_MAX,
 ): Promise<WorkflowDetails> {
   const {
     rows: [row],
   } = await database.query<WorkflowDetails & StoredJournal>(SHOW, [run.name, run.id, before])
   if (row === undefined) throw notFound(run)
-  const { checkpoint, archive, ...details } = row
-  const { header, phase, entries: loaded } = toJournal(checkpoint, archive)
+  const { checkpoint: _checkpoint, archive: _archive, sharedId, ...details } = row
+  const place = placeOfSummary(keyring, row)
+  const { header, phase, entries: loaded } = readToShow(row, place)
   const start = details.olderBefore ?? 0
   const entries = loaded.filter(
     (each) => isActive(each) || (each.position >= start && each.position < before),
@@ -234,11 +280,13 @@ export async function showRun(
   const { pivot, failure } = toStoredPhase(phase)
   const effects = await readChildEffects((text, params) => database.query(text, params), entries)
   return {
-    ...details,
-    input: details.input && withoutMarks(details.input),
-    result: details.result && formatResult(details.result),
+    ...decryptSummary(keyring, details),
+    input: details.input && withoutMarks(decryptToShow(place, 'input', details.input, sharedId)),
+    result: details.result && formatResult(decryptToShow(place, 'result', details.result)),
     pendingEvents: details.pendingEvents.map((each) =>
-      Object.assign(each, { payload: withoutMarks(each.payload) }),
+      Object.assign(each, {
+        payload: withoutMarks(decryptToShow(place, eventPart(each), each.payload)),
+      }),
     ),
     children: await readChildren(database, entries, effects),
     childEffects: effects.steps,

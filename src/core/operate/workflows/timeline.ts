@@ -21,6 +21,7 @@ import {
   type Setback,
   taskOf,
 } from '../../workflows/states.ts'
+import { isCiphertext } from '../../encryption/ciphertext.ts'
 
 /** A step or its compensation. Times are milliseconds since the Unix epoch. */
 export interface TimelineStep {
@@ -169,7 +170,7 @@ function setbackStatusOf(setback: Setback | undefined): TimelineStep['status'] |
 function resultOf(entry: Entry): Pick<TimelineStep, 'result' | 'event'> {
   const output = savedOutputOf(entry)
   if (!output) return {}
-  if (entry.kind !== 'wait') return { result: formatResult(output) }
+  if (entry.kind !== 'wait' || isCiphertext(output)) return { result: formatResult(output) }
   const { type, payload }: StoredEvent = JSON.parse(output)
   return { event: type, result: withoutMarks(payload) }
 }

@@ -153,7 +153,7 @@ describe('holdfast workflows', () => {
     await assert.rejects(
       assertResultFits(
         rig.trips,
-        serviceContextOf(rig.firstInstance).work,
+        serviceContextOf(rig.firstInstance),
         { name: 'trip', id: 't1' },
         { outcome: 'succeeded', result: '{"reciept":"r7"}', step: undefined },
       ),

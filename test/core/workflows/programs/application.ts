@@ -27,6 +27,7 @@ import type { Seen } from './ledger.ts'
 import { type Run, SECONDS } from './program.ts'
 import { isInSpareReplay } from './spare-replays.ts'
 import { workOf } from '../../../../src/services/context/service-work.ts'
+import type { Keyring } from '../../../../src/core/encryption/keyring.ts'
 
 /** The retries of every step without its own. */
 export const RETRY = { maxAttempts: 3, maxDelay: '8s', maxDuration: '20s' } as const
@@ -132,6 +133,7 @@ export async function startRelease(
   remote: BankClient,
   world: World,
   connections: ConnectionPool,
+  keyring?: Keyring,
 ): Promise<ServiceHost> {
   const bank: BankClient = {
     note: (...note) => void (isInSpareReplay() || remote.note(...note)),
@@ -150,6 +152,7 @@ export async function startRelease(
   const host = assembleHost({
     ...declareRelease(release, bank, world),
     world: { ...world, network },
+    keyring,
     connections,
     worker: { name: 'worker', release: `v${release}`, leaseMs: 5_000 },
     shutdownGraceMs: 1_000,

@@ -37,7 +37,7 @@ export async function runBatch(
   { programs, faults }: Batch,
   isPunctual: boolean,
 ): Promise<BatchResult> {
-  const { world, database } = platform
+  const { world, database, keyring } = platform
   const startMs = world.clock.monotonicMs()
   const nowMs = (): number => world.clock.monotonicMs() - startMs
   const acting: Promise<void>[] = []
@@ -88,7 +88,13 @@ export async function runBatch(
   const { workflowOf } = declareRelease(0, bank, world)
   // A repair replays the old journal to check the operator's result. What that replay receives has no effect.
   const silent: BankClient = { ...bank, note() {} }
-  const deployment = { ...declareRelease(LAST_RELEASE, silent, world), workflowOf, database, world }
+  const deployment = {
+    ...declareRelease(LAST_RELEASE, silent, world),
+    workflowOf,
+    database,
+    world,
+    keyring,
+  }
   const fleet = new Fleet(platform, bank, faults)
   const operator = new Operator(deployment, ledgerOf)
   const isReliable =

@@ -13,28 +13,29 @@ import { operatorStore } from '../../../../src/core/jobs/store.ts'
 import { type Action, isJobKind, runOf } from './program.ts'
 
 /** The last release, as code outside the workers has it. */
-export type Deployment = ReturnType<typeof declareRelease> & Pick<Platform, 'database' | 'world'>
+export type Deployment = ReturnType<typeof declareRelease> &
+  Pick<Platform, 'database' | 'world' | 'keyring'>
 
 /** Opens a run for its tenant. `holdfast.in` is not deterministic, because it spaces notifications in real time. */
 export function openRun(
-  { database, service, workflowOf }: Deployment,
+  { database, service, workflowOf, keyring }: Deployment,
   ledger: Ledger,
   path: string,
 ) {
   const [tenant = '', ...rest] = path.split('/')
   const workflow = workflowOf(ledger.runs.get(path) ?? assert.fail(`${path} is not a run`))
-  const access = { workflow, principal: { id: 'ann', tenant }, onChange() {} }
+  const access = { workflow, principal: { id: 'ann', tenant }, keyring, onChange() {} }
   const workflows: WorkflowWriter = createWorkflowWriter(
     (_, work) =>
       database.transaction({ timeoutMs: 60_000 }, (executor) => work({ ...access, executor })),
-    (_, work) => work({ ...operatorStore(database), tenant, declared: service.jobs }),
+    (_, work) => work({ ...operatorStore(database, keyring), tenant, declared: service.jobs }),
   )
   return { workflows, workflow, id: rest.join('/') }
 }
 
 /** Opens the job of an effect for its tenant. */
 export function openJob(
-  { database, service, world, jobs }: Deployment,
+  { database, service, world, jobs, keyring }: Deployment,
   ledger: Ledger,
   path: string,
 ) {
@@ -43,11 +44,11 @@ export function openJob(
   // `job` returns a `Job`, and its type hides that from applications.
   const job = (isJobKind(via) ? jobs[via] : assert.fail(`${path} is not a job`)) as Job &
     typeof jobs.job
-  const access = { job, world, principal: { id: 'ann', tenant }, onChange() {} }
+  const access = { job, world, principal: { id: 'ann', tenant }, keyring, onChange() {} }
   const writer = createJobWriter(
     (_, work) =>
       database.transaction({ timeoutMs: 60_000 }, (executor) => work({ ...access, executor })),
-    (_, work) => work({ ...operatorStore(database), tenant, declared: service.jobs }),
+    (_, work) => work({ ...operatorStore(database, keyring), tenant, declared: service.jobs }),
   )
   return { jobs: writer, job }
 }

@@ -6,6 +6,7 @@ import type { Database } from '../../../../src/core/db/database.ts'
 import type { BankClient } from './bank.ts'
 import type { Request } from './ledger.ts'
 import { SECONDS } from './program.ts'
+import type { Keyring } from '../../../../src/core/encryption/keyring.ts'
 
 /** What happens to the workers of a batch. */
 export interface Faults {
@@ -27,6 +28,8 @@ export type Worker = (signal: 'SIGKILL' | 'SIGTERM' | 'SIGSTOP' | 'SIGCONT') => 
 export interface Platform extends AsyncDisposable {
   readonly world: World
   readonly database: Database
+  /** The keys of the clients and the operator. */
+  readonly keyring?: Keyring | undefined
   /** Lets a second pass. */
   tick(losesConnections: boolean): Promise<void>
   start(release: number, bank: BankClient): Promise<Worker>

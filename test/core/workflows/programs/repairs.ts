@@ -180,6 +180,8 @@ export class Repairs {
     const { jobs, job } = openJob(this.#deployment, this.#ledgerOf(path), path)
     const request = { name, reason: REASON, ...wanted.options }
     const command = (more: object) => isApplied(this.run('jobs.retry', { ...request, id, ...more }))
+    // An encrypted input cannot be compared.
+    const filterOfCode = this.#deployment.keyring === undefined ? { input: path } : { id }
     // Other jobs of the same run can have the same error.
     const hasOwnError = listed.parent === null && error?.includes(wordOf(path)) === true
     const filter = { ...request, all: true, error: `${wordOf(path)}.` }
@@ -191,7 +193,7 @@ export class Repairs {
           : command({ allow }),
       'code by ID': async (allow) => (await jobs.retry(job, id, { allow })).changed > 0,
       'code by filter': async (allow) =>
-        (await jobs.retry(job, { input: path }, { allow })).changed > 0,
+        (await jobs.retry(job, filterOfCode, { allow })).changed > 0,
       console: (allow) => command({ allow, revision }),
       'console group': async (allow) =>
         (hasOwnError ? await this.#askForGroup(name, path, allow) : undefined) ??

@@ -9,12 +9,24 @@ import { ManualWorld } from '../../../support/manual-world.ts'
 import { startRelease } from './application.ts'
 import type { Platform } from './faults.ts'
 import { intercept, Lockstep } from './lockstep.ts'
+import { Keyring } from '../../../../src/core/encryption/keyring.ts'
 
 /** The part of the round trips that lose their connection, half of them after the statement has run. */
 const LOSS_RATE = 0.02
 
 const reset = (): Error =>
   Object.assign(new Error('The connection was reset.'), { code: 'ECONNRESET' })
+
+const [OLD, NEW] = ['a'.repeat(64), 'b'.repeat(64)]
+
+/** The releases turn the encryption on and rotate its key, while the earlier ones still run. */
+const KEYS_BY_RELEASE = [`none,${OLD},${NEW}`, `${OLD},${NEW},none`, `${NEW},${OLD},none`]
+
+/** The batches with an even seed are encrypted. */
+function keyringOf(seed: number, release: number): Keyring | undefined {
+  const encryptionKeys = KEYS_BY_RELEASE[Math.min(release, KEYS_BY_RELEASE.length - 1)]
+  return seed % 2 === 0 ? new Keyring({ encryptionKeys }) : undefined
+}
 
 /** Opens a platform on an empty database. */
 export async function openSimulatedPlatform(url: string, seed: number): Promise<Platform> {
@@ -51,6 +63,7 @@ export async function openSimulatedPlatform(url: string, seed: number): Promise<
   return {
     world: client.world,
     database,
+    keyring: keyringOf(seed, 1),
     async tick(losesConnections) {
       lossRate = losesConnections ? LOSS_RATE : 0
       await time.settle()
@@ -72,10 +85,16 @@ export async function openSimulatedPlatform(url: string, seed: number): Promise<
         await stopped?.promise
         return makeUnreliable(await process.connections.acquire(waitMs))
       }
-      const host = await startRelease(release, bank, process.world, {
-        ...process.connections,
-        acquire,
-      })
+      const host = await startRelease(
+        release,
+        bank,
+        process.world,
+        {
+          ...process.connections,
+          acquire,
+        },
+        keyringOf(seed, release),
+      )
       running.add(process)
       return (signal) => {
         if (signal === 'SIGTERM') {

@@ -20,6 +20,7 @@ import {
   sleep,
   type TelemetryListener,
   workOf,
+  findKeyring,
 } from 'holdfast/internal'
 
 import { createConnectionPool, type DatabaseServer } from '../database/server.ts'
@@ -80,6 +81,8 @@ export function createWorkClient(
   client: Incarnation,
   observers: {
     readonly onTelemetry: TelemetryListener
+    /** The variables of the workers, which may have their keys. */
+    readonly environment: Readonly<Record<string, string | undefined>> | undefined
     /** Wraps each call. `operation` is a name such as `worker#welcome`. */
     readonly track: <T>(operation: string, call: () => Promise<T>) => Promise<T>
     /** Returns the workers of a database. */
@@ -90,6 +93,7 @@ export function createWorkClient(
   const application = applicationOf(system)
   return createHoldfast({
     application,
+    keyring: findKeyring(observers),
     waits: { world: { clock: world.clock, timers: client.pollTimers } },
     onTelemetry: (_subject, event) => observers.onTelemetry(event),
     async transact(subject, work) {

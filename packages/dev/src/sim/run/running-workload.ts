@@ -81,6 +81,7 @@ export class RunningWorkload {
       override: createOverrider(workers.system, cluster.servers, incarnation),
       holdfast: createWorkClient(workers.system, cluster.servers, incarnation, {
         onTelemetry,
+        environment: options.environment,
         track: (operation, call) => limiter.run(() => recorder.track(operation, call)),
         findWorker: (database) => workers.find(database),
       }),

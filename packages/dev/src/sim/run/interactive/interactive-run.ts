@@ -93,6 +93,7 @@ export class InteractiveRun {
   readonly #network: SimulatedNetwork
   readonly #shards: Shards
   readonly #cluster: Cluster
+  readonly #environment: Environment | undefined
   readonly #handlerFailures: HandlerFailures
   readonly #sessionOwner: Process
   readonly #sessionOwnerStarted = Promise.withResolvers<void>()
@@ -108,6 +109,7 @@ export class InteractiveRun {
   #driving: Promise<void> | undefined
 
   constructor(system: System, prepared: readonly PreparedDatabase[], options: InteractiveOptions) {
+    this.#environment = options.environment
     const scheduler = this.#scheduler
     const faults = new Faults({ seed: SEED, allowed: [], only: undefined, onInject: ignore })
     const shared = { seed: SEED, system, scheduler, faults }
@@ -322,6 +324,7 @@ export class InteractiveRun {
       sql: createSqlFunction(createQuerier(this.#cluster.servers, incarnation)),
       holdfast: createWorkClient(this.#system, this.#cluster.servers, incarnation, {
         onTelemetry: ignore,
+        environment: this.#environment,
         track: (_, call) => call(),
         findWorker: () => undefined,
       }),
