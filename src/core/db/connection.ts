@@ -98,7 +98,7 @@ export interface Connection {
 export interface Lifeline {
   /** The process ID that the server has announced. */
   readonly pid: number
-  /** The TCP port at this end, if there is one. */
+  /** The TCP port at this end. It is missing on a Unix socket, and if any connection of the pool leads to a pooler. */
   readonly port: number | undefined
   readonly ended: Promise<void>
   /** Keeps it open until the result is called, even if its pool closes. It then does not keep the process alive. */

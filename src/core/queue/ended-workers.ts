@@ -35,20 +35,35 @@ const IS_OF_WORKER = `coalesce(
   concat(item.id, '/', item.attempt_history -> -1 ->> 'attempt') = any(lifeline.abandoned)
 )`
 
+/** Returns the `from` list and the first conditions that select each running `item` of the queues `$1` and `$2`. */
+const runningSql = ({ table }: WorkTable): string => `
+  ${queuesSql('$1', '$2')}, hf.${table} as item
+  where name = wanted
+    and status = 'running'
+    and ${USE_TIMER_INDEX}
+    and version <= declared_version
+    and ${IS_OWNED}`
+
+/** True if the end of the worker in the row `lifeline` has interrupted the `item`. */
+const IS_INTERRUPTED = `${IS_OF_WORKER}
+  and item.started_at < lifeline.ended_at
+  and greatest(item.started_at, lifeline.seen_at) > lifeline.ended_at - ${SILENCE_MAX_SQL}`
+
 /** What a look has found. */
 interface Look {
   readonly hasPeers: boolean
   /** True if a worker that has a row and has not ended is running items of these queues. */
   readonly isWatching: boolean
+  /** The workers whose grace has passed, and that still have items. A takeover skips the locked ones. */
   readonly ended: readonly string[]
   /** The time until the next grace ends. */
   readonly dueInMs: number | null
   readonly connections: number
 }
 
-/** Marks the rows whose connections are gone, and selects a `Look`. `$1` is this worker, and `$2` has its names. */
+/** Marks the rows whose connections are gone, and selects a `Look`. `$3` is this worker. */
 const lookSql = memoize(
-  ({ table }) => `
+  (kind: WorkTable) => `
   with server as materialized (
     select ${SERVER_STATE_SQL} as state, numbackends
     from pg_stat_database
@@ -58,11 +73,13 @@ const lookSql = memoize(
   peer as materialized (
     select worker,
       abandoned,
+      seen_at,
+      coalesce(ended_at, now()) as ended_at,
       coalesce(ended_at, now()) + interval '${GRACE_MS} ms' - now() as grace,
       not exists (select from unnest(pids) as own, pg_stat_get_activity(own)) as is_gone,
       server_state = state and coalesce(ended_at, now()) > now() - interval '1 minute' as is_valid
     from hf.lifeline, server
-    where worker <> $1
+    where worker <> $3
   ),
 
   locked as materialized (
@@ -70,7 +87,7 @@ const lookSql = memoize(
     from hf.lifeline
     join peer using (worker)
     where is_gone
-      and (ended_at is null or not is_valid)
+      and (lifeline.ended_at is null or not is_valid)
     for update of lifeline skip locked
   ),
 
@@ -83,56 +100,46 @@ const lookSql = memoize(
   removed as (
     delete from hf.lifeline
     where worker in (select worker from locked where not is_valid)
+  ),
+
+  ended as materialized (
+    select worker, grace
+    from peer as lifeline
+    where is_gone
+      and is_valid
+      and exists (select from ${runningSql(kind)} and ${IS_INTERRUPTED})
   )
 
   select
     exists (select from peer where not is_gone) as "hasPeers",
     exists (select from peer where not is_gone) and exists (
       select
-      from hf.${table} as item
-      where name = any($2::text[])
-        and status = 'running'
-        and ${USE_TIMER_INDEX}
+      from ${runningSql(kind)}
         and exists (select from peer as lifeline where not is_gone and ${IS_OF_WORKER})
     ) as "isWatching",
-    to_json(array(select worker from peer where is_gone and is_valid and grace <= '0')) as ended,
-    (
-      select (extract(epoch from min(grace)) * 1000)::float8
-      from peer
-      where is_gone and is_valid and grace > '0'
-    ) as "dueInMs",
+    to_json(array(select worker from ended where grace <= '0')) as ended,
+    (select (extract(epoch from min(grace)) * 1000)::float8 from ended where grace > '0') as "dueInMs",
     (select numbackends from server) as connections`,
 )
 
-/** Selects each `ExpiredItem`. `$1` and `$2` have the names and versions of the queues, and `$3` the ended workers. */
+/** Takes over the items of the workers in `$3`, and selects each. */
 const takeOverSql = memoize(
   (kind: WorkTable) => `
   with due as materialized (
     select item.ctid as row_address, true as was_leased, item.owner is not null as is_crash
-    from ${queuesSql('$1', '$2')}, hf.${kind.table} as item
-    where name = wanted
-      and status = 'running'
-      and ${USE_TIMER_INDEX}
-      and version <= declared_version
-      and ${IS_OWNED}
-      and exists (
-        select
-        from hf.lifeline
-        where worker = any($3::text[])
-          and ${IS_OF_WORKER}
-          and item.started_at < ended_at
-          and greatest(item.started_at, seen_at) > ended_at - ${SILENCE_MAX_SQL}
-      )
+    from ${runningSql(kind)}
+      and exists (select from hf.lifeline where worker = any($3::text[]) and ${IS_INTERRUPTED})
       and not (${kind.wouldWaitSql ?? 'false'})
     limit ${BATCH_ROWS}
     for no key update of item skip locked
   ),
   woken as (${wakeSql(kind, PROCESS_ENDED)})
-  select name, id, status
+  select name, id, status, is_crash as "isCrash"
   from woken
-  where is_crash
   order by id`,
 )
+
+type Taken = ExpiredItem & { readonly isCrash: boolean }
 
 /** The worker that watches. */
 export interface Watcher {
@@ -147,8 +154,6 @@ export class EndedWorkers {
   readonly #context: Runtime
   readonly #kind: WorkTable
   readonly #watcher: Watcher
-  /** The ended workers whose items have been taken over. */
-  #handled: ReadonlySet<string> = new Set()
   #hasPeers = false
   #isWanted = false
   /** True from the start of a look until the end of the pause that follows it. */
@@ -189,22 +194,17 @@ export class EndedWorkers {
   /** Returns the time until the next look may begin. */
   async #look(database: Database): Promise<number> {
     const { id, queues } = this.#watcher
-    const found = await selectOne<Look>(database, lookSql(this.#kind), id, namesOf(queues))
-    const ended = found.ended.filter((each) => !this.#handled.has(each))
-    if (ended.length > 0 && !this.#isStopped) await this.#takeOver(database, ended)
-    this.#handled = new Set(found.ended)
+    const params = [namesOf(queues), versionsOf(queues)]
+    const found = await selectOne<Look>(database, lookSql(this.#kind), ...params, id)
+    const hasEnded = found.ended.length > 0
+    if (hasEnded && !this.#isStopped) {
+      const taken = await select<Taken>(database, takeOverSql(this.#kind), ...params, found.ended)
+      if (taken.length > 0) this.#watcher.onTakenOver(taken.filter(({ isCrash }) => isCrash))
+    }
     this.#hasPeers = found.hasPeers
-    this.#isWanted ||= found.isWatching || found.dueInMs !== null
+    this.#isWanted ||= found.isWatching || hasEnded || found.dueInMs !== null
     const { min, perConnection, max } = INTERVAL_MS
     const intervalMs = Math.min(Math.max(min, perConnection * found.connections), max)
     return Math.ceil(found.dueInMs ?? intervalMs)
-  }
-
-  async #takeOver(database: Database, ended: readonly string[]): Promise<void> {
-    const { queues } = this.#watcher
-    const params = [namesOf(queues), versionsOf(queues), ended]
-    const crashed = await select<ExpiredItem>(database, takeOverSql(this.#kind), ...params)
-    this.#watcher.onTakenOver(crashed)
-    if (crashed.length === BATCH_ROWS) await this.#takeOver(database, ended)
   }
 }

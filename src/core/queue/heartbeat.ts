@@ -75,11 +75,6 @@ export class LeaseKeeper {
     return [...this.#held].map(({ attempt }) => attempt)
   }
 
-  /** The heartbeat's own connection, once it has started. */
-  get dedicated(): Database | undefined {
-    return this.#dedicated
-  }
-
   /** `worker` begins the `owner` of each lease. */
   start(worker: string): void {
     const { database } = this.#context

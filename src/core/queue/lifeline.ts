@@ -5,7 +5,8 @@
  *
  * Invariants:
  *   only-unbroken-connections-prove: A worker has a row only if the server sees the port from which it has connected.
- *     A proxy or a pooler has a port of its own, and its restart would look like the end of the process.
+ *     A proxy or a pooler has a port of its own, and its restart would look like the end of the process. A Unix socket
+ *     has no port, so it could hide one.
  *   two-connections-must-end: A row names the listener's connection and the one that has written the row. A firewall
  *     can reset the first without the worker's knowledge, and the worker closes the second after a timeout.
  *   live-worker-withdraws: A worker whose lifeline ends deletes its row at once. So does one that stops, unless it has
@@ -29,10 +30,17 @@ const CONFIRM_MS = 3_000
 /** Items that end sooner cause no statement. */
 const FIRST_CONFIRM_MS = 100
 
-/** The first write after a cut may get a connection that was cut too. */
-const RETRIES = { count: 4, delayMs: 50 }
+/** The pauses between the attempts to withdraw: short during the grace, and then for as long as the row counts. */
+const RETRY_MS: readonly number[] = [50, 50, 100, 100, 100, 100, 500, 1_000, 2_000, 4_000, 5_000]
 
-const TIMEOUT = { timeoutMs: 1_000 }
+/** A write may take as long as a renewal, unless a shutdown waits for it. */
+const TIMEOUT_MS = { usual: 3_000, atStop: 1_000 }
+
+/** False if the application has made the server give up a silent client sooner than `ended-workers.ts` expects. */
+const WAITS_FOR_SILENT_CLIENTS = `
+  current_setting('tcp_user_timeout')::int not between 1 and 14999
+  and current_setting('tcp_keepalives_idle')::bigint
+    + current_setting('tcp_keepalives_interval')::bigint * current_setting('tcp_keepalives_count')::int >= 15`
 
 /** `$1` is the worker's ID, `$2` and `$3` are the process ID and the port of its lifeline, and `$4` is `abandoned`. */
 const CONFIRM_SQL = `
@@ -42,6 +50,7 @@ const CONFIRM_SQL = `
     from pg_stat_get_activity($2), pg_stat_database
     where client_port = $3
       and datname = current_database()
+      and ${WAITS_FOR_SILENT_CLIENTS}
       -- In a truncated schema, a row would look like the beginning of a restore.
       and not (${IS_UNRECORDED_SQL})
     on conflict (worker) do update
@@ -58,17 +67,12 @@ const CONFIRM_SQL = `
 
 const WITHDRAW_SQL = `delete from hf.lifeline where worker = $1`
 
-/** The server's `client_port` for a Unix socket. */
-const NO_PORT = -1
-
 /** What the row says about a worker. */
 export interface LifelineOwner {
   readonly id: string
   isRunningItems(): boolean
   /** Lists the values of the column `abandoned`. */
   listAbandoned(): readonly string[]
-  /** The connection of the heartbeat, if there is one. */
-  readonly dedicated: Database | undefined
 }
 
 /** The row of one worker. */
@@ -93,6 +97,7 @@ export class LifelineRecord {
 
   /** Call it for each new connection of the listener. */
   onLifeline(lifeline: Lifeline): void {
+    if (lifeline.port === undefined) return
     this.#lifeline = lifeline
     void lifeline.ended.then(() => {
       if (this.#lifeline !== lifeline) return undefined
@@ -108,8 +113,8 @@ export class LifelineRecord {
   }
 
   /** Writes the row as soon as an earlier write has ended. It never rejects. */
-  update(retries: number = RETRIES.count): Promise<void> {
-    if (!this.#isWriteWaiting) this.#writing = this.#writing.then(() => this.#update(retries))
+  update(failures = 0): Promise<void> {
+    if (!this.#isWriteWaiting) this.#writing = this.#writing.then(() => this.#update(failures))
     this.#isWriteWaiting = true
     return this.#writing
   }
@@ -127,6 +132,11 @@ export class LifelineRecord {
     return isRunning || this.#owner.listAbandoned().length > 0
   }
 
+  /** True if the row has outlived its lifeline, although this worker can still have work. */
+  get #isCutOff(): boolean {
+    return this.#lifeline === undefined && (!this.#isStopped || this.#isBusy)
+  }
+
   #schedule(delayMs: number): void {
     if (this.#lifeline === undefined || this.#isScheduled) return
     this.#isScheduled = true
@@ -136,18 +146,15 @@ export class LifelineRecord {
     })
   }
 
-  async #update(retries: number): Promise<void> {
+  async #update(failures: number): Promise<void> {
     this.#isWriteWaiting = false
     if (this.#isStopped && !this.#isBusy) this.#lifeline = undefined
     try {
       if (this.#lifeline !== undefined || this.#mayHaveRow) await this.#write()
     } catch {
-      // lost-row-only-delays
-      if (retries > 0 && !this.#isStopped)
-        this.#context.world.timers.afterUnref?.(
-          RETRIES.delayMs,
-          () => void this.update(retries - 1),
-        )
+      const pauseMs = RETRY_MS[failures]
+      if (pauseMs !== undefined && this.#isCutOff)
+        this.#context.world.timers.afterUnref?.(pauseMs, () => void this.update(failures + 1))
     }
     if (this.#isBusy) this.#schedule(CONFIRM_MS)
     if (this.#lifeline !== undefined) return
@@ -157,9 +164,8 @@ export class LifelineRecord {
 
   async #write(): Promise<void> {
     const { database } = this.#context
-    // An idle worker does not open the heartbeat's connection. A busy one must not wait for its pool.
-    if (!this.#hasLostConnections)
-      return this.#send((this.#isBusy ? this.#owner.dedicated : undefined) ?? database)
+    // After a cut, the pool may be busy or have dead connections. The heartbeat's one is left to the renewals.
+    if (!this.#hasLostConnections && !this.#isCutOff) return this.#send(database)
     const own = database.openDedicated?.()
     await this.#send(own ?? database).finally(() => own?.close())
   }
@@ -173,9 +179,10 @@ export class LifelineRecord {
         ? { text: WITHDRAW_SQL, params: [id] }
         : {
             text: CONFIRM_SQL,
-            params: [id, lifeline.pid, lifeline.port ?? NO_PORT, this.#owner.listAbandoned()],
+            params: [id, lifeline.pid, lifeline.port, this.#owner.listAbandoned()],
           }
-    const [result] = await database.queryAll([{ ...statement, isPlannedOnce: true }], TIMEOUT)
+    const timeoutMs = this.#isStopped ? TIMEOUT_MS.atStop : TIMEOUT_MS.usual
+    const [result] = await database.queryAll([{ ...statement, isPlannedOnce: true }], { timeoutMs })
     this.#mayHaveRow = lifeline !== undefined && result?.rows.length === 1
     if (!this.#mayHaveRow && this.#lifeline === lifeline) this.#lifeline = undefined
   }

@@ -237,7 +237,6 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       id,
       isRunningItems: () => this.#leases.attempts.length > 0,
       listAbandoned: () => this.#abandoned.attempts,
-      dedicated: this.#leases.dedicated,
     })
     const others = new EndedWorkers(this.#context, this.#kind, {
       id,

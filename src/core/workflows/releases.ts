@@ -9,7 +9,7 @@
  *   checked-release-replays-nothing: A start takes no sample if the previous one had the same `HOLDFAST_RELEASE` and
  *     the same workflows. It could not be refused.
  *   known-code-can-start-again: Code that may have started before can start again, in any combination of workflows. It
- *     parks and reports such runs at once.
+ *     parks and reports such runs at once, or when they are due if its release has been checked before.
  *   releases-check-only-declared-workflows: A starting release checks and parks only the names and versions that it
  *     declares. Other runs may belong to another program or to a newer release. If they do not, they are reported as
  *     orphaned when they are due.

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Client } from 'pg'
 import { freshPostgresUrl } from '../../support/databases.ts'
 import { eventually } from '../../support/eventually.ts'
 import { queryOnce } from '../../support/postgres-cluster.ts'
@@ -26,7 +27,15 @@ test('the job of a killed worker continues on a worker that is running, and on o
   const { url, first } = await start(stack)
   const second = await startProcess(stack, url)
 
+  // The first takeover finds the job locked.
+  const locker = new Client(url)
+  await locker.connect()
+  stack.defer(() => locker.end())
+  await locker.query('begin; select from hf.job for update')
   await first.kill()
+  const isOverdue = `select from hf.lifeline where ended_at < now() - interval '1 s'`
+  await eventually(async () => (await countRows(url, isOverdue)) === 1)
+  await locker.query('rollback')
   await eventually(() => second.started.length === 1)
   assert.deepEqual(await queryOnce(url, FAILURES), [
     { crashes: 1, message: 'The process of its worker has ended' },
@@ -79,6 +88,22 @@ test('a frozen worker keeps its job although an operator ends its connections', 
 
   await eventually(async () => (await countRows(url, OWNER_ROW)) === 0)
   assert.deepEqual(await queryOnce(url, FAILURES), [{ crashes: 0, message: null }])
+})
+
+test('the server does not end the lifeline of a frozen worker for being idle', async () => {
+  await using stack = new AsyncDisposableStack()
+  const url = await freshPostgresUrl('workflows')
+  await queryOnce(
+    url,
+    `alter database ${new URL(url).pathname.slice(1)} set idle_session_timeout = '2s'`,
+  )
+  const first = await startBusyProcess(stack, url)
+  await eventually(async () => (await countRows(url, OWNER_ROW)) === 1)
+
+  first.child.kill('SIGSTOP')
+
+  const idle = `${OWNER_ROW} join pg_stat_activity on pid = pids[1] where state_change < now() - interval '3 s'`
+  await eventually(async () => (await countRows(url, idle)) === 1)
 })
 
 test('a worker that was silent for so long that the server may have given it up keeps its lease', async () => {

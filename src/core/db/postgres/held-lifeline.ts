@@ -18,7 +18,7 @@ export class HeldLifeline implements Lifeline {
     connection.onClosed = resolve
     this.#connection = connection
     this.pid = Number(connection.processId)
-    this.port = connection.localPort
+    this.port = connection.session?.isPooled === false ? connection.localPort : undefined
     this.ended = promise
   }
 

@@ -75,7 +75,8 @@ export class ListenConnector {
           `${description} has not passed on a test notification, so it may be a pooler in transaction mode`,
         )
       }
-      direct.session = { ...session, schema: (pooled.session ?? session).schema }
+      const { schema, isPooled } = pooled.session ?? session
+      direct.session = { ...session, schema, isPooled: isPooled || session.isPooled }
       return direct
     } catch (error) {
       direct?.destroy()

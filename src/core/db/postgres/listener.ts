@@ -93,7 +93,10 @@ export class Listener {
         await this.#changed.wait(TIMERS, LIVENESS_CHECK_MS)
         continue
       }
-      await connection.script(`listen "${nameOf(next)}"`)
+      // The server must not end a lifeline while the event loop is blocked.
+      const isLifeline = next.onLifeline !== undefined && lifeline.port !== undefined
+      const setting = isLifeline ? 'set idle_session_timeout = 0; ' : ''
+      await connection.script(`${setting}listen "${nameOf(next)}"`)
       served.add(next)
       next.onLifeline?.(lifeline)
       next.onNotification('')
