@@ -52,6 +52,7 @@ export type {
   ScheduleSnapshot,
 } from './core/model/jobs/job-client.ts'
 export type { JobProgress } from './core/model/jobs/work-filter.ts'
+export type { JobBatchContext } from './core/model/jobs/job-batch.ts'
 export type { JobContext } from './core/model/jobs/job-context.ts'
 export { job, type Job, type JobOptions } from './core/model/jobs/job.ts'
 export type {

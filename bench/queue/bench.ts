@@ -9,6 +9,7 @@ import { jobWorkers, jobWorkersSlowCommit } from './scale-out.ts'
 const POOLER = { hasPooler: true }
 const DELAY = { delayMs: 20 }
 const DEFAULTS = { usesDefaults: true }
+const ORDERED = { ...DEFAULTS, writesRow: true, hasOneType: true }
 
 /** The benchmarks by name. Slower variants of `drain` have smaller backlogs. */
 export const queueBenchmarks: Readonly<Record<string, Benchmark>> = {
@@ -21,7 +22,10 @@ export const queueBenchmarks: Readonly<Record<string, Benchmark>> = {
   'drain-million': largeBacklog(1_000_000),
   'drain-tenants': drain(10_000, { tenants: 'one per job', hasOneType: true }),
   'drain-write': drain(70, { writesRow: true }),
+  'drain-write-one-type': drain(5_000, { writesRow: true, hasOneType: true }),
   'drain-write-default': drain(50, { ...DEFAULTS, writesRow: true }),
+  'drain-ordered': drain(3_000, { ...ORDERED, keys: 1_000 }),
+  'drain-ordered-hot-key': drain(1_000, { ...ORDERED, keys: 1 }),
   'drain-pooler': drain(200, POOLER),
   'drain-delay': drain(100, DELAY),
   'job-latency': jobLatency({}),

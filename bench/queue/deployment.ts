@@ -73,7 +73,9 @@ function describeVariant({ hasPooler, delayMs, commitMs, usesDefaults }: Variant
 }
 
 /** Returns the roles by subject. Only PostgreSQL queues are peers. BullMQ is omitted if only PostgreSQL is affected. */
-function queueRoles({ hasPooler, commitMs }: Variant): Readonly<Record<string, Role>> {
+function queueRoles({ hasPooler, commitMs, keys }: Variant): Readonly<Record<string, Role>> {
+  if (keys !== undefined)
+    return { 'ordered events': 'baseline', 'ordered jobs': 'other', 'ordered batches': 'other' }
   return {
     'pg-boss': 'peer',
     'graphile-worker': 'peer',

@@ -12,6 +12,7 @@ const SLOW_POLLER_JOBS_PER_TYPE = 4
 
 /** Further ways to write a row exactly once. They are not peers, so that each has its own ratio. */
 const WRITERS = {
+  'holdfast, batch': 'other',
   'holdfast, defer': 'other',
   'graphile-worker, transaction': 'other',
   'pg-boss, transaction': 'other',
@@ -22,7 +23,11 @@ const WRITERS = {
 export function drain(jobsPerType: number, variant: Variant): Benchmark {
   const types = variant.hasOneType ? 'one type' : `each of ${backlogTypes(variant).length} types`
   const tenants = variant.tenants === 'one per job' ? ' with a tenant each' : ''
-  const backlog = `${jobsPerType} jobs of ${types}${tenants}`
+  const keys =
+    variant.keys === undefined
+      ? ''
+      : ` with ${variant.keys} ordered ${variant.keys === 1 ? 'key' : 'keys'}`
+  const backlog = `${jobsPerType} jobs of ${types}${tenants}${keys}`
   const work = variant.writesRow ? 'write a row exactly once' : 'do nothing'
   return compareQueues(variant, {
     description: `a worker completes ${backlog}, which ${work}`,

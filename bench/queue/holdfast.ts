@@ -11,7 +11,27 @@ const FAST_SETTINGS = { concurrency: 500 }
 
 const Input = z.object({ orderId: z.string(), sentMs: z.number(), tenant: z.string().optional() })
 
+/** This subject has the default settings in every variant. */
+const BATCH = 'holdfast, batch'
+
+function declareBatchJob(name: string, onStarted: OnStarted) {
+  return job({
+    name,
+    input: Input,
+    batch: {
+      run({ items, complete }) {
+        for (const { input } of items) void onStarted(input)
+        const ids = items.map(({ input }) => input.orderId)
+        return complete(({ tx }) =>
+          tx.query('insert into shipments select unnest($1::text[])', [ids]),
+        )
+      },
+    },
+  })
+}
+
 function declareJobs({ subject, writesRow, hasShortRetention }: Settings, onStarted: OnStarted) {
+  if (subject === BATCH) return TYPES.map((name) => declareBatchJob(name, onStarted))
   const write = subject.endsWith('defer') ? 'defer' : 'query'
   return TYPES.map((name) =>
     job({
@@ -28,6 +48,9 @@ function declareJobs({ subject, writesRow, hasShortRetention }: Settings, onStar
     }),
   )
 }
+
+const usesDefaults = (settings: Settings): boolean =>
+  settings.usesDefaults === true || settings.subject === BATCH
 
 /** The subjects whose name begins with `holdfast`. */
 export const holdfast: Library = {
@@ -55,13 +78,13 @@ export const holdfast: Library = {
 
   startWorker: (settings, onStarted) =>
     startWorker({
-      ...(!settings.usesDefaults && FAST_SETTINGS),
+      ...(!usesDefaults(settings) && FAST_SETTINGS),
       jobs: declareJobs(settings, onStarted),
       environment: {
         NODE_ENV: 'production',
         DATABASE_URL: settings.url,
         DATABASE_LISTEN_URL: settings.listenUrl,
-        HOLDFAST_DB_POOL_SIZE: settings.usesDefaults ? undefined : String(WORKER_POOL_SIZE),
+        HOLDFAST_DB_POOL_SIZE: usesDefaults(settings) ? undefined : String(WORKER_POOL_SIZE),
       },
     }),
 }

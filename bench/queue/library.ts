@@ -34,6 +34,8 @@ export interface Variant {
   readonly tenants?: 'one per job' | 'large and small'
   /** Whether a backlog has only the first of the types. */
   readonly hasOneType?: boolean
+  /** If it is set, the subjects are ordered work with this many keys, and no other queue takes part. */
+  readonly keys?: number
   /** Whether Holdfast keeps a finished job for only 30 seconds. */
   readonly hasShortRetention?: boolean
 }
@@ -95,6 +97,7 @@ const noJob: Library = {
 export async function loadLibrary(subject: string): Promise<Library> {
   process.env['NODE_ENV'] = 'production'
   if (subject === 'no job') return noJob
+  if (subject.startsWith('ordered')) return (await import('./ordered.ts')).ordered
   if (subject.startsWith('holdfast')) return (await import('./holdfast.ts')).holdfast
   return loadPeer('queues.js', 'libraries', subject)
 }

@@ -151,6 +151,40 @@ describe('the library on Citus', () => {
     await citus.query('drop schema if exists hf cascade')
   })
 
+  test('an ordered batch writes once, although a worker misses its commit and one job fails at first', async () => {
+    const pool = openPool()
+    const ids = ['batch-1', 'batch-2', 'batch-3', 'batch-4']
+    const payAll = job({
+      name: 'payAll',
+      db: pool,
+      input: z.string(),
+      key: () => 'all',
+      ordered: true,
+      retry: ['0s'],
+      batch: {
+        run: ({ items, complete }) =>
+          complete(async ({ tx }) => {
+            for (const { input, attempt } of items) {
+              if (input === 'batch-3' && attempt === 1) throw new Error('Not yet.')
+              const previous = ids[ids.indexOf(input) - 1]
+              if (previous !== undefined) assert.equal(await count(tx, previous), 1)
+              await insert(tx, input)
+            }
+          }),
+      },
+    })
+    const worker = await start({ pool, jobs: [payAll] })
+    withholdCommitsForLong()
+
+    await worker.jobs.enqueueMany(
+      payAll,
+      ids.map((input) => ({ input })),
+    )
+
+    await eventually(async () => (await worker.jobs.overview(payAll)).counts.completed.count === 4)
+    for (const id of ids) assert.equal(await count(pool, id), 1)
+  })
+
   test("a job's next transaction sees a write whose commit a worker has missed", async () => {
     const pool = openPool()
     const ensure = job({

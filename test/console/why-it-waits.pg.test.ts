@@ -102,6 +102,37 @@ test('each limit is named, and so is the job with the same unique key', async (t
   await expect(sync, second)
 })
 
+test('an ordered job names the job that holds its key, and how to skip that', async (t) => {
+  const { start, expect, operate } = await open(t)
+  const track = job({
+    name: 'track',
+    ...keyed,
+    ordered: true,
+    retry: ['1h'],
+    run: ({ attempt, fail: giveUp }) => (attempt === 1 ? fail() : giveUp('no')),
+  })
+  const flush = job({ name: 'flush', batch: { maxWait: '1h', run() {} } })
+  const worker = await start({ jobs: [track, flush] })
+  const first = await worker.jobs.enqueue(track, 'secret')
+  const second = await worker.jobs.enqueue(track, 'secret')
+
+  const [reason] = await expect(track, second, /^earlier-item: .*waits for a retry.*cancel it/)
+  assert.equal(reason?.jobId, first.id)
+  await worker.jobs.runNow(track, first.id)
+  await expect(track, second, /^earlier-item: .*has failed.*dismiss it/)
+  assert.match(
+    (await operate('jobs.show', { name: 'track', id: first.id })).remark ?? '',
+    /holds back its key/,
+  )
+  await worker.jobs.dismiss(track, first.id)
+  await expect(track, second, /^delay: .*retry after/)
+
+  const waiting = await worker.jobs.enqueue(flush)
+  await expect(flush, waiting, /^delay: .*batch to fill/)
+  await worker.settle()
+  assert.equal((await worker.jobs.get(flush, waiting.id))?.status, 'completed')
+})
+
 test('a missing worker is reported, and a limit that one release lacks is not blamed', async (t) => {
   const { start, expect, database } = await open(t)
   const mail = job({ name: 'mail', rate: { max: 1, per: '1h' }, run() {} })

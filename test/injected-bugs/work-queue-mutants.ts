@@ -138,7 +138,7 @@ export const workQueueMutants: readonly Mutant[] = [
   {
     number: 'M111',
     description: 'a claim does not count its own items against the limit of their key',
-    patches: [patchLane('claim.scopes := claim.scopes ||', 'perform claim.scopes ||')],
+    patches: [patchClaim('claim.scopes := claim.scopes ||', 'perform claim.scopes ||')],
     killedBy: claimTest('a claim that meets a key twice stays within the limit'),
   },
   {

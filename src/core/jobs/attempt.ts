@@ -64,6 +64,7 @@ import type { FailedWork, JobChange } from '../telemetry/events.ts'
 import { parseTraceparent } from '../telemetry/trace-context.ts'
 import { judgeProposal, parkRefused } from './assumed-results.ts'
 import { type AttemptCounts, countInterruption, noteOverdue, setCountSql } from './attempt-notes.ts'
+import { reportChange } from './attempt-reports.ts'
 import { findKeyChange, type KeyChange } from './current-key.ts'
 import type { JobParent } from './enqueue.ts'
 import { commitFenced, toWriteError, TRANSACTION_MS } from './fenced-commit.ts'
@@ -101,6 +102,8 @@ export interface ClaimedJob extends ClaimedItem {
     readonly follower?: string
     /** True if the SQL function `hf.enqueue` has stored the input. */
     readonly isUnparsed?: boolean
+    /** True if it has a place in the order of its key (`order.ts`). */
+    readonly isOrdered?: boolean
     /** The `priority` with which a run was started, unless that is 0. */
     readonly priority?: number
     /** Set if it was started from a declaration without `run` (`retention.ts`). */
@@ -115,6 +118,8 @@ export interface ClaimedJob extends ClaimedItem {
   readonly isUnwanted: boolean
   /** The start of the first inconclusive attempt that nothing has settled. */
   readonly unansweredSinceMs: number | null
+  /** The most jobs of a batch that it may be in, or null for any number. */
+  readonly batchLimit: number | null
   readonly runId: string | null
   readonly wakes: number
   readonly error: string | null
@@ -139,6 +144,12 @@ export interface AttemptOptions {
   readonly statistics: AttemptStatistics | undefined
 }
 
+/** The call of a batch, of which an attempt only stores the outcome for one job. */
+interface SharedCall {
+  readonly runner: FunctionRunner
+  readonly operation: BackgroundOperation
+}
+
 type Work<T> = (context: never) => T | PromiseLike<T>
 
 /** One of the job's transactions. `work` returns what its fence saves. */
@@ -149,7 +160,7 @@ interface JobTransaction {
 }
 
 /** The value of `complete`. */
-class Completion implements AttemptEnding {
+export class Completion implements AttemptEnding {
   readonly '~ending' = true
   readonly work: Work<unknown>
   readonly options: JobTransactionOptions | undefined
@@ -181,7 +192,7 @@ const LOCK_JOB = `
     and not exists (${SELECT_FOLLOWER})
   for update nowait`
 
-/** One attempt. Call `run` once. */
+/** One attempt. Call `run` once, or with a `SharedCall` either `conclude` or `refuse`. */
 export class Attempt implements WorkAttempt {
   readonly options: AttemptOptions
   hasNewProgress = false
@@ -209,7 +220,7 @@ export class Attempt implements WorkAttempt {
   /** The error of a transaction whose outcome is unknown (unknown-commit-ends-the-attempt). */
   #unknownCommit: HoldfastError | undefined
 
-  constructor(options: AttemptOptions, slot: Slot) {
+  constructor(options: AttemptOptions, slot: Slot, shared?: SharedCall) {
     const { runtime, job, claimed } = options
     this.options = options
     this.#slot = slot
@@ -217,11 +228,13 @@ export class Attempt implements WorkAttempt {
     this.#checkpoint = claimed.checkpoint
     this.#failures = claimed.failures
     this.#unansweredSinceMs = this.#isOneTransaction ? null : claimed.unansweredSinceMs
-    this.#runner = new FunctionRunner(runtime, `job '${job.name}'`, claimed.id, {
-      onCalled: slot.functions.onCalled,
-      onReturned: slot.functions.onReturned,
-      onOverdue: (error) => this.#onOverdue(error),
-    })
+    this.#runner =
+      shared?.runner ??
+      new FunctionRunner(runtime, `job '${job.name}'`, claimed.id, {
+        onCalled: slot.functions.onCalled,
+        onReturned: slot.functions.onReturned,
+        onOverdue: (error) => this.#onOverdue(error),
+      })
     this.#retrier = new WriteRetrier(runtime, claimed.id)
     this.#work = {
       ...describeWork(job),
@@ -229,18 +242,20 @@ export class Attempt implements WorkAttempt {
       tenant: claimed.tenant || undefined,
       attempt: claimed.attempt,
     }
-    this.#operation = startBackgroundOperation(runtime, {
-      kind: 'jobs',
-      operation: jobOperation(runtime.work.name, job),
-      spanName: `job ${job.name}`,
-      attributes: { 'holdfast.job.id': claimed.id, 'holdfast.attempt': claimed.attempt },
-      link: parseTraceparent(claimed.context.traceparent),
-      work: this.#work,
-      principal: claimed.context.principal,
-      tenant: claimed.tenant || undefined,
-      workRow: claimed,
-      deadline: undefined,
-    })
+    this.#operation = shared
+      ? partOf(shared.operation, this.#work)
+      : startBackgroundOperation(runtime, {
+          kind: 'jobs',
+          operation: jobOperation(runtime.work.name, job),
+          spanName: `job ${job.name}`,
+          attributes: { 'holdfast.job.id': claimed.id, 'holdfast.attempt': claimed.attempt },
+          link: parseTraceparent(claimed.context.traceparent),
+          work: this.#work,
+          principal: claimed.context.principal,
+          tenant: claimed.tenant || undefined,
+          workRow: claimed,
+          deadline: undefined,
+        })
   }
 
   get lease(): JobLease {
@@ -299,6 +314,25 @@ export class Attempt implements WorkAttempt {
     }
   }
 
+  /** Stores what the function of a batch has returned or thrown for this job. */
+  async conclude(input: unknown, returned: () => Promise<unknown>): Promise<Outcome> {
+    try {
+      await this.#complete(await returned())
+      return this.#reportCompleted()
+    } catch (thrown) {
+      return await this.#endWithError(input, thrown)
+    } finally {
+      this.#retrier.close()
+    }
+  }
+
+  /** Parks the job, because the function of its batch must not be called. */
+  refuse(refusal: HoldfastError): Promise<Outcome> {
+    return this.#park(park(this.#retryState(), refusal), refusal).finally(() =>
+      this.#retrier.close(),
+    )
+  }
+
   #markStarted(): void {
     this.#hasStarted = true
     this.#started?.resolve()
@@ -352,7 +386,7 @@ export class Attempt implements WorkAttempt {
     try {
       const correction = correctRetention(this.options, this.#retrier)
       if (correction !== undefined) await correction
-      input = await this.#readInput()
+      input = await readInput(this.options, (change) => this.#write(change))
       if (claimed.checkpoint !== null)
         checkpoint = await decodeValue(job, 'checkpoint', claimed.checkpoint)
       keyChange = findKeyChange(job, claimed, input)
@@ -381,16 +415,24 @@ export class Attempt implements WorkAttempt {
         ? this.#commitCompletion(returned)
         : this.#complete(returned))
     } catch (thrown) {
-      const error =
-        this.#unknownCommit ?? (thrown instanceof Completion ? notReturnedError() : thrown)
-      const next = this.#afterError(error)
-      if (next.code !== 'HF_RETRY_REQUESTED') this.#operation.end(errorTypeOf(error))
-      const outcome = await this.#end(input, next)
-      // `fail` and an invalid result are about this job, and say nothing about the circuit breaker of its key.
-      return { ...outcome, isFailure: classifyError(error) === 'failed' && !this.#isResultInvalid }
+      return this.#endWithError(input, thrown)
     }
+    return this.#reportCompleted()
+  }
+
+  #reportCompleted(): Outcome {
     this.#report('completed', this.#elapsedMs())
     return { status: 'completed', isFailure: false }
+  }
+
+  async #endWithError(input: unknown, thrown: unknown): Promise<Outcome> {
+    const error =
+      this.#unknownCommit ?? (thrown instanceof Completion ? notReturnedError() : thrown)
+    const next = this.#afterError(error)
+    if (next.code !== 'HF_RETRY_REQUESTED') this.#operation.end(errorTypeOf(error))
+    const outcome = await this.#end(input, next)
+    // `fail` and an invalid result are about this job, and say nothing about the circuit breaker of its key.
+    return { ...outcome, isFailure: classifyError(error) === 'failed' && !this.#isResultInvalid }
   }
 
   /** Completes the job with an operator's result, or parks it again (`proposals.ts`). */
@@ -402,8 +444,7 @@ export class Attempt implements WorkAttempt {
     } catch {
       return this.#release({ status: 'ready' })
     }
-    this.#report('completed', this.#elapsedMs())
-    return { status: 'completed', isFailure: false }
+    return this.#reportCompleted()
   }
 
   /**
@@ -475,20 +516,9 @@ export class Attempt implements WorkAttempt {
     return this.#release(next)
   }
 
-  /** Schedules and SQL enqueue without parsing, so such a job stores the defaults of its input before it runs. */
-  async #readInput(): Promise<unknown> {
-    const { job, claimed } = this.options
-    const { input, version, context } = claimed
-    const isParsed = context.slotMs === undefined && context.isUnparsed !== true
-    const filled = isParsed ? undefined : await fillInput(job, input, version)
-    if (filled === undefined) return decodeValue(job, 'input', input, version)
-    await this.#write(['input', filled, job.version])
-    return decodeValue(job, 'input', filled)
-  }
-
   #call(input: unknown, checkpoint: unknown): Promise<unknown> {
     const { job, claimed, calls } = this.options
-    calls.assertMayStart?.(this.#describeWork())
+    calls.assertMayStart?.(describeRepeatableWork(this.options))
     const context = this.#createContext(input, checkpoint)
     devHooks.onValues?.(currentContext()?.trace, { input })
     this.#report('started', Math.max(0, claimed.waitedMs))
@@ -693,16 +723,11 @@ export class Attempt implements WorkAttempt {
 
   #createCall(): UntypedCall {
     const saveReceipts = savingReceipts(this.options, (write) => this.#retrier.persist(write))
-    return this.options.calls.bind(this.#runner.abort, this.#describeWork(), saveReceipts)
-  }
-
-  #describeWork(): RepeatableWork {
-    const { runtime, job, claimed } = this.options
-    return {
-      scope: `job:${jobOperation(runtime.work.name, job)}`,
-      id: claimed.idempotencyKey,
-      isResumable: job.checkpoint !== undefined,
-    }
+    return this.options.calls.bind(
+      this.#runner.abort,
+      describeRepeatableWork(this.options),
+      saveReceipts,
+    )
   }
 
   /** Commits a transaction of the running function. After a timeout or at a shutdown, it can still save its work. */
@@ -827,31 +852,33 @@ export class Attempt implements WorkAttempt {
     return this.options.runtime.world.clock.monotonicMs() - this.options.claimedMs
   }
 
-  #count(change: JobChange, ms: number | undefined, error: string | undefined): void {
-    const { statistics, claimed } = this.options
-    if (change === 'started') statistics?.countStart(claimed, claimed.attempt === 1)
-    if (change === 'completed') statistics?.count(claimed.name, 'completed', ms)
-    if (change === 'retrying' || change === 'failed') statistics?.count(claimed.name, 'errors', ms)
-    // A parked job is offered again and again, and counts only the first time.
-    if (change === 'failed' || (change === 'parked' && error !== claimed.error))
-      statistics?.count(claimed.name, 'failed')
-  }
-
   #report(change: JobChange, ms?: number, detail?: string, code?: Code): void {
-    const { runtime, job, claimed } = this.options
-    const { traceId } = this.#operation
-    this.#count(change, ms, detail)
-    runtime.onTelemetry({
-      type: 'job',
-      service: runtime.work.name,
-      job: job.name,
-      id: claimed.id,
-      change,
-      detail,
-      code,
-      durationMs: ms,
-      traceId,
-    })
+    reportChange(this.options, this.#operation.traceId, change, ms, detail, code)
+  }
+}
+
+/**
+ * Parses the input of a claimed job. Schedules and SQL enqueue without parsing, so such a job first stores the defaults
+ * of its input with `write`.
+ */
+export async function readInput(
+  { job, claimed }: AttemptOptions,
+  write: (change: FencedChange) => Promise<unknown>,
+): Promise<unknown> {
+  const { input, version, context } = claimed
+  const isParsed = context.slotMs === undefined && context.isUnparsed !== true
+  const filled = isParsed ? undefined : await fillInput(job, input, version)
+  if (filled === undefined) return decodeValue(job, 'input', input, version)
+  await write(['input', filled, job.version])
+  return decodeValue(job, 'input', filled)
+}
+
+/** Returns what the idempotency keys of a job's calls are derived from. */
+export function describeRepeatableWork({ runtime, job, claimed }: AttemptOptions): RepeatableWork {
+  return {
+    scope: `job:${jobOperation(runtime.work.name, job)}`,
+    id: claimed.idempotencyKey,
+    isResumable: job.checkpoint !== undefined,
   }
 }
 
@@ -861,7 +888,17 @@ export function describeWork({ name, schedule, workflow }: Job): Pick<FailedWork
   return schedule === undefined ? { kind: 'job', name } : { kind: 'schedule', name: schedule.name }
 }
 
-function timeoutMsOf(job: Job, options: JobTransactionOptions = {}): number {
+/** Returns the operation of a batch as one job sees it. The errors name that job, and the batch ends the span. */
+function partOf(operation: BackgroundOperation, work: FailedWork): BackgroundOperation {
+  return {
+    ...operation,
+    report: (error, details) => operation.report(error, { ...details, work }),
+    end() {},
+  }
+}
+
+/** Checks the options of a transaction, and returns its time limit. */
+export function timeoutMsOf(job: Job, options: JobTransactionOptions = {}): number {
   assertKnownOptions('a transaction of a job', options, ['timeout'])
   const timeoutMs =
     options.timeout === undefined ? TRANSACTION_MS.default : durationMs(options.timeout)
@@ -871,7 +908,7 @@ function timeoutMsOf(job: Job, options: JobTransactionOptions = {}): number {
 }
 
 /** Returns the parts of the message with which a transaction times out. */
-function describeTransaction(
+export function describeTransaction(
   job: Job,
   name: JobTransaction['name'],
 ): { subject: string; advice: string } {

@@ -2,9 +2,19 @@
 
 drop function if exists hf.job_line;
 
--- The runs that wait for a quota have a line of their own (core/queue/quotas.ts).
+-- The runs that wait for a quota have a line of their own (core/queue/quotas.ts), and so do ordered jobs (order.ts).
 create function hf.job_line(item hf.job) returns text immutable
-return item.name || coalesce(' ' || item.quota_id::text, '');
+return item.name
+  || coalesce(' ' || item.quota_id::text, case when item.key_position is null then '' else ' ordered' end);
+
+-- Returns the most jobs of a batch that a job may be in after its attempts so far, or null for any number (batch.ts).
+create or replace function hf.job_batch_limit(failures int, crashes int, history jsonb) returns int immutable
+return case
+  when history is null then null
+  when failures > 0 or crashes >= 2 then 1
+  when history -> -1 -> 'batchLimit' is not null then (history -> -1 ->> 'batchLimit')::int
+  when history -> -1 ->> 'code' = 'HF_JOB_INTERRUPTED' then 1
+end;
 
 -- True if an open transaction may be retrying an earlier job with this unique key. The start of a later job would wait
 -- for that transaction in the index job_unique (claims-skip-locks).

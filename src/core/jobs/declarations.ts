@@ -23,8 +23,8 @@ const DECLARE = `
   -- Processes that start together lock the rows in the same order.
   order by name
   on conflict (name) do update
-  set (retention_ms, on_duplicate, has_principal, is_sharded) = (
-    excluded.retention_ms, excluded.on_duplicate, excluded.has_principal, excluded.is_sharded
+  set (retention_ms, on_duplicate, has_principal, is_sharded, is_ordered) = (
+    excluded.retention_ms, excluded.on_duplicate, excluded.has_principal, excluded.is_sharded, excluded.is_ordered
   ) ${sqlTag('job-poll')}`
 
 /** Returns the statement that stores the jobs. Workflows and schedules cannot be enqueued, and are left out. */
@@ -37,6 +37,7 @@ export function declareStatement(jobs: readonly Job[], mode: 'replace' | 'add-mi
       on_duplicate: job.onDuplicate,
       has_principal: job.principal !== undefined,
       is_sharded: job.shardBy !== undefined,
+      is_ordered: job.isOrdered,
     }))
   return { text: DECLARE, params: [JSON.stringify(rows), mode === 'replace'], isPlannedOnce: true }
 }

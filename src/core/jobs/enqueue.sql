@@ -19,6 +19,7 @@ as $$
 declare
   moment timestamptz := clock_timestamp();
   replaces boolean := on_duplicate = 'replace';
+  is_ordered boolean := job_context ? 'isOrdered';
   holders jsonb;
   holder record;
   earlier record;
@@ -29,13 +30,16 @@ begin
   if on_duplicate is null then
     insert into hf.job (
       name, tenant, version, parent, retention_ms, account, id, key, priority, input, enqueued_at,
-      context, status, wake_at
+      context, status, wake_at, key_position
     )
     select job_name, coalesce(job_tenant, tenant), job_version, job_parent, job_retention_ms,
       coalesce(job_account, tenant), id, key, priority, input::json, moment,
       job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
       case when due_at > moment then 'scheduled' else 'ready' end,
-      greatest(due_at, moment) + position * interval '1 microsecond'
+      greatest(due_at, moment) + position * interval '1 microsecond',
+      case when is_ordered and key <> ''
+        then hf.job_next_position(job_name, coalesce(job_tenant, tenant), key, moment) + position
+      end
     from
       json_to_recordset(entries) as given(
         id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text,
@@ -49,14 +53,17 @@ begin
   with upserted as (
     insert into hf.job as job (
       name, tenant, version, parent, retention_ms, account, id, key, priority, input, enqueued_at,
-      context, status, wake_at, unique_key
+      context, status, wake_at, unique_key, key_position
     )
     select job_name, coalesce(job_tenant, tenant), job_version, job_parent, job_retention_ms,
       coalesce(job_account, tenant), id, key, priority, input::json, moment,
       job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
       case when due_at > moment then 'scheduled' else 'ready' end,
       greatest(due_at, moment) + position * interval '1 microsecond',
-      unique_key
+      unique_key,
+      case when is_ordered and key <> ''
+        then hf.job_next_position(job_name, coalesce(job_tenant, tenant), key, moment) + position
+      end
     from
       json_to_recordset(entries) as given(
         id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text,
@@ -76,6 +83,8 @@ begin
       end,
       account = case when replaces or IS_HELD then excluded.account else job.account end,
       key = case when replaces or IS_HELD then excluded.key else job.key end,
+      -- The new input of an ordered job must not overtake the jobs that were enqueued before it.
+      key_position = case when replaces or IS_HELD then excluded.key_position else job.key_position end,
       priority = case when replaces or IS_HELD then excluded.priority else job.priority end,
       input = case when replaces or IS_HELD then excluded.input else job.input end,
       status = case
@@ -188,8 +197,10 @@ begin
 
   if not found then
     -- No worker has declared the job yet, so it gets the defaults. The worker corrects the retention.
-    declared := row(name, 7 * 86400000, 'ignore', true, hf.is_shard());
+    declared := row(name, 7 * 86400000, 'ignore', true, hf.is_shard(), null);
     context := context || jsonb_build_object('assumedRetentionMs', declared.retention_ms);
+  elsif declared.is_ordered then
+    context := context || '{"isOrdered": true}';
   end if;
 
   problem := case
@@ -201,6 +212,7 @@ begin
     when delay > interval '1000 years' then 'delay must be at most 1000 years'
     when octet_length(input::text) > 1048576 then 'input must have at most 1 MiB'
     when length(key) not between 1 and 255 then 'key must have 1 to 255 characters'
+    when key is null and declared.is_ordered then 'it is ordered, so pass its key'
     when unique_key = '' then 'unique_key must not be empty'
     when principal is null then null
     when not declared.has_principal then 'it is not declared with a contract that has a principal'

@@ -150,7 +150,9 @@ export async function enqueueJobs(
   const onDuplicate = isAsked ? await readOnDuplicate(access) : access.job.onDuplicate
   const distinct = withoutDuplicates(onDuplicate, rows)
   const holders = new Map<string | undefined, string>()
-  for (const part of totalBytes > STATEMENT_BYTES_MAX ? splitByBytes(distinct) : [distinct])
+  for (const part of totalBytes > STATEMENT_BYTES_MAX
+    ? splitByBytes(access.job, distinct)
+    : [distinct])
     for (const [key, id] of await insert(access, part, parent)) holders.set(key, id)
   const enqueued = rows.map((row) => {
     const id = holders.get(row.unique_key) ?? row.id
@@ -271,12 +273,14 @@ function byTenantAndKey(one: HeldJob, other: HeldJob): number {
 
 /**
  * Yields the rows of each statement. The jobs of a later statement start later, so the parts follow the order of the
- * batch. Rows with unique keys stay sorted by those instead, so that two batches cannot deadlock.
+ * batch. Rows with unique keys stay sorted by those instead, so that two batches cannot deadlock, unless the job is
+ * ordered.
  */
-function* splitByBytes(rows: readonly HeldJob[]): Generator<readonly HeldJob[]> {
-  const ordered = rows.some((row) => row.unique_key !== undefined)
-    ? rows
-    : rows.toSorted((one, other) => one.position - other.position)
+function* splitByBytes(job: Job, rows: readonly HeldJob[]): Generator<readonly HeldJob[]> {
+  const ordered =
+    job.isOrdered !== true && rows.some((row) => row.unique_key !== undefined)
+      ? rows
+      : rows.toSorted((one, other) => one.position - other.position)
   let part: HeldJob[] = []
   let partBytes = 0
   for (const row of ordered) {
@@ -306,6 +310,7 @@ async function insert(
     traceparent: trace && formatTraceparent(trace),
     principal: storedPrincipalOf(principal),
     origins: currentOrigins(),
+    isOrdered: job.isOrdered,
   })
   const shared = [
     job.name,
@@ -342,23 +347,25 @@ const ENQUEUE = `
 const ENQUEUE_AS_DECLARED = `
   select hf.enqueue_jobs(
     $1::text, $2::text, $3::int,
-    $4::text::jsonb || jsonb_build_object('assumedRetentionMs', retention), $5::text::jsonb,
+    $4::text::jsonb || jsonb_strip_nulls(jsonb_build_object('assumedRetentionMs', retention, 'isOrdered', is_ordered)),
+    $5::text::jsonb,
     retention, $7::text, $8::text::json, case when $9::text is not null then coalesce(on_duplicate, $9::text) end
   )::text as holders ${sqlTag('independent-write')}
   from (
-    select coalesce(max(retention_ms), $6::float8) as retention, max(on_duplicate) as on_duplicate
+    select coalesce(max(retention_ms), $6::float8) as retention, max(on_duplicate) as on_duplicate,
+      bool_or(is_ordered) as is_ordered
     from hf.job_declaration
     where name = $1::text
   ) as declared
   where ${PRODUCER_CONDITION}`
 
 /**
- * Each client reports the SQLSTATE in its own way, but all keep the server's message. It names the missing function or
- * table, or the column that the function of version 0.4 leaves null in a batch of several tenants.
+ * Each client reports the SQLSTATE in its own way, but all keep the server's message. It names the missing function,
+ * table or column, or the column that the function of version 0.4 leaves null in a batch of several tenants.
  */
 function explainOldTables(cause: unknown): never {
   const missing =
-    /\.enqueue_jobs\(text, text, integer,|\.job_declaration"|column "tenant" of relation "job"/
+    /\.enqueue_jobs\(text, text, integer,|\.job_declaration"|column "tenant" of relation "job"|"is_ordered"/
   if (!missing.test(String(Object(cause).cause ?? cause))) throw cause
   throw new HoldfastError('HF_CONFIG_INVALID', {
     detail: "the tables of jobs have not been migrated to this process's version of Holdfast",

@@ -35,6 +35,8 @@ class StrictClient extends Error {}
 /** A transaction under a lease. */
 export interface FencedTransaction<T> {
   readonly lease: JobLease
+  /** The leases of all jobs of a batch. @defaultValue only `lease` */
+  readonly batch?: readonly JobLease[]
   readonly timeoutMs: number
   /** Names the transaction in the error of a timeout. */
   readonly subject: string
@@ -57,7 +59,7 @@ export async function commitFenced<T>(
   repeatsLeft: number = BUSY.times,
 ): Promise<T> {
   const { database, sqlClient, world } = runtime
-  const { lease, timeoutMs, work, save } = transaction
+  const { lease, batch = [lease], timeoutMs, work, save } = transaction
   // Above read committed, a renewal of the lease during the transaction would be a serialization failure.
   // The transaction therefore locks the row first. The heartbeat skips a locked row, so the lease is extended before.
   const locksFirst =
@@ -67,7 +69,13 @@ export async function commitFenced<T>(
   let idleBeforeMs: number | undefined
   const run: typeof work = async (tx, context) => {
     if (!locksFirst && tx.client?.isolation.startsWith('read ') === false) throw new StrictClient()
-    if (locksFirst) await tx.queryAll(withFenceSettings([fence(lease, ['lock'])], timeoutMs))
+    if (locksFirst)
+      await tx.queryAll(
+        withFenceSettings(
+          batch.map((each) => fence(each, ['lock'])),
+          timeoutMs,
+        ),
+      )
     hasStarted = true
     idleBeforeMs = world.timers.idleMs?.()
     const result = await work(tx, context)
@@ -78,10 +86,12 @@ export async function commitFenced<T>(
   }
   try {
     if (locksFirst)
-      await withShortLockWaits(database).queryAll([fence(lease, ['extend', timeoutMs, null])])
+      await withShortLockWaits(database).queryAll(
+        batch.map((each) => fence(each, ['extend', timeoutMs, null])),
+      )
     return await executeTransaction(runtime, timeoutMs, run, {
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
-      storeReceipts: (receipts) => addReceipts(lease, receipts),
+      storeReceipts: (receipts) => batch.map((each) => addReceipts(each, receipts)),
     })
   } catch (error) {
     if (error instanceof StrictClient && sqlClient !== undefined) {

@@ -198,6 +198,46 @@ export function fence(
 }
 
 /**
+ * The `upsert` form of the fence `complete`, for many jobs. It locks them in the order of the primary key, as operators
+ * do. Unlike a join, it waits for a renewal that has locked a row, and then sees the renewed row.
+ *
+ * $1, $2 and $3 are the name, the tenant and the owner of the jobs. $4 has the ID and the result of each.
+ */
+const COMPLETE_ALL = `
+  with completed as (
+    insert into hf.job as job (name, tenant, id, status, result)
+    select $1, $2, id, 'canceled', result::json
+    from json_to_recordset($4::text::json) as given(id uuid, result text)
+    order by id
+    on conflict (name, tenant, id) do update
+    set ${completeSql('excluded.result')}
+    where case when ${isLeasedSql('$3', '0')} then true else ${FAIL} end
+    returning status
+  )
+  select ${FAIL}
+  from completed
+  where status = 'canceled'`
+
+/**
+ * Returns the statement that completes jobs of the same claim and tenant as `lease`, or fails unless it holds them all.
+ * `results` has the ID and the JSON of each.
+ */
+export function completeAll(
+  { name, tenant, owner, keyring }: JobLease,
+  results: readonly (readonly [id: string, json: string | null])[],
+): Statement {
+  const rows = results.map(([id, json]) => ({
+    id,
+    result: encrypt({ keyring, name, tenant, id }, 'result', json) ?? undefined,
+  }))
+  return {
+    text: COMPLETE_ALL,
+    params: [name, tenant, owner, JSON.stringify(rows)],
+    isPlannedOnce: true,
+  }
+}
+
+/**
  * Returns the statement of a `GroupCommit` on `hf.job`. `columns` defines the fields of a write, which include the
  * primary key. The other arguments refer to a write as `given`, and to its row as `job`.
  */

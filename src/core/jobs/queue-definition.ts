@@ -4,6 +4,7 @@
 import type { Runtime } from '../runtime/runtime.ts'
 import type { QueueDefinition } from '../queue/kind.ts'
 import { type Job, jobOperation, WORKFLOW_JOB_PREFIX } from '../model/jobs/job.ts'
+import { ORDERED_LINE } from './order.ts'
 
 /** Returns the job's queue, with the limits that this process gives it. */
 export function toQueue({ work, settings }: Runtime, job: Job): QueueDefinition {
@@ -12,6 +13,7 @@ export function toQueue({ work, settings }: Runtime, job: Job): QueueDefinition 
     ...job,
     concurrency: { ...job.concurrency, perInstance },
     overrideTargets: overrideTargetsOf(work.name, job),
+    ...(job.isOrdered === true && { lines: [job.name + ORDERED_LINE] }),
   }
 }
 

@@ -223,7 +223,7 @@ const ENQUEUE = `
     version, key, input,
     context,
     wake_at, retention_ms, bucket,
-    account,
+    account, key_position,
     error, error_pattern, error_code, retrying_since, setback_at
   )
   select $3::text, tenant, given.id, $9::text, "runId", $4::text::json,
@@ -233,6 +233,9 @@ const ENQUEUE = `
     now() + ordinality * interval '1 microsecond', $2::float8,
     case when name = $3::text then bucket else ${CURRENT_BUCKET} end,
     coalesce(nullif(tenant, ''), context->'principal'->>'id', ''),
+    case when $8::text::jsonb -> 'isOrdered' is not null and coalesce($6::text, key) <> ''
+      then hf.job_next_position($3::text, tenant, coalesce($6::text, key), clock_timestamp()) + ordinality
+    end,
     replaced.*
   from rows from (
       json_to_recordset($1::text::json)
@@ -261,6 +264,7 @@ export async function enqueueSlots(
   const context = JSON.stringify({
     assumedRetentionMs: job.run === undefined ? job.retentionMs : undefined,
     schedule,
+    isOrdered: job.isOrdered,
   })
   const shared = [job.retentionMs, job.name, checkpoint ?? null, version, key, input, context]
   const statement = { text: ENQUEUE, params: [JSON.stringify(jobs), ...shared, status] }

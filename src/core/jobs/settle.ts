@@ -18,6 +18,7 @@ import { findRemainingWork } from '../queue/measure.ts'
 import { RENEWAL_MS_MAX } from '../queue/transitions.ts'
 import { assertKnownOptions, optionMs } from '../model/options.ts'
 import type { Job } from '../model/jobs/job.ts'
+import { endBatchWaits } from './batch-store.ts'
 import { wakeWaitingSlots } from './schedule-store.ts'
 
 /** The options of `settle`. */
@@ -121,6 +122,7 @@ async function runRounds(
     return isDone()
   }
   const names = jobs.map(({ name }) => name)
+  const waitingNames = jobs.flatMap(({ name, batch }) => (batch?.maxWaitMs ? name : []))
   const startedMs = world.clock.monotonicMs()
   // Later slots are not hurried, because a schedule whose job outlasts its interval would then never settle.
   const wakeSlots = () => wakeWaitingSlots(database, names, world.clock.monotonicMs() - startedMs)
@@ -138,6 +140,8 @@ async function runRounds(
       loop.lookForWork()
       if (!(await waitUntil(() => loop.isIdle))) return 'due'
     }
+    // A test or a serverless function does not want to wait for a batch to fill.
+    if (await endBatchWaits(database, waitingNames)) continue
     // A slot may have ended without an attempt here, for example in another process.
     const slots = await wakeSlots()
     const { hasUnfinished, retryInMs } = await findRemainingWork(database, 'job', {

@@ -8,6 +8,8 @@ import { CANCEL_SQL, IS_OUTCOME_UNKNOWN_SQL, RETRY_SQL } from '../queue/transiti
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { type Limits, limitsOf, SCOPE_SQL } from '../queue/limits.ts'
 import type { Job } from '../model/jobs/job.ts'
+import { batchWaitEndSql } from './batch-store.ts'
+import { keyBlockerSql } from './order.ts'
 
 /** For each table of work, the query that selects a row if an item is parked. */
 export const PARKED_WORK: readonly { readonly table: string; readonly query: string }[] = [
@@ -110,15 +112,16 @@ export const JOB_DUE_WORK: DueWork = {
         1 as timers,
         error as detail,
         account,
-        greatest(wake_at, rate_end, ${selectRoundedRetry(jobs)}) as due_at,
-        status = 'blocked' as is_awaited,
+        greatest(wake_at, rate_end, batch_end, ${selectRoundedRetry(jobs)}) as due_at,
+        status = 'blocked' or batch_end is not null as is_awaited,
         case when status = 'running' then id end as running_job,
         regexp_replace(parent->>'name', ':', ' ') || ' ' || (parent->>'runId') as parent,
         case when run_id is null then false
           else (checkpoint->>'cycle')::int >= ${CYCLES_AWAITED} and checkpoint->'failure' is null and error is null
         end as is_endless
       from hf.job,
-        lateral (select case when status = 'ready' then ${selectRateEnd(limits)} end) as rate(rate_end)
+        lateral (select case when status = 'ready' then ${selectRateEnd(limits)} end) as rate(rate_end),
+        lateral (select case when status = 'ready' then ${batchWaitEndSql('job')} end) as batch(batch_end)
       where expires_at is null
         and ${isOwnedSql()}
         and not ${isLeftOut}
@@ -127,6 +130,7 @@ export const JOB_DUE_WORK: DueWork = {
         and (status <> 'ready'
           or rate_end is not null
           or not exists (select from running where running.name = job.name or job.crashes > 1))
+        and (status <> 'ready' or ${keyBlockerSql('job')} is null)
         and (status <> 'blocked' or not hf.job_is_blocked(job))`
   },
 }

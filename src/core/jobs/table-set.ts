@@ -24,6 +24,7 @@ export const JOB_TABLES: TableSet = {
   ],
   moveSafeTriggers: [
     'job_ended',
+    'key_released',
     'quota_entered',
     'quota_left',
     'work_inserted',

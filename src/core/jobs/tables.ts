@@ -16,6 +16,7 @@ import { isHeldVersionSql } from '../db/tables/copies.ts'
 import { CRASHES_PARKED } from '../queue/crashes.ts'
 import { NOT_HELD_SQLSTATE } from '../queue/classify-error.ts'
 import { OLD_JOB_ROWS } from './old-rows.ts'
+import { HOLDS_KEY_SQL, KEY_STAGE_SQL, ORDERED_LINE } from './order.ts'
 
 /** The values of `CHILD_STATE_SQL`. A run that was compensated is `completed` with an error, and counts as failed. */
 export const CHILD_STATES = { open: 0, canceling: 1, completed: 2, failed: 3 } as const
@@ -298,18 +299,46 @@ create index concurrently job_waiting on hf.job (name, quota_id, account, ${RANK
 create index concurrently job_waiting_timer on hf.job (name, timer_at) where timer_at is not null;
 `
 
+const ORDER_COLUMN = `
+alter table hf.job add column key_position bigint;
+comment on column hf.job.key_position is 'Set if the job is ordered. About the microsecond at which it was enqueued';
+`
+
+const ORDER_INDEX = `
+create index concurrently job_order on hf.job (name, tenant, key, ${KEY_STAGE_SQL}, key_position, id)
+  where ${HOLDS_KEY_SQL};
+`
+
+const ORDER = readSql(new URL('./order.sql', import.meta.url))
+  .replaceAll('HOLDS_KEY', HOLDS_KEY_SQL)
+  .replaceAll('KEY_STAGE', KEY_STAGE_SQL)
+
+// Each shard has its own turns, so it also fires for the rows that the move of a bucket replicates.
+const ORDER_TRIGGER = `
+create or replace trigger key_released
+  after update of status, key, key_position, dismissed_until, cancel_reason, context or delete on hf.job
+  for each row when (old.key_position is not null) execute function hf.release_job_key();
+alter table hf.job enable always trigger key_released;
+`
+
+const DECLARED_ORDER = `
+alter table hf.job_declaration add column is_ordered boolean;
+`
+
 /**
  * The line of a quota has the name of the workflow, a space and the quota's ID. No name has a space.
  *
- * `job_take_lane` must not read a field of `request`. Citus would then copy both lanes to each new node, and fail.
+ * `job_take_lane` must not read a field of `request`. Citus would then copy the lanes to each new node, and fail.
  */
 const LANES = `
-${laneSql('ready', `status = 'ready' and quota_id is null`)}
+${laneSql('ready', `status = 'ready' and quota_id is null and key_position is null`)}
 ${laneSql('waiting', `quota_id = split_part(turn.line, ' ', 2)::int and (status = 'ready') is true`)}
+${ORDER}
 create function hf.job_take_lane(claim hf.job_progress, request hf.job_request, turn hf.job_turn, share int)
 returns hf.job_progress
 return case
   when strpos(turn.line, ' ') = 0 then hf.job_take_ready(claim, request, turn, share)
+  when strpos(turn.line, '${ORDERED_LINE}') > 0 then hf.job_take_ordered(claim, request, turn, share)
   else hf.job_take_waiting(claim, request, turn, share)
 end;
 `
@@ -366,11 +395,11 @@ export const JOB_MIGRATIONS: readonly Migration[] = [
     sql: '',
     releasedChecksum: '46966fd5349362efee220a9aadaa74f552d634140f7d5dc8281f52dc8c56e462',
   },
-  { number: 15, name: 'quota_columns', sql: QUOTA_COLUMNS },
-  { number: 16, name: 'quota_indexes', sql: QUOTA_INDEXES },
+  { number: 15, name: 'columns', sql: QUOTA_COLUMNS + ORDER_COLUMN },
+  { number: 16, name: 'indexes', sql: QUOTA_INDEXES + ORDER_INDEX },
   { number: 17, name: 'claim', sql: QUEUE.claim + CHILD_WAKE },
-  { number: 18, name: 'triggers', sql: QUEUE.triggers + QUOTA_LINES },
+  { number: 18, name: 'triggers', sql: QUEUE.triggers + QUOTA_LINES + ORDER_TRIGGER },
   { number: 19, name: 'lost_turns', sql: QUEUE.backfill },
-  { number: 20, name: 'enqueue', sql: ENQUEUE },
+  { number: 20, name: 'enqueue', sql: DECLARED_ORDER + ENQUEUE },
   { number: 21, name: 'old_rows', sql: OLD_JOB_ROWS },
 ]

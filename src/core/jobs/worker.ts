@@ -6,7 +6,7 @@ import { HoldfastError } from '../base/errors/error.ts'
 import { epochMs } from '../db/sql-times.ts'
 import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { placementOf, type Runtime } from '../runtime/runtime.ts'
-import { defaultSlots } from '../queue/limits.ts'
+import { batchSlots, defaultSlots } from '../queue/limits.ts'
 import { PARKED_BY_CRASHES } from '../queue/crashes.ts'
 import type { ExpiredItem, Slot, WorkAttempt, WorkTable } from '../queue/kind.ts'
 import { QueueWorker } from '../queue/worker.ts'
@@ -14,11 +14,14 @@ import { type Job, jobOperation } from '../model/jobs/job.ts'
 import type { Calls } from '../runtime/calls.ts'
 import { reportError } from '../telemetry/report-error.ts'
 import { Attempt, type AttemptOptions, type ClaimedJob, describeWork } from './attempt.ts'
+import { implementBatch } from './batch-function.ts'
+import { Batcher } from './batcher.ts'
 import { CatchUpAttempt, wakeFollower } from './catch-up.ts'
 import { implementSchedule } from './declared-schedules.ts'
 import { KEEP_SQL } from './expiry.ts'
 import { IS_NEEDED_SQL } from './failures.ts'
 import { IDEMPOTENCY_KEY_SQL } from './idempotency-key.ts'
+import { keyBlockerSql } from './order.ts'
 import type { AttemptStatistics } from './statistics.ts'
 import { toQueue } from './queue-definition.ts'
 import { markSupersededSql } from './superseded.ts'
@@ -47,6 +50,7 @@ export const JOB_TABLE: WorkTable = {
     unansweredSinceMs: UNANSWERED_SINCE_SQL,
     uniqueKey: 'unique_key',
     idempotencyKey: IDEMPOTENCY_KEY_SQL,
+    batchLimit: 'hf.job_batch_limit(failures, crashes, attempt_history)',
     runId: 'run_id',
     wakes: 'wakes',
     error: 'error',
@@ -63,6 +67,7 @@ export const JOB_TABLE: WorkTable = {
   wakesSql: 'wakes',
   hasRenewals: true,
   hasQuotaLines: true,
+  needsTurnSql: `case when key_position is null then true when ${keyBlockerSql('item')} is not null then false end`,
   // A canceled child ends with its lease, and its trigger then updates its parent.
   wouldWaitSql: `is_canceled
     and exists (${SELECT_PARENT} ${OPTIMIZATION_FENCE})
@@ -81,16 +86,23 @@ export function createJobWorker(
   statistics: AttemptStatistics | undefined,
   createRunAttempt: CreateRunAttempt,
 ): QueueWorker<ClaimedJob> {
-  const jobs = new Map(declared.map((job) => [job.name, implementSchedule(job)]))
+  const jobs = new Map(declared.map((job) => [job.name, implementBatch(implementSchedule(job))]))
   // A job that is declared without a database gets a plain SQL executor, whichever client its service uses.
   const db = { ...context.work.db, wrapExecutor: (executor: unknown) => executor }
   const withPlainSql = { ...context, work: { ...context.work, db } }
   const slots = context.settings?.jobConcurrency
   for (const advice of declared.flatMap((job) => describeLateRetries(job) ?? []))
     createLogger(context).warn(advice)
+  for (const { name, batch } of declared)
+    if (slots !== undefined && slots < (batch?.maxSize ?? 0))
+      createLogger(context).warn(
+        `The worker's \`concurrency\` counts jobs, so the batches of '${name}' have at most ${slots}. ` +
+          'Raise or remove it',
+      )
+  const batcher = new Batcher()
   const placement = placementOf(context)
-  const perInstance = declared.flatMap(({ schedule, concurrency }) =>
-    schedule ? [] : (concurrency.perInstance ?? []),
+  const perInstance = declared.flatMap(({ schedule, concurrency, batch }) =>
+    schedule ? [] : (concurrency.perInstance ?? batchSlots(batch) ?? []),
   )
   const worker = new QueueWorker<ClaimedJob>(context, {
     ...JOB_TABLE,
@@ -114,6 +126,7 @@ export function createJobWorker(
       const options = decrypted === undefined ? given : { ...given, ...decrypted }
       const { missed } = claimed.context
       if (missed !== undefined) return new CatchUpAttempt(options, missed)
+      if (job.batch !== undefined) return batcher.add(options, slot)
       if (job.workflow === undefined) return new Attempt(options, slot)
       statistics?.countStart(claimed, claimed.attempt === 1 && claimed.commits === 0)
       return createRunAttempt(options, slot)

@@ -91,6 +91,10 @@ export interface QueueLimits {
   readonly concurrency: QueueLimit & { readonly perInstance?: number | undefined }
   readonly rate?: Rate | undefined
   readonly breaker?: { readonly failures: number; readonly cooldownMs: number } | undefined
+  /** Set if the items of an account run together. */
+  readonly batch?: { readonly maxSize: number; readonly maxWaitMs: number | undefined } | undefined
+  /** Set if the items of a key run strictly one after another. */
+  readonly isOrdered?: true | undefined
 }
 
 /** At most `max` attempts (1 to 10,000) start in any period of the length `per`. */
@@ -113,7 +117,7 @@ export const RETRY_DEFAULT: RetryPolicy = {
 export function resolveQueueOptions(
   where: string,
   options: QueueOptions,
-): QueueLimits & { readonly retry: RetryPolicy } {
+): Omit<QueueLimits, 'batch' | 'isOrdered'> & { readonly retry: RetryPolicy } {
   const { retry, concurrency: given = {}, rate, breaker } = options
   const concurrency = typeof given === 'number' ? { perInstance: given } : given
   for (const [name, value] of Object.entries({ concurrency, rate, breaker }))

@@ -132,6 +132,8 @@ create type hf.KIND_request as (
   running jsonb,        -- For each account, how many of its items the worker runs.
   room jsonb,           -- For each account with an override, how many more may start.
   crashing text[],      -- The accounts of which only suspects may start.
+  batch_max int,        -- Set if up to this many items of an account run together.
+  batch_wait_ms float8, -- How long fewer than those wait for more.
   is_shared boolean,    -- True if any of the following limits is set.
   max int,
   max_per_key int,
@@ -248,6 +250,37 @@ begin
   else
     held_until := null;
   end if;
+end $$;
+
+-- Counts the items that a claim has chosen last against the limits of their key. "buckets" has an element for each.
+-- "per_ms" and "is_open" are those of KIND_key_room.
+create or replace function hf.KIND_count_key(
+  inout claim hf.KIND_progress, request hf.KIND_request, key_scope text, rate_scope text, per_ms float8,
+  is_open boolean, buckets int[]
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(buckets)]);
+  if per_ms is not null then
+    perform hf.KIND_count_starts(claim, rate_scope, per_ms, buckets,
+      first_position => cardinality(claim.chosen) - cardinality(buckets));
+  end if;
+  if is_open then
+    -- The attempt uses up the cooldown, however it ends.
+    update hf.KIND_breaker
+    set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
+    where ctid = (select ctid from hf.KIND_breaker where scope = key_scope for update skip locked);
+  end if;
+end $$;
+
+-- Sets aside locked items that have to wait for another one. A poll makes each ready again after a tenth of its age, so
+-- there is no wakeup that could be lost.
+create or replace function hf.KIND_block(addresses tid[]) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  update hf.KIND
+  set status = 'blocked',
+    wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
+  where ctid = any(addresses);
 end $$;
 
 -- Gives the lanes that these scopes hold back a turn in the present. It only inserts, so the application's
@@ -514,6 +547,36 @@ begin
   end loop;
 end $$;
 
+-- Postpones the merged turns of an account whose batch is not full, until its oldest item has waited for
+-- "request.batch_wait_ms". Returns false if its items should start now. A further item brings a turn of its own.
+create or replace function hf.KIND_await_batch(request hf.KIND_request, turns hf.KIND_turn[]) returns boolean
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  due_at timestamptz;
+begin
+  select min(wake_at) + request.batch_wait_ms * interval '1 ms' into due_at
+  from (
+    select wake_at, started_at
+    from hf.KIND
+    where status = 'ready'
+      and (name, account) = (request.name, (turns[1]).account)
+    order by hf.rank_of(crashes, priority), key, wake_at
+    limit request.batch_max
+  ) as waiting
+  having count(*) < request.batch_max
+    and count(started_at) = 0;
+  -- `settle` ends the wait by renaming the turns (core/jobs/batch-store.ts).
+  if (due_at > clock_timestamp()) is not true or 'batch due' in (select held_by from unnest(turns)) is true then
+    return false;
+  end if;
+
+  insert into hf.KIND_turn (turn_at, from_at, until_at, rank, version, has_keys, line, account, tenant, key, held_by)
+  select due_at, from_at, until_at, rank, version, has_keys, line, account, '', '', 'batch'
+  from unnest(turns)
+  where id is not null;
+  return true;
+end $$;
+
 -- Divides "share" among the first accounts of a line. "shared_room" is what remains of "request.max", and
 -- "shared_accounts" has the account of each item that counts against it.
 create or replace function hf.KIND_take_accounts(
@@ -532,12 +595,14 @@ declare
   running int;
   room int;
   has_more boolean := false;
+  -- A turn is worth one batch.
+  portion int := coalesce(request.batch_max, 1);
 begin
   -- Accounts can be paused or have few items, so the first ones may not fill the share.
   while taken < share loop
     select * into visited, claim.turns_left, merged, is_exhausted
     from hf.KIND_pop_turns(request, request.line, to_timestamp(request.from_ms / 1000),
-      share - taken, visited, claim.turns_left);
+      hf.share_of(share - taken, portion - 1), visited, claim.turns_left);
     for position in 1 .. cardinality(merged) loop
       -- Collect the turns of one account.
       own := own || merged[position];
@@ -554,10 +619,16 @@ begin
         claim.overridden := claim.overridden || account;
       end if;
       served := served + 1;
-      -- While the line may have further accounts, none gets a second slot.
+      if request.batch_wait_ms is not null then
+        if hf.KIND_await_batch(request, own) then
+          own := '{}';
+          continue;
+        end if;
+      end if;
+      -- While the line may have further accounts, none gets a second portion.
       others := case when is_exhausted then cardinality(visited) - served else share - taken end;
       claim := hf.KIND_take_ranks(claim, request, own,
-        share => least(room, hf.share_of(share - taken, others)),
+        share => least(room, share - taken, greatest(portion, hf.share_of(share - taken, others))),
         is_paused => running = 0 and (request.room ->> account = '0' or account = any(request.crashing)) is true);
 
       has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
@@ -736,7 +807,7 @@ begin
 end $$;
 
 -- The statement of a worker. It applies "completions", and then leases up to "slots" items for "requests", a JSON
--- array of KIND_request. The lines get equal shares, and what one leaves goes to those after it.
+-- array of KIND_request. The lines get equal shares, or a whole batch, and what one leaves goes to those after it.
 --
 -- "lines" has a LineReport (core/queue/claim.ts) for each request. "ready_at" has a time for each of the "items". Each
 -- item gets an equal part of "payload_bytes". A larger one is returned with a null status, and with only the columns
@@ -789,7 +860,7 @@ begin
 
     before := cardinality(claim.chosen);
     served := hf.KIND_take_line(claim, request,
-      least(request.slots, hf.share_of(slots - before, lines_left)));
+      least(request.slots, slots - before, greatest(request.batch_max, hf.share_of(slots - before, lines_left))));
     claim := served.claim;
 
     lines := lines || json_build_object(

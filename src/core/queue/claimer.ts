@@ -73,8 +73,11 @@ export interface Claimed<Item> {
   readonly sentMs: number
   /** The items that have come with the response. A line whose items are all large has an empty array. */
   readonly items: ReadonlyMap<Line, readonly Item[]>
-  /** The large items, as they are read. It never throws, and must be iterated to its end. */
-  readonly later: AsyncIterable<readonly [Line, Item]> | undefined
+  /**
+   * The large items, as they are read. If one of a line with batches is large, all its items come here together.
+   * It never throws, and must be iterated to its end.
+   */
+  readonly later: AsyncIterable<readonly [Line, readonly Item[]]> | undefined
 }
 
 /** One line's part of a claim. */
@@ -149,7 +152,9 @@ export class Claimer<Item extends ClaimedItem> {
     const known = this.#lines.find((line) => line.name === name)
     const queue = this.#kind.queues.find((each) => each.name === queueName)
     if (known !== undefined || queue === undefined) return known
-    const main = this.#lines.find((line) => line.name === queueName)
+    const main = this.#lines.find(
+      (line) => line.name === queueName || (line.queue === queue && queue.isOrdered),
+    )
     const line = new Line(this.#context, queue, name, main?.group)
     this.#lines.push(line)
     return line
@@ -250,7 +255,10 @@ export class Claimer<Item extends ClaimedItem> {
     const mayClaim = this.#freeSlots > 0 && polled !== undefined
     const slotsOf = (line: Line): number =>
       mayClaim && line.dueMs <= nowMs && !polled.lateNames.includes(line.queue.name)
-        ? Math.max(0, line.freeSlots)
+        ? Math.max(
+            0,
+            line.queue.batch ? Math.min(line.freeSlots, claimSlotsOf(line)) : line.freeSlots,
+          )
         : 0
     const due = this.#lines
       .filter((line) => !line.group.isInFlight && (line.hasWrites || slotsOf(line) > 0))
@@ -264,7 +272,7 @@ export class Claimer<Item extends ClaimedItem> {
       .map((line) => {
         // The backlogs that come too late for a portion wait for a later claim.
         const slots = line.hasBacklog && left <= 0 ? 0 : slotsOf(line)
-        if (line.hasBacklog) left -= Math.min(slots, portion)
+        if (line.hasBacklog) left -= line.queue.batch ? slots : Math.min(slots, portion)
         return { line, slots }
       })
       .filter(({ line, slots }) => slots > 0 || line.hasWrites)
@@ -293,11 +301,12 @@ export class Claimer<Item extends ClaimedItem> {
       return request === undefined ? [] : { line, request }
     })
     const wanted = parts.reduce((sum, { slots }) => sum + slots, 0)
+    const slotsMax = selected.reduce((max, { line }) => Math.max(max, claimSlotsOf(line)), 0)
     const number = (this.#claims += 1)
     const request: ClaimRequest = {
       owner: toOwner(`${this.#owner.id()}/${number}`, this.#context),
       leaseMs: leaseMsOf(this.#context),
-      slots: Math.max(0, Math.min(wanted, this.#slotsToReserve(asked), CLAIM_SLOTS_MAX)),
+      slots: Math.max(0, Math.min(wanted, this.#slotsToReserve(asked), slotsMax)),
       mayStartSuspect: wanted > 0 && this.#mayStartSuspect(parts),
       lines: asked.map((each) => each.request),
       completions: completions.map(({ json }) => json),
@@ -322,6 +331,7 @@ export class Claimer<Item extends ClaimedItem> {
     }
     const items = new Map<Line, readonly Item[]>()
     const unread = new Map<UnreadItem, Line>()
+    const withheld: [Line, readonly (Item | UnreadItem)[]][] = []
     let end = 0
     for (const [index, { line }] of asked.entries()) {
       const report = result.reports[index]
@@ -330,16 +340,19 @@ export class Claimer<Item extends ClaimedItem> {
       if (report === null || report.taken === 0) continue
       line.servedBy = number
       const own: Item[] = []
-      for (const item of result.items.slice(end, (end += report.taken))) {
+      const taken = result.items.slice(end, (end += report.taken))
+      for (const item of taken) {
         this.#start(line, item, sentMs)
         if ('unreadSince' in item) unread.set(item, line)
         else own.push(item)
       }
-      items.set(line, own)
+      const isWithheld = line.queue.batch !== undefined && own.length < taken.length
+      if (isWithheld) withheld.push([line, taken])
+      items.set(line, isWithheld ? [] : own)
     }
     if (items.size === 0) return isGuess ? 'idle' : 'busy'
     const facts = { owner: request.owner, nowMs: result.nowMs, sentMs }
-    const later = unread.size === 0 ? undefined : this.#readLarge(unread, facts)
+    const later = unread.size === 0 ? undefined : this.#readLarge(unread, withheld, facts)
     await this.#owner.run({ sentMs, items, later })
     return 'busy'
   }
@@ -352,11 +365,15 @@ export class Claimer<Item extends ClaimedItem> {
     return hasOthers ? Math.ceil(this.#freeSlots / 2) : this.#freeSlots
   }
 
-  /** Yields the large items of a claim. Those that it cannot read lose their slots, and return to the queue. */
+  /**
+   * Yields the large items of a claim. Those that it cannot read lose their slots, and return to the queue. So do the
+   * `withheld` items of their line, because a gap would break the order of a key.
+   */
   async *#readLarge(
     unread: Map<UnreadItem, Line>,
+    withheld: readonly (readonly [Line, readonly (Item | UnreadItem)[]])[],
     facts: ClaimFacts & { readonly sentMs: number },
-  ): AsyncIterable<readonly [Line, Item]> {
+  ): AsyncIterable<readonly [Line, readonly Item[]]> {
     try {
       while (unread.size > 0 && this.#owner.polled() !== undefined) {
         const portion = await this.#largeItems.readPortion([...unread.keys()], facts)
@@ -364,16 +381,22 @@ export class Claimer<Item extends ClaimedItem> {
         for (const [index, [holder, line]] of [...unread].slice(0, portion.length).entries()) {
           const item = portion[index]
           unread.delete(holder)
-          if (item === undefined) this.free(line, holder, undefined)
           // The object that holds the slot becomes the item.
-          else yield [line, Object.assign(holder, item)]
+          const read = item && Object.assign(holder, item)
+          if (read === undefined) this.free(line, holder, undefined)
+          else if (line.queue.batch === undefined) yield [line, [read]]
         }
       }
     } catch (error) {
       this.#loop.report(error)
     }
-    this.#owner.lostClaims.addUnread(facts.owner, [...unread.keys()])
-    for (const [holder, line] of unread) this.free(line, holder, undefined)
+    const returned = new Map<Item | UnreadItem, Line>(unread)
+    for (const [line, all] of withheld) {
+      if (all.every((each) => 'owner' in each)) yield [line, all]
+      else for (const each of all) returned.set(each, line)
+    }
+    this.#owner.lostClaims.addUnread(facts.owner, [...returned.keys()])
+    for (const [holder, line] of returned) this.free(line, holder, undefined)
   }
 
   #reserve(parts: readonly Part[], request: ClaimRequest): void {
@@ -397,6 +420,12 @@ export class Claimer<Item extends ClaimedItem> {
     const ms = isolationMs(item.crashes)
     if (ms > 0) this.#suspect = { holder: item, untilMs: sentMs + ms }
   }
+}
+
+/** Returns the most items that a claim for a line takes. That is a number of whole batches, and at least one. */
+function claimSlotsOf({ queue }: Line): number {
+  const size = queue.batch?.maxSize ?? 1
+  return Math.max(1, Math.floor(CLAIM_SLOTS_MAX / size)) * size
 }
 
 /** True if less than a quarter of many slots is free. */

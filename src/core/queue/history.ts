@@ -44,6 +44,8 @@ export interface AttemptRecord extends AttemptOrigin {
   readonly unansweredSinceMs?: number | null | undefined
   /** The `keyRetention` of a job, unless that is the default. */
   readonly keyRetentionMs?: number | undefined
+  /** Set if a job may not be to blame for the end of its batch. Its next batch has at most this many jobs. */
+  readonly batchLimit?: number | undefined
 }
 
 /** Returns the origin of an error that has occurred in this process. */

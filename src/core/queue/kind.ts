@@ -27,6 +27,13 @@ export interface WorkTable {
   readonly hasQuotaLines?: boolean
   /** True if a poll would have to wait for a lock on another row to end an item's lease. @defaultValue false */
   readonly wouldWaitSql?: string
+  /**
+   * True if a ready item must have a turn in its lane, false if it needs none, and null if one in another lane may lead
+   * to it (`lost-turns.ts`).
+   *
+   * @defaultValue true
+   */
+  readonly needsTurnSql?: string
 }
 
 /** The items with one name. */

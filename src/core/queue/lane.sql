@@ -64,25 +64,11 @@ begin
   claim.ready_at := claim.ready_at || ready_at;
 
   if blocked is not null then
-    -- A poll makes it ready again after a tenth of its age, so there is no wakeup that could be lost.
-    update hf.KIND
-    set status = 'blocked',
-      wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
-    where ctid = any(blocked);
+    perform hf.KIND_block(blocked);
   end if;
 
   if request.is_shared and buckets is not null then
-    claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(addresses)]);
-    if per_ms is not null then
-      perform hf.KIND_count_starts(claim, rate_scope, per_ms, buckets,
-        first_position => cardinality(claim.chosen) - cardinality(addresses));
-    end if;
-    if is_open then
-      -- The attempt uses up the cooldown, however it ends.
-      update hf.KIND_breaker
-      set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
-      where ctid = (select ctid from hf.KIND_breaker where scope = key_scope for update skip locked);
-    end if;
+    claim := hf.KIND_count_key(claim, request, key_scope, rate_scope, per_ms, is_open, buckets);
     if cardinality(addresses) = room then
       select remaining.held_until, remaining.held_by into held_until, held_scope
       from hf.KIND_key_room(claim, request, key_scope, rate_scope) as remaining;

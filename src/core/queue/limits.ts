@@ -8,6 +8,9 @@ import type { Keyed, QueueDefinition } from './kind.ts'
 
 const SLOTS_DEFAULT = { perName: 20, perWorker: 100 }
 
+/** An account gets three quarters of the slots, which are then whole batches. */
+const BATCHES_DEFAULT = 4
+
 /** The limits of a queue on one database. `Infinity` means none. */
 export interface Limits {
   readonly name: string
@@ -27,7 +30,7 @@ export interface Limits {
 
 /** Returns one shard's part of the limits. @throws HF_CONFIG_INVALID if that would be nothing. */
 export function limitsOf(
-  { name, concurrency, rate, breaker }: QueueLimits & { readonly name: string },
+  { name, concurrency, rate, breaker, batch }: QueueLimits & { readonly name: string },
   shards: number,
 ): Limits {
   const divide = (option: string, max = Infinity): number => {
@@ -39,7 +42,7 @@ export function limitsOf(
   }
   return {
     name,
-    slots: concurrency.perInstance ?? SLOTS_DEFAULT.perName,
+    slots: concurrency.perInstance ?? Math.max(SLOTS_DEFAULT.perName, batchSlots(batch) ?? 0),
     running: divide('concurrency', concurrency.max),
     runningPerKey: concurrency.maxPerKey ?? Infinity,
     quota: quotaScopeOf(rate),
@@ -49,7 +52,12 @@ export function limitsOf(
   }
 }
 
-/** Returns the default size of a worker, which has additional room for each declared `perInstance`. */
+/** Returns the slots that the batches of a queue need, if it has any. */
+export function batchSlots(batch: QueueLimits['batch']): number | undefined {
+  return batch && BATCHES_DEFAULT * batch.maxSize
+}
+
+/** Returns the default size of a worker, which has additional room for each declared `perInstance` or batch. */
 export function defaultSlots(declared: readonly number[]): number {
   return declared.reduce((total, each) => total + each, SLOTS_DEFAULT.perWorker)
 }

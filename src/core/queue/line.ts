@@ -105,7 +105,7 @@ export class Line {
 
   /** True if instances have to agree on its claims. */
   get isShared(): boolean {
-    return isShared(this.#limits)
+    return this.queue.isOrdered ?? isShared(this.#limits)
   }
 
   /**
@@ -230,7 +230,7 @@ export class Line {
   /** Returns the request for up to `slots` items, if there is anything to ask. `receive` or `onFailed` must follow. */
   request(slots: number, { heldAccounts, timersFromMs, overdue }: Polled): object | undefined {
     if (slots === 0 && this.#ends.size === 0) return undefined
-    const { name, version, rate = this.#quota, breaker } = this.queue
+    const { name, version, rate = this.#quota, breaker, batch } = this.queue
     this.requestedQuota = this.#quota
     const limits = this.#limits
     const held = heldAccounts.filter((each) => each.name === name)
@@ -254,6 +254,7 @@ export class Line {
         ...held.filter(({ isStopped }) => isStopped).map(({ account }) => [account, 0]),
       ]),
       crashing: held.map(({ account }) => account),
+      ...(batch && { batch_max: batch.maxSize, batch_wait_ms: batch.maxWaitMs }),
       is_shared: this.isShared,
       ...(this.isShared && {
         max: limits.running,

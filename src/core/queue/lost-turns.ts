@@ -47,10 +47,10 @@ const isReachableSql = (table: string, first: string, last: string): string => `
 
 /** Checks the batch of ready items that follows the `Position` in $1 to $6. */
 const checkSql = memoize(
-  ({ table }: WorkTable) => `
+  ({ table, needsTurnSql = 'true' }: WorkTable) => `
   with batch as materialized (
     select name, account, ${RANK_SQL} as rank, key, wake_at, id, version, hf.${table}_line(item) as line,
-      case when key <> '' then tenant else '' end as tenant
+      case when key <> '' then tenant else '' end as tenant, ${needsTurnSql} as needs_turn
     from hf.${table} as item
     where status = 'ready'
       and (name, account, ${RANK_SQL}, key, wake_at, id)
@@ -74,8 +74,10 @@ const checkSql = memoize(
     select *
     from (
       select name, line, account, rank, version, tenant, key,
-        array_agg(wake_at) as times, min(wake_at) as first_at, max(wake_at) as last_at
+        array_agg(wake_at) as times, min(wake_at) as first_at, max(wake_at) as last_at,
+        bool_or(needs_turn) as is_certain
       from batch
+      where needs_turn is not false
       group by name, line, account, rank, version, tenant, key
     ) as lane
     -- The work that a copied database holds back needs no turns.
@@ -85,10 +87,10 @@ const checkSql = memoize(
 
   -- Those in which an item has no turn at all.
   lost as materialized (
-    select name, line, account, rank, version, tenant, key, first_at, count(*) as items
+    select name, line, account, rank, version, tenant, key, first_at, is_certain, count(*) as items
     from doubtful as lane, unnest(times) as ready_at
     where not ${isReachableSql(table, 'ready_at', 'ready_at')}
-    group by name, line, account, rank, version, tenant, key, first_at
+    group by name, line, account, rank, version, tenant, key, first_at, is_certain
   ),
 
   -- Add the turns that the trigger of a ready item adds.
@@ -104,7 +106,7 @@ const checkSql = memoize(
   select
     (
       select coalesce(json_object_agg(name, items), '{}')
-      from (select name, sum(items) as items from lost group by name) as counted
+      from (select name, sum(items) as items from lost where is_certain group by name) as counted
     ) as lost,
     (
       select json_build_array(name, account, rank::text, key, wake_at, id)

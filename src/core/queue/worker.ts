@@ -442,7 +442,8 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
       runs.push(this.#run(line, item, attempt, claimedMs))
     }
     for (const [line, own] of items) for (const item of own) start(line, item)
-    if (later !== undefined) for await (const [line, item] of later) start(line, item)
+    if (later !== undefined)
+      for await (const [line, own] of later) for (const item of own) start(line, item)
     if (rated[0] !== undefined) {
       const { owner } = rated[0].lease
       const started = Promise.all(rated.map((attempt) => attempt.started))

@@ -14,6 +14,8 @@ export const ORIGINS_MAX = 8
 export function currentOrigins(): string | undefined {
   const { workRow, origins } = currentContext() ?? {}
   if (workRow === undefined) return origins
+  // Nothing says which job of a batch the work is for, and erasing one must not erase the work of the others.
+  if (workRow.isShared === true) return undefined
   const { id, context } = workRow
   if (context.origins === undefined) return id
   const ids = [...context.origins.split(' '), id]

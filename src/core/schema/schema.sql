@@ -175,6 +175,8 @@ create table hf.job (
                                                         -- return
   timer_at        timestamptz,                          -- When a run leaves the line of a quota, because one of its
                                                         -- timers is due
+  key_position    bigint,                               -- Set if the job is ordered. About the microsecond at which it
+                                                        -- was enqueued
   primary key (name, tenant, id)
 ) with (fillfactor = 70, autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 2000);
 -- For claims: the items of each lane, oldest first.
@@ -223,12 +225,20 @@ create index job_waiting on hf.job (name, quota_id, account,
   else -priority end), key, wake_at, id)
   where quota_id is not null;
 create index job_waiting_timer on hf.job (name, timer_at) where timer_at is not null;
+create index job_order on hf.job (name, tenant, key,
+  (case when status = 'running' then 0
+  when attempt_history is not null then 1
+  else 2 end), key_position, id)
+  where key_position is not null and case when expires_at is null then true
+  when status <> 'failed' or parent is not null or dismissed_until = expires_at then false
+  else cancel_reason is null and (context -> 'isHandled') is null and (context -> 'isErased') is null end;
 -- The trigger job_ended calls hf.end_child_job.
 -- The trigger work_inserted calls hf.job_add_turns.
 -- The trigger work_updated calls hf.job_add_turns.
 -- The trigger work_copied calls hf.job_add_turns.
 -- The trigger quota_left calls hf.leave_quota_line.
 -- The trigger quota_entered calls hf.enter_quota_line.
+-- The trigger key_released calls hf.release_job_key.
 
 -- Names the list in which the keys of an account wait. The space sorts it before all lines.
 create function hf.key_list(line text, account text, rank int, version int) returns text immutable
@@ -348,6 +358,7 @@ create table hf.job_declaration (
   on_duplicate  text not null,    -- What an enqueue does if its unique key is taken
   has_principal boolean not null, -- True if the job can be enqueued on behalf of a user
   is_sharded    boolean not null, -- If true, hf.enqueue refuses the job
+  is_ordered    boolean,
   primary key (name)
 );
 
@@ -1398,6 +1409,7 @@ as $$
 declare
   moment timestamptz := clock_timestamp();
   replaces boolean := on_duplicate = 'replace';
+  is_ordered boolean := job_context ? 'isOrdered';
   holders jsonb;
   holder record;
   earlier record;
@@ -1408,13 +1420,16 @@ begin
   if on_duplicate is null then
     insert into hf.job (
       name, tenant, version, parent, retention_ms, account, id, key, priority, input, enqueued_at,
-      context, status, wake_at
+      context, status, wake_at, key_position
     )
     select job_name, coalesce(job_tenant, tenant), job_version, job_parent, job_retention_ms,
       coalesce(job_account, tenant), id, key, priority, input::json, moment,
       job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
       case when due_at > moment then 'scheduled' else 'ready' end,
-      greatest(due_at, moment) + position * interval '1 microsecond'
+      greatest(due_at, moment) + position * interval '1 microsecond',
+      case when is_ordered and key <> ''
+        then hf.job_next_position(job_name, coalesce(job_tenant, tenant), key, moment) + position
+      end
     from
       json_to_recordset(entries) as given(
         id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text,
@@ -1428,14 +1443,17 @@ begin
   with upserted as (
     insert into hf.job as job (
       name, tenant, version, parent, retention_ms, account, id, key, priority, input, enqueued_at,
-      context, status, wake_at, unique_key
+      context, status, wake_at, unique_key, key_position
     )
     select job_name, coalesce(job_tenant, tenant), job_version, job_parent, job_retention_ms,
       coalesce(job_account, tenant), id, key, priority, input::json, moment,
       job_context || jsonb_strip_nulls(jsonb_build_object('idempotencyKey', idempotency_key)),
       case when due_at > moment then 'scheduled' else 'ready' end,
       greatest(due_at, moment) + position * interval '1 microsecond',
-      unique_key
+      unique_key,
+      case when is_ordered and key <> ''
+        then hf.job_next_position(job_name, coalesce(job_tenant, tenant), key, moment) + position
+      end
     from
       json_to_recordset(entries) as given(
         id uuid, key text, priority int, input text, in_ms float8, at_ms float8, position int, idempotency_key text,
@@ -1455,6 +1473,8 @@ begin
       end,
       account = case when replaces or (job.version > 500000000) then excluded.account else job.account end,
       key = case when replaces or (job.version > 500000000) then excluded.key else job.key end,
+      -- The new input of an ordered job must not overtake the jobs that were enqueued before it.
+      key_position = case when replaces or (job.version > 500000000) then excluded.key_position else job.key_position end,
       priority = case when replaces or (job.version > 500000000) then excluded.priority else job.priority end,
       input = case when replaces or (job.version > 500000000) then excluded.input else job.input end,
       status = case
@@ -1567,8 +1587,10 @@ begin
 
   if not found then
     -- No worker has declared the job yet, so it gets the defaults. The worker corrects the retention.
-    declared := row(name, 7 * 86400000, 'ignore', true, hf.is_shard());
+    declared := row(name, 7 * 86400000, 'ignore', true, hf.is_shard(), null);
     context := context || jsonb_build_object('assumedRetentionMs', declared.retention_ms);
+  elsif declared.is_ordered then
+    context := context || '{"isOrdered": true}';
   end if;
 
   problem := case
@@ -1580,6 +1602,7 @@ begin
     when delay > interval '1000 years' then 'delay must be at most 1000 years'
     when octet_length(input::text) > 1048576 then 'input must have at most 1 MiB'
     when length(key) not between 1 and 255 then 'key must have 1 to 255 characters'
+    when key is null and declared.is_ordered then 'it is ordered, so pass its key'
     when unique_key = '' then 'unique_key must not be empty'
     when principal is null then null
     when not declared.has_principal then 'it is not declared with a contract that has a principal'
@@ -1776,9 +1799,19 @@ begin
   return positions;
 end $$;
 
--- The runs that wait for a quota have a line of their own (core/queue/quotas.ts).
+-- The runs that wait for a quota have a line of their own (core/queue/quotas.ts), and so do ordered jobs (order.ts).
 create function hf.job_line(item hf.job) returns text immutable
-return item.name || coalesce(' ' || item.quota_id::text, '');
+return item.name
+  || coalesce(' ' || item.quota_id::text, case when item.key_position is null then '' else ' ordered' end);
+
+-- Returns the most jobs of a batch that a job may be in after its attempts so far, or null for any number (batch.ts).
+create function hf.job_batch_limit(failures int, crashes int, history jsonb) returns int immutable
+return case
+  when history is null then null
+  when failures > 0 or crashes >= 2 then 1
+  when history -> -1 -> 'batchLimit' is not null then (history -> -1 ->> 'batchLimit')::int
+  when history -> -1 ->> 'code' = 'HF_JOB_INTERRUPTED' then 1
+end;
 
 -- True if an open transaction may be retrying an earlier job with this unique key. The start of a later job would wait
 -- for that transaction in the index job_unique (claims-skip-locks).
@@ -1934,6 +1967,8 @@ create type hf.job_request as (
   running jsonb,        -- For each account, how many of its items the worker runs.
   room jsonb,           -- For each account with an override, how many more may start.
   crashing text[],      -- The accounts of which only suspects may start.
+  batch_max int,        -- Set if up to this many items of an account run together.
+  batch_wait_ms float8, -- How long fewer than those wait for more.
   is_shared boolean,    -- True if any of the following limits is set.
   max int,
   max_per_key int,
@@ -2049,6 +2084,37 @@ begin
   else
     held_until := null;
   end if;
+end $$;
+
+-- Counts the items that a claim has chosen last against the limits of their key. "buckets" has an element for each.
+-- "per_ms" and "is_open" are those of job_key_room.
+create function hf.job_count_key(
+  inout claim hf.job_progress, request hf.job_request, key_scope text, rate_scope text, per_ms float8,
+  is_open boolean, buckets int[]
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(buckets)]);
+  if per_ms is not null then
+    perform hf.job_count_starts(claim, rate_scope, per_ms, buckets,
+      first_position => cardinality(claim.chosen) - cardinality(buckets));
+  end if;
+  if is_open then
+    -- The attempt uses up the cooldown, however it ends.
+    update hf.job_breaker
+    set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
+    where ctid = (select ctid from hf.job_breaker where scope = key_scope for update skip locked);
+  end if;
+end $$;
+
+-- Sets aside locked items that have to wait for another one. A poll makes each ready again after a tenth of its age, so
+-- there is no wakeup that could be lost.
+create function hf.job_block(addresses tid[]) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  update hf.job
+  set status = 'blocked',
+    wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
+  where ctid = any(addresses);
 end $$;
 
 -- Gives the lanes that these scopes hold back a turn in the present. It only inserts, so the application's
@@ -2314,6 +2380,36 @@ begin
   end loop;
 end $$;
 
+-- Postpones the merged turns of an account whose batch is not full, until its oldest item has waited for
+-- "request.batch_wait_ms". Returns false if its items should start now. A further item brings a turn of its own.
+create function hf.job_await_batch(request hf.job_request, turns hf.job_turn[]) returns boolean
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  due_at timestamptz;
+begin
+  select min(wake_at) + request.batch_wait_ms * interval '1 ms' into due_at
+  from (
+    select wake_at, started_at
+    from hf.job
+    where status = 'ready'
+      and (name, account) = (request.name, (turns[1]).account)
+    order by hf.rank_of(crashes, priority), key, wake_at
+    limit request.batch_max
+  ) as waiting
+  having count(*) < request.batch_max
+    and count(started_at) = 0;
+  -- `settle` ends the wait by renaming the turns (core/jobs/batch-store.ts).
+  if (due_at > clock_timestamp()) is not true or 'batch due' in (select held_by from unnest(turns)) is true then
+    return false;
+  end if;
+
+  insert into hf.job_turn (turn_at, from_at, until_at, rank, version, has_keys, line, account, tenant, key, held_by)
+  select due_at, from_at, until_at, rank, version, has_keys, line, account, '', '', 'batch'
+  from unnest(turns)
+  where id is not null;
+  return true;
+end $$;
+
 -- Divides "share" among the first accounts of a line. "shared_room" is what remains of "request.max", and
 -- "shared_accounts" has the account of each item that counts against it.
 create function hf.job_take_accounts(
@@ -2332,12 +2428,14 @@ declare
   running int;
   room int;
   has_more boolean := false;
+  -- A turn is worth one batch.
+  portion int := coalesce(request.batch_max, 1);
 begin
   -- Accounts can be paused or have few items, so the first ones may not fill the share.
   while taken < share loop
     select * into visited, claim.turns_left, merged, is_exhausted
     from hf.job_pop_turns(request, request.line, to_timestamp(request.from_ms / 1000),
-      share - taken, visited, claim.turns_left);
+      hf.share_of(share - taken, portion - 1), visited, claim.turns_left);
     for position in 1 .. cardinality(merged) loop
       -- Collect the turns of one account.
       own := own || merged[position];
@@ -2354,10 +2452,16 @@ begin
         claim.overridden := claim.overridden || account;
       end if;
       served := served + 1;
-      -- While the line may have further accounts, none gets a second slot.
+      if request.batch_wait_ms is not null then
+        if hf.job_await_batch(request, own) then
+          own := '{}';
+          continue;
+        end if;
+      end if;
+      -- While the line may have further accounts, none gets a second portion.
       others := case when is_exhausted then cardinality(visited) - served else share - taken end;
       claim := hf.job_take_ranks(claim, request, own,
-        share => least(room, hf.share_of(share - taken, others)),
+        share => least(room, share - taken, greatest(portion, hf.share_of(share - taken, others))),
         is_paused => running = 0 and (request.room ->> account = '0' or account = any(request.crashing)) is true);
 
       has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
@@ -2536,7 +2640,7 @@ begin
 end $$;
 
 -- The statement of a worker. It applies "completions", and then leases up to "slots" items for "requests", a JSON
--- array of job_request. The lines get equal shares, and what one leaves goes to those after it.
+-- array of job_request. The lines get equal shares, or a whole batch, and what one leaves goes to those after it.
 --
 -- "lines" has a LineReport (core/queue/claim.ts) for each request. "ready_at" has a time for each of the "items". Each
 -- item gets an equal part of "payload_bytes". A larger one is returned with a null status, and with only the columns
@@ -2589,7 +2693,7 @@ begin
 
     before := cardinality(claim.chosen);
     served := hf.job_take_line(claim, request,
-      least(request.slots, hf.share_of(slots - before, lines_left)));
+      least(request.slots, slots - before, greatest(request.batch_max, hf.share_of(slots - before, lines_left))));
     claim := served.claim;
 
     lines := lines || json_build_object(
@@ -2675,7 +2779,7 @@ begin
   from (
     select ctid, wake_at, bucket, hf.job_must_wait(item) as must_wait
     from hf.job as item
-    where status = 'ready' and quota_id is null
+    where status = 'ready' and quota_id is null and key_position is null
     and (name, account, hf.rank_of(crashes, priority), key) = (request.name, turn.account, turn.rank, turn.key)
     and version = turn.version
     and (turn.key = '' or tenant = turn.tenant)
@@ -2697,25 +2801,11 @@ begin
   claim.ready_at := claim.ready_at || ready_at;
 
   if blocked is not null then
-    -- A poll makes it ready again after a tenth of its age, so there is no wakeup that could be lost.
-    update hf.job
-    set status = 'blocked',
-      wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
-    where ctid = any(blocked);
+    perform hf.job_block(blocked);
   end if;
 
   if request.is_shared and buckets is not null then
-    claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(addresses)]);
-    if per_ms is not null then
-      perform hf.job_count_starts(claim, rate_scope, per_ms, buckets,
-        first_position => cardinality(claim.chosen) - cardinality(addresses));
-    end if;
-    if is_open then
-      -- The attempt uses up the cooldown, however it ends.
-      update hf.job_breaker
-      set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
-      where ctid = (select ctid from hf.job_breaker where scope = key_scope for update skip locked);
-    end if;
+    claim := hf.job_count_key(claim, request, key_scope, rate_scope, per_ms, is_open, buckets);
     if cardinality(addresses) = room then
       select remaining.held_until, remaining.held_by into held_until, held_scope
       from hf.job_key_room(claim, request, key_scope, rate_scope) as remaining;
@@ -2728,7 +2818,7 @@ begin
   end if;
   select id::text, wake_at into first_id, first_at
   from hf.job
-  where status = 'ready' and quota_id is null
+  where status = 'ready' and quota_id is null and key_position is null
     and (name, account, hf.rank_of(crashes, priority), key) = (request.name, turn.account, turn.rank, turn.key)
     and version = turn.version
     and (turn.key = '' or tenant = turn.tenant)
@@ -2753,7 +2843,7 @@ begin
     select retry_at, first_at, wake_at, turn.rank, turn.version, false, turn.line, turn.account, turn.tenant, turn.key,
       first_id
     from hf.job
-    where status = 'ready' and quota_id is null
+    where status = 'ready' and quota_id is null and key_position is null
     and (name, account, hf.rank_of(crashes, priority), key) = (request.name, turn.account, turn.rank, turn.key)
     and version = turn.version
     and (turn.key = '' or tenant = turn.tenant)
@@ -2854,25 +2944,11 @@ begin
   claim.ready_at := claim.ready_at || ready_at;
 
   if blocked is not null then
-    -- A poll makes it ready again after a tenth of its age, so there is no wakeup that could be lost.
-    update hf.job
-    set status = 'blocked',
-      wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
-    where ctid = any(blocked);
+    perform hf.job_block(blocked);
   end if;
 
   if request.is_shared and buckets is not null then
-    claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(addresses)]);
-    if per_ms is not null then
-      perform hf.job_count_starts(claim, rate_scope, per_ms, buckets,
-        first_position => cardinality(claim.chosen) - cardinality(addresses));
-    end if;
-    if is_open then
-      -- The attempt uses up the cooldown, however it ends.
-      update hf.job_breaker
-      set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
-      where ctid = (select ctid from hf.job_breaker where scope = key_scope for update skip locked);
-    end if;
+    claim := hf.job_count_key(claim, request, key_scope, rate_scope, per_ms, is_open, buckets);
     if cardinality(addresses) = room then
       select remaining.held_until, remaining.held_by into held_until, held_scope
       from hf.job_key_room(claim, request, key_scope, rate_scope) as remaining;
@@ -2945,11 +3021,166 @@ begin
   );
 end $$;
 
+-- Returns the position of a job that is enqueued at "moment". It follows the visible jobs of its key, even if the clock
+-- has stepped back. Under serializable, reading those would make the transactions that enqueue conflict.
+create function hf.job_next_position(job_name text, job_tenant text, job_key text, moment timestamptz)
+returns bigint language plpgsql stable set search_path = pg_catalog, pg_temp set enable_sort = off as $$
+declare
+  earliest bigint := extract(epoch from moment) * 1000000;
+begin
+  if current_setting('transaction_isolation') = 'serializable' then
+    return earliest;
+  end if;
+  return greatest(earliest, (
+    select max(latest.key_position) + 1
+    from (values (0), (1), (2)) as stages(stage),
+      lateral (
+        select key_position
+        from hf.job
+        where (name, tenant, key, (case when status = 'running' then 0 when attempt_history is not null then 1 else 2 end)) = (job_name, job_tenant, job_key, stage)
+          and key_position >= earliest
+          and (key_position is not null and case
+  when expires_at is null then true
+  when status <> 'failed' or parent is not null or dismissed_until = expires_at then false
+  else cancel_reason is null and context->'isHandled' is null and context->'isErased' is null
+end)
+        order by key_position desc
+        limit 1
+      ) as latest
+  ));
+end $$;
+
+-- Returns the ID of the job that all others with its key wait for.
+create function hf.job_first_of_key(job_name text, job_tenant text, job_key text) returns uuid
+language plpgsql stable set search_path = pg_catalog, pg_temp set enable_sort = off as $$
+begin
+  return (
+    select id
+    from hf.job
+    where (name, tenant, key) = (job_name, job_tenant, job_key)
+      and (key_position is not null and case
+  when expires_at is null then true
+  when status <> 'failed' or parent is not null or dismissed_until = expires_at then false
+  else cancel_reason is null and context->'isHandled' is null and context->'isErased' is null
+end)
+    order by (case when status = 'running' then 0 when attempt_history is not null then 1 else 2 end), key_position, id
+    limit 1
+  );
+end $$;
+
+-- Makes a claim look at a key from "due_at" on. "lane" has the columns of the turn that name its lane, and its held_by.
+create function hf.job_visit_key(lane hf.job_turn, due_at timestamptz) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  insert into hf.job_turn (turn_at, from_at, rank, version, has_keys, line, account, tenant, key, held_by)
+  values
+    (due_at, '-infinity', lane.rank, lane.version, false, lane.line, lane.account, lane.tenant, lane.key, lane.held_by),
+    (due_at, due_at, lane.rank, lane.version, true, lane.line, lane.account, '', '', null);
+end $$;
+
+-- Does for an ordered key what `queue/lane.sql` does for any other (only-first-jobs-start).
+create function hf.job_take_ordered(
+  inout claim hf.job_progress, request hf.job_request, turn hf.job_turn, share int
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  room int := least(share, coalesce(request.batch_max, 1));
+  key_scope text;
+  rate_scope text;
+  key_limit record;
+  next record;
+  first record;
+  buckets int[] := '{}';
+  due_at timestamptz;
+  -- The ID of the job that an earlier claim has had to skip.
+  skipped_id text := turn.held_by;
+begin
+  turn.held_by := null;
+  -- Two claims can see different first jobs, so they take turns. A worker that declares the order has the lock already.
+  if not request.is_shared then
+    room := room * hf.job_lock_limits(request.name, may_wait => false)::int;
+  elsif coalesce(request.max_per_key, request.rate_max_per_key, request.breaker_failures) is not null then
+    key_scope := hf.scope_of(request.name, turn.account, turn.tenant, turn.key);
+    rate_scope := hf.rate_scope_of(request.name, request.quota, turn.account, turn.tenant, turn.key);
+    key_limit := hf.job_key_room(claim, request, key_scope, rate_scope);
+    room := least(room, key_limit.room);
+    due_at := key_limit.held_until;
+    turn.held_by := case when due_at is not null then key_limit.held_by end;
+  end if;
+  if room <= 0 then
+    if turn.id is not null then
+      perform hf.job_visit_key(turn, greatest(due_at, clock_timestamp()));
+    end if;
+    return;
+  end if;
+
+  for next in
+    select ctid as address, id::text, wake_at, bucket, account, hf.rank_of(crashes, priority) as rank, version,
+      status = 'ready' and ctid <> all(claim.chosen) as is_ready,
+      context -> 'principal' as principal,
+      hf.job_batch_limit(failures, crashes, attempt_history) as batch_limit,
+      hf.job_must_wait(item) as must_wait,
+      case
+        when status <> 'ready' then false
+        when bucket >= 0 and (select state from hf.shard_bucket where bucket = item.bucket) is distinct from 'owned'
+          then false
+        when bucket >= 0 and not hf.try_hold_bucket(bucket) then false
+        else (select ctid from hf.job where ctid = item.ctid for no key update skip locked) = item.ctid is true
+      end as is_locked
+    from hf.job as item
+    where (name, tenant, key) = (request.name, turn.tenant, turn.key)
+      and (key_position is not null and case
+  when expires_at is null then true
+  when status <> 'failed' or parent is not null or dismissed_until = expires_at then false
+  else cancel_reason is null and context->'isHandled' is null and context->'isErased' is null
+end)
+    order by (case when status = 'running' then 0 when attempt_history is not null then 1 else 2 end), key_position, item.id
+    limit room
+  loop
+    if cardinality(buckets) > 0 then
+      -- The jobs of one key have to fit into one batch.
+      exit when not (next.is_ready and next.is_locked)
+        or next.must_wait
+        or cardinality(buckets) >= first.batch_limit
+        or (next.account, next.rank, next.version, next.bucket, next.principal, next.batch_limit) is distinct from
+          (first.account, first.rank, first.version, first.bucket, first.principal, first.batch_limit);
+    elsif not next.is_ready then
+      return;
+    elsif (next.account, next.rank, next.version) <> (turn.account, turn.rank, turn.version) then
+      -- The limits, the priority and the version of its own lane apply.
+      turn.account := next.account;
+      turn.rank := next.rank;
+      turn.version := next.version;
+      perform hf.job_visit_key(turn, clock_timestamp());
+      claim.has_more := true;
+      return;
+    elsif not next.is_locked then
+      -- Naming the job lets the transactions that keep locking it give way (joins-cannot-starve-a-job).
+      turn.held_by := next.id;
+      due_at := clock_timestamp() + case when next.id = skipped_id then interval '1 second' else interval '20 ms' end;
+      perform hf.job_visit_key(turn, due_at);
+      return;
+    elsif next.must_wait then
+      perform hf.job_block(array[next.address]);
+      return;
+    else
+      first := next;
+    end if;
+    claim.chosen := claim.chosen || next.address;
+    claim.ready_at := claim.ready_at || next.wake_at;
+    buckets := buckets || next.bucket::int;
+  end loop;
+
+  if key_scope is not null and cardinality(buckets) > 0 then
+    claim := hf.job_count_key(claim, request, key_scope, rate_scope, key_limit.per_ms, key_limit.is_open, buckets);
+  end if;
+end $$;
+
 -- Takes the items of one lane, from the index of ready jobs or from the line of a quota.
 create function hf.job_take_lane(claim hf.job_progress, request hf.job_request, turn hf.job_turn, share int)
 returns hf.job_progress
 return case
   when strpos(turn.line, ' ') = 0 then hf.job_take_ready(claim, request, turn, share)
+  when strpos(turn.line, ' ordered') > 0 then hf.job_take_ordered(claim, request, turn, share)
   else hf.job_take_waiting(claim, request, turn, share)
 end;
 
@@ -3062,6 +3293,40 @@ end $$;
 create trigger job_ended after update of expires_at on hf.job
   for each row when (new.parent is not null)
   execute function hf.end_child_job();
+
+-- Enforces key-changes-add-a-turn. The trigger key_released calls it for each ordered job that changes or is deleted.
+create function hf.release_job_key() returns trigger
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  lane hf.job_turn;
+  scope text;
+begin
+  if old.status in ('completed', 'canceled') or old.key = '' then
+    return null;
+  elsif new.expires_at is null and new.key = old.key and new.key_position = old.key_position
+    and (old.status <> 'running' or new.status = 'running')
+  then
+    return null;
+  end if;
+
+  -- One turn is enough for the jobs of a batch, which end one after another.
+  scope := hf.scope_of(old.name, old.account, old.tenant, old.key);
+  if current_setting('holdfast.released_key', true) = scope then
+    return null;
+  end if;
+  perform set_config('holdfast.released_key', scope, true);
+
+  -- The next job is probably in the same lane. Only a running job shows that some worker has its version.
+  lane := row(null, null, null, hf.rank_of(0, old.priority), case old.status when 'running' then old.version else 1 end,
+    false, hf.job_line(old), old.account, old.tenant, old.key, null, null, null);
+  perform hf.job_visit_key(lane, clock_timestamp());
+  return null;
+end $$;
+create trigger key_released after delete or update of status, key, key_position, dismissed_until, cancel_reason,
+  context on hf.job
+  for each row when (old.key_position is not null)
+  execute function hf.release_job_key();
+alter table hf.job enable always trigger key_released;
 
 -- Whatever wakes, claims, cancels or parks a run also ends its wait (any-change-leaves-the-line).
 create function hf.leave_quota_line() returns trigger
@@ -3642,6 +3907,8 @@ create type hf.waiting_event_request as (
   running jsonb,        -- For each account, how many of its items the worker runs.
   room jsonb,           -- For each account with an override, how many more may start.
   crashing text[],      -- The accounts of which only suspects may start.
+  batch_max int,        -- Set if up to this many items of an account run together.
+  batch_wait_ms float8, -- How long fewer than those wait for more.
   is_shared boolean,    -- True if any of the following limits is set.
   max int,
   max_per_key int,
@@ -3757,6 +4024,37 @@ begin
   else
     held_until := null;
   end if;
+end $$;
+
+-- Counts the items that a claim has chosen last against the limits of their key. "buckets" has an element for each.
+-- "per_ms" and "is_open" are those of waiting_event_key_room.
+create function hf.waiting_event_count_key(
+  inout claim hf.waiting_event_progress, request hf.waiting_event_request, key_scope text, rate_scope text, per_ms float8,
+  is_open boolean, buckets int[]
+) language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(buckets)]);
+  if per_ms is not null then
+    perform hf.waiting_event_count_starts(claim, rate_scope, per_ms, buckets,
+      first_position => cardinality(claim.chosen) - cardinality(buckets));
+  end if;
+  if is_open then
+    -- The attempt uses up the cooldown, however it ends.
+    update hf.waiting_event_breaker
+    set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
+    where ctid = (select ctid from hf.waiting_event_breaker where scope = key_scope for update skip locked);
+  end if;
+end $$;
+
+-- Sets aside locked items that have to wait for another one. A poll makes each ready again after a tenth of its age, so
+-- there is no wakeup that could be lost.
+create function hf.waiting_event_block(addresses tid[]) returns void
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  update hf.waiting_event
+  set status = 'blocked',
+    wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
+  where ctid = any(addresses);
 end $$;
 
 -- Gives the lanes that these scopes hold back a turn in the present. It only inserts, so the application's
@@ -4022,6 +4320,36 @@ begin
   end loop;
 end $$;
 
+-- Postpones the merged turns of an account whose batch is not full, until its oldest item has waited for
+-- "request.batch_wait_ms". Returns false if its items should start now. A further item brings a turn of its own.
+create function hf.waiting_event_await_batch(request hf.waiting_event_request, turns hf.waiting_event_turn[]) returns boolean
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  due_at timestamptz;
+begin
+  select min(wake_at) + request.batch_wait_ms * interval '1 ms' into due_at
+  from (
+    select wake_at, started_at
+    from hf.waiting_event
+    where status = 'ready'
+      and (name, account) = (request.name, (turns[1]).account)
+    order by hf.rank_of(crashes, priority), key, wake_at
+    limit request.batch_max
+  ) as waiting
+  having count(*) < request.batch_max
+    and count(started_at) = 0;
+  -- `settle` ends the wait by renaming the turns (core/jobs/batch-store.ts).
+  if (due_at > clock_timestamp()) is not true or 'batch due' in (select held_by from unnest(turns)) is true then
+    return false;
+  end if;
+
+  insert into hf.waiting_event_turn (turn_at, from_at, until_at, rank, version, has_keys, line, account, tenant, key, held_by)
+  select due_at, from_at, until_at, rank, version, has_keys, line, account, '', '', 'batch'
+  from unnest(turns)
+  where id is not null;
+  return true;
+end $$;
+
 -- Divides "share" among the first accounts of a line. "shared_room" is what remains of "request.max", and
 -- "shared_accounts" has the account of each item that counts against it.
 create function hf.waiting_event_take_accounts(
@@ -4040,12 +4368,14 @@ declare
   running int;
   room int;
   has_more boolean := false;
+  -- A turn is worth one batch.
+  portion int := coalesce(request.batch_max, 1);
 begin
   -- Accounts can be paused or have few items, so the first ones may not fill the share.
   while taken < share loop
     select * into visited, claim.turns_left, merged, is_exhausted
     from hf.waiting_event_pop_turns(request, request.line, to_timestamp(request.from_ms / 1000),
-      share - taken, visited, claim.turns_left);
+      hf.share_of(share - taken, portion - 1), visited, claim.turns_left);
     for position in 1 .. cardinality(merged) loop
       -- Collect the turns of one account.
       own := own || merged[position];
@@ -4062,10 +4392,16 @@ begin
         claim.overridden := claim.overridden || account;
       end if;
       served := served + 1;
-      -- While the line may have further accounts, none gets a second slot.
+      if request.batch_wait_ms is not null then
+        if hf.waiting_event_await_batch(request, own) then
+          own := '{}';
+          continue;
+        end if;
+      end if;
+      -- While the line may have further accounts, none gets a second portion.
       others := case when is_exhausted then cardinality(visited) - served else share - taken end;
       claim := hf.waiting_event_take_ranks(claim, request, own,
-        share => least(room, hf.share_of(share - taken, others)),
+        share => least(room, share - taken, greatest(portion, hf.share_of(share - taken, others))),
         is_paused => running = 0 and (request.room ->> account = '0' or account = any(request.crashing)) is true);
 
       has_more := has_more or claim.has_more and cardinality(claim.chosen) - first - taken < room;
@@ -4244,7 +4580,7 @@ begin
 end $$;
 
 -- The statement of a worker. It applies "completions", and then leases up to "slots" items for "requests", a JSON
--- array of waiting_event_request. The lines get equal shares, and what one leaves goes to those after it.
+-- array of waiting_event_request. The lines get equal shares, or a whole batch, and what one leaves goes to those after it.
 --
 -- "lines" has a LineReport (core/queue/claim.ts) for each request. "ready_at" has a time for each of the "items". Each
 -- item gets an equal part of "payload_bytes". A larger one is returned with a null status, and with only the columns
@@ -4297,7 +4633,7 @@ begin
 
     before := cardinality(claim.chosen);
     served := hf.waiting_event_take_line(claim, request,
-      least(request.slots, hf.share_of(slots - before, lines_left)));
+      least(request.slots, slots - before, greatest(request.batch_max, hf.share_of(slots - before, lines_left))));
     claim := served.claim;
 
     lines := lines || json_build_object(
@@ -4405,25 +4741,11 @@ begin
   claim.ready_at := claim.ready_at || ready_at;
 
   if blocked is not null then
-    -- A poll makes it ready again after a tenth of its age, so there is no wakeup that could be lost.
-    update hf.waiting_event
-    set status = 'blocked',
-      wake_at = clock_timestamp() + least(greatest((now() - enqueued_at) / 10, '0.1 seconds'), '5 minutes')
-    where ctid = any(blocked);
+    perform hf.waiting_event_block(blocked);
   end if;
 
   if request.is_shared and buckets is not null then
-    claim.scopes := claim.scopes || array_fill(key_scope, array[cardinality(addresses)]);
-    if per_ms is not null then
-      perform hf.waiting_event_count_starts(claim, rate_scope, per_ms, buckets,
-        first_position => cardinality(claim.chosen) - cardinality(addresses));
-    end if;
-    if is_open then
-      -- The attempt uses up the cooldown, however it ends.
-      update hf.waiting_event_breaker
-      set retry_at = clock_timestamp() + request.breaker_cooldown_ms * interval '1 ms'
-      where ctid = (select ctid from hf.waiting_event_breaker where scope = key_scope for update skip locked);
-    end if;
+    claim := hf.waiting_event_count_key(claim, request, key_scope, rate_scope, per_ms, is_open, buckets);
     if cardinality(addresses) = room then
       select remaining.held_until, remaining.held_by into held_until, held_scope
       from hf.waiting_event_key_room(claim, request, key_scope, rate_scope) as remaining;

@@ -49,6 +49,8 @@ export interface WorkflowScope {
 /** The row of a claimed job or run. */
 interface WorkRow extends Readonly<Record<'name' | 'tenant' | 'id', string>> {
   readonly context: { readonly origins?: string }
+  /** True if the row is only the first of a batch. */
+  readonly isShared?: boolean
 }
 
 /** Holds the context of the current operation. */

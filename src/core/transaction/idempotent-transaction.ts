@@ -221,8 +221,8 @@ export function executeTransaction<T>(
     storeReceipts,
     ...options
   }: Pick<TransactionOptions, 'connectTimeoutMs'> & {
-    /** Returns the statement that keeps the receipts of the transaction's events. */
-    readonly storeReceipts?: (receipts: readonly string[]) => Statement
+    /** Returns the statements that keep the receipts of the transaction's events. */
+    readonly storeReceipts?: (receipts: readonly string[]) => readonly Statement[]
   } = {},
 ): Promise<T> {
   return transact(
@@ -234,7 +234,8 @@ export function executeTransaction<T>(
       const emitted = await scope.collect()
       const { events = emitted, receipts = [] } =
         runtime.work.receipts?.issue(runtime.world, emitted) ?? {}
-      if (receipts.length > 0 && storeReceipts) tx.beforeCommit(storeReceipts(receipts))
+      if (receipts.length > 0 && storeReceipts)
+        for (const statement of storeReceipts(receipts)) tx.beforeCommit(statement)
       runtime.outbox.writeWithCommit(runtime, tx, events)
       return value
     },

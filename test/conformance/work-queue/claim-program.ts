@@ -7,7 +7,11 @@ import { job } from 'holdfast'
 import { contract, sql } from 'holdfast/services'
 import { z } from 'zod'
 import type { ClaimedJob } from '../../../src/core/jobs/attempt.ts'
-import { type QueueOptions, resolveQueueOptions } from '../../../src/core/model/work-queue.ts'
+import {
+  type QueueLimits,
+  type QueueOptions,
+  resolveQueueOptions,
+} from '../../../src/core/model/work-queue.ts'
 import { scopeOf } from '../../../src/core/queue/limits.ts'
 import type { Release } from '../../../src/core/queue/transitions.ts'
 import { holdfast } from '../../support/holdfast.ts'
@@ -15,13 +19,20 @@ import { ManualWorld } from '../../support/manual-world.ts'
 import type { User } from './driver.ts'
 import type { ClientSession, DatabaseSession, GatedDatabase, Session } from './gated-database.ts'
 import { LimitChecker } from './limit-checker.ts'
+import { assertOrdered } from './order-checker.ts'
 import { assertCovered, MINUTE, range, tenant } from './rig.ts'
-import { LEASE_MS, SteppedWorker, waitingLineOf } from './stepped-worker.ts'
+import { LEASE_MS, orderedLineOf, SteppedWorker, waitingLineOf } from './stepped-worker.ts'
 
 const STEPS = 120
 
 /** This many consecutive seeds close every gate. */
 const GATE_PARTS = 9
+
+/** The programs with the seeds from this one on have ordered jobs or batches, if their seed is odd. */
+export const FEATURES_SEED_MIN = 100
+
+/** Few programs reach these functions, so each closes all their gates. */
+const FEATURE_GATES = /^job_(?:take_ordered|visit_key|await_batch) /
 
 /** After this many claims in a row without progress, the ready jobs count as stranded. */
 const IDLE_CLAIMS_MAX = 4
@@ -88,6 +99,7 @@ export class ClaimProgram {
   readonly #db: GatedDatabase
   readonly #isUnlimited: boolean
   readonly #options: QueueOptions
+  readonly #features: Pick<QueueLimits, 'batch' | 'isOrdered'>
   /** The values from which jobs draw. Most programs have few, so that their jobs meet in the same lanes. */
   readonly #values: ReturnType<typeof drawValues>
   readonly #limits: LimitChecker
@@ -107,7 +119,11 @@ export class ClaimProgram {
     // Shared limits make the claims of a name wait for each other, so some programs must have none.
     this.#isUnlimited = seed % 4 === 0
     this.#options = this.#isUnlimited ? {} : drawOptions((values) => this.#pick(values))
-    this.#values = drawValues((values) => this.#pick(values))
+    const values = drawValues((each) => this.#pick(each))
+    this.#features = seed >= FEATURES_SEED_MIN && seed % 2 === 1 ? drawFeatures(seed) : {}
+    this.#values = this.#features.isOrdered
+      ? { ...values, hasKeys: [true], hasQuota: false }
+      : values
     this.#limits = new LimitChecker(resolveQueueOptions('test', this.#options))
     this.#workers = workers
       .slice(0, this.#pick([2, 3]))
@@ -124,7 +140,7 @@ export class ClaimProgram {
       await this.#claimTheRest()
     } catch (cause) {
       const steps = this.#history.join('\n')
-      const limits = JSON.stringify(this.#options)
+      const limits = JSON.stringify({ ...this.#options, ...this.#features })
       const summary = `Seed ${this.#seed} has failed: ${String(cause)}`
       throw new Error(`${summary}\nThe limits are ${limits}, and the steps were:\n${steps}`, {
         cause,
@@ -176,6 +192,7 @@ export class ClaimProgram {
       [this.#values.enqueueWeight, () => this.#enqueue(actor)],
       [hasJobs ? 2.5 : 0, () => this.#change(actor, 'cancel')],
       [hasJobs ? 2.5 : 0, () => this.#change(actor, 'retry')],
+      [hasJobs && this.#features.isOrdered ? 2.5 : 0, () => this.#change(actor, 'dismiss')],
       [actor.isInTransaction ? 8 : 0, () => this.#endTransaction(actor, 'commit')],
       [actor.isInTransaction ? 2 : 0, () => this.#endTransaction(actor, 'rollback')],
     ]
@@ -184,7 +201,7 @@ export class ClaimProgram {
   #claim(actor: WorkerActor): Promise<void> {
     const { names, hasQuota } = this.#values
     const asked = this.#pick([names, names.toReversed(), [this.#pick(names)]]).map((name) =>
-      hasQuota && this.#random.float() < 0.5 ? waitingLineOf(name) : name,
+      hasQuota && this.#random.float() < 0.5 ? waitingLineOf(name) : this.#lineOf(name),
     )
     const slots = this.#pick([1, 2, 3, 8])
     const completing = [...actor.worker.running].filter(
@@ -203,6 +220,10 @@ export class ClaimProgram {
       for (const scope of started.map((each) => scopeOf(each.name, each)))
         assert.ok(!actor.cooling.has(scope), `the breaker of ${scope} is cooling down`)
     })
+  }
+
+  #lineOf(name: string): string {
+    return this.#features.isOrdered ? orderedLineOf(name) : name
   }
 
   #release({ session, worker }: WorkerActor): Promise<void> {
@@ -248,7 +269,7 @@ export class ClaimProgram {
     })
   }
 
-  #change(actor: ApplicationActor, verb: 'cancel' | 'retry'): Promise<void> {
+  #change(actor: ApplicationActor, verb: 'cancel' | 'retry' | 'dismiss'): Promise<void> {
     const { id, name, user } = this.#pick(this.#jobs.slice(-8))
     const text = `calls ${verb} for ${this.#labelsOf([{ id }])}`
     return this.#transact(actor, text, user, (jobs) => jobs[verb](this.#declare(name), id))
@@ -302,7 +323,7 @@ export class ClaimProgram {
     const worker = this.#createWorker(actor, Math.max(...versions), this.#db.wallMs)
     const claim = async (): Promise<void> => {
       // A worker never puts two lines that share their slots into one claim.
-      for (const lines of [names, names.map(waitingLineOf)]) {
+      for (const lines of [names.map((name) => this.#lineOf(name)), names.map(waitingLineOf)]) {
         const started = await worker.claim(lines, 100, [...worker.running])
         this.#limits.onStarted(started, [...worker.running], this.#db.nowMs)
       }
@@ -315,12 +336,17 @@ export class ClaimProgram {
       await this.#db.advance(MINUTE)
       const before = ready.length
       ready = await this.#listReady()
-      if (ready.length < before) idleClaims = -1
+      if (ready.length < before || worker.running.size > 0) idleClaims = -1
     }
   }
 
   async #listReady(): Promise<readonly { readonly id: string }[]> {
-    const text = `select id from hf.job where status = 'ready' order by wake_at`
+    const text = `
+      select id
+      from hf.job as job
+      where status = 'ready'
+        and (key_position is null or id = hf.job_first_of_key(name, tenant, key))
+      order by wake_at`
     return (await this.#db.query<{ id: string }>(text)).rows
   }
 
@@ -352,6 +378,7 @@ export class ClaimProgram {
       if (session.heldAt !== undefined) this.heldAt.add(session.heldAt)
     }
     await assertCovered(this.#db, 'job')
+    if (this.#features.isOrdered) await assertOrdered(this.#db)
     // The IDs of jobs are random, so they must not have to decide between equal times.
     await this.#db.advance(1)
     await this.#readBreakers()
@@ -382,10 +409,11 @@ export class ClaimProgram {
    */
   #drawGates(): readonly number[] {
     const density = this.#pick([0, 0, 0.01, 0.03])
+    const isOwn = (gate: number): boolean =>
+      (gate + this.#seed) % GATE_PARTS === 0 ||
+      FEATURE_GATES.test(this.#db.gates[gate]?.label ?? '')
     return range(this.#db.gates.length).filter(
-      (gate) =>
-        this.#random.float() < density ||
-        ((gate + this.#seed) % GATE_PARTS === 0 && !this.heldAt.has(gate)),
+      (gate) => this.#random.float() < density || (isOwn(gate) && !this.heldAt.has(gate)),
     )
   }
 
@@ -397,6 +425,9 @@ export class ClaimProgram {
     const limits = resolveQueueOptions('test', this.#options)
     const queues = this.#values.names.map((name) => ({
       ...limits,
+      ...this.#features,
+      // A worker of another release keeps the order too, although it does not declare it.
+      ...(this.#workerCount === 1 && { isOrdered: undefined }),
       name,
       version,
       overrideTargets: [],
@@ -413,6 +444,7 @@ export class ClaimProgram {
       ...(version > 1 && { version, upcast: { 1: (old: unknown) => old } }),
       ...(hasKey && {
         key: (input: string) => input,
+        ordered: this.#features.isOrdered === true,
         rate: { maxPerKey: 1, per: '1h' },
         ...(this.#options.breaker && { breaker: this.#options.breaker }),
       }),
@@ -448,6 +480,17 @@ function drawOptions(pick: Draw): QueueOptions {
     ...(Object.keys(rate).length > 0 && { rate: { ...rate, per: pick(['1s', '3s']) } }),
     ...(cooldown && { breaker: { failures: pick([1, 1, 2]), cooldown } }),
   }
+}
+
+function drawFeatures(seed: number): Pick<QueueLimits, 'batch' | 'isOrdered'> {
+  const batch = { maxSize: 3, maxWaitMs: seed % 3 === 0 ? undefined : 1_000 }
+  const choices = [
+    { isOrdered: true },
+    { isOrdered: true, batch },
+    { batch },
+    { isOrdered: true, batch },
+  ] as const
+  return choices[(seed >> 1) % choices.length] ?? {}
 }
 
 function drawValues(pick: Draw) {

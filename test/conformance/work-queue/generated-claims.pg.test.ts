@@ -12,7 +12,7 @@ import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { test } from 'node:test'
 import { byLevel } from '../../support/level.ts'
-import { ClaimProgram, type Connections } from './claim-program.ts'
+import { ClaimProgram, type Connections, FEATURES_SEED_MIN } from './claim-program.ts'
 import { GatedDatabase } from './gated-database.ts'
 import { MINUTE, range } from './rig.ts'
 
@@ -31,7 +31,11 @@ const COVERAGE_MIN = 0.7
 function* listSeeds(): Generator<number> {
   if (SEEDS !== undefined) return yield* SEEDS
   if (SEARCH_MS === 0)
-    return yield* new Set([...RECORDED_SEEDS, ...range(byLevel({ push: 9, full: 200 }))])
+    return yield* new Set([
+      ...RECORDED_SEEDS,
+      ...range(byLevel({ push: 9, full: 200 })),
+      ...range(4).map((index) => FEATURES_SEED_MIN + 2 * index + 1),
+    ])
   const endMs = performance.now() + SEARCH_MS
   let seed = Number(process.env['TEST_FIRST_SEED'] ?? randomInt(2 ** 30))
   while (performance.now() < endMs) yield seed++

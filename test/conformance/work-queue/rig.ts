@@ -67,12 +67,17 @@ export async function startHost(
   return host
 }
 
+/** Only the first ordered job of a key needs a turn, and any turn of that key leads to it. */
+const IS_ORDER_COVERED = `key_position is not null and (
+  id <> hf.job_first_of_key(name, tenant, key)
+  or exists (select from hf.job_turn where (line, tenant, key) = (hf.job_line(item), item.tenant, item.key)))`
+
 /** Checks ready-items-are-reachable (`claim.sql`) in one snapshot. */
 export async function assertCovered(db: Executor, table: string): Promise<void> {
   const { rows } = await db.query(`
     select 'item' as uncovered, account, key
     from hf.${table} as item
-    where status = 'ready' and not exists (
+    where status = 'ready' and not (${table === 'job' ? IS_ORDER_COVERED : 'false'}) and not exists (
       select
       from hf.${table}_turn
       where line = hf.${table}_line(item)

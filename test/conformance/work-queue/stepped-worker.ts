@@ -5,6 +5,7 @@ import assert from 'node:assert/strict'
 import type { Database } from '../../../src/core/db/database.ts'
 import type { ClaimedJob } from '../../../src/core/jobs/attempt.ts'
 import { toCompletion } from '../../../src/core/jobs/lease.ts'
+import { ORDERED_LINE } from '../../../src/core/jobs/order.ts'
 import { JOB_TABLE } from '../../../src/core/jobs/worker.ts'
 import { claim } from '../../../src/core/queue/claim.ts'
 import type { QueueDefinition } from '../../../src/core/queue/kind.ts'
@@ -25,6 +26,9 @@ const QUOTA_ID = -101
 /** Returns the line in which the items with this name wait for a quota. */
 export const waitingLineOf = (name: string): string => `${name} ${QUOTA_ID}`
 
+/** Returns the line of the ordered jobs with this name. */
+export const orderedLineOf = (name: string): string => name + ORDERED_LINE
+
 const leaseOf = (job: ClaimedJob) => ({ ...job, leaseMs: LEASE_MS, progress: null })
 
 /** The worker. */
@@ -38,7 +42,7 @@ export class SteppedWorker {
   readonly #id: string
   readonly #database: Database
   readonly #lines: readonly Line[]
-  readonly #waitingLines: readonly Line[]
+  readonly #otherLines: readonly Line[]
   #polled: Polled
   #claims = 0
 
@@ -54,8 +58,10 @@ export class SteppedWorker {
     this.#id = id
     this.#database = database
     this.#lines = queues.map((queue) => new Line(runtime, queue, queue.name))
-    this.#waitingLines = this.#lines.map(
-      ({ queue, group }) => new Line(runtime, queue, waitingLineOf(queue.name), group),
+    this.#otherLines = this.#lines.flatMap(({ queue, group }) =>
+      [waitingLineOf, orderedLineOf].map(
+        (lineOf) => new Line(runtime, queue, lineOf(queue.name), group),
+      ),
     )
     this.#polled = { timersFromMs: leasesFromMs, overdue: null, heldAccounts: [], lateNames: [] }
   }
@@ -152,7 +158,7 @@ export class SteppedWorker {
   }
 
   #lineOf({ name }: { readonly name: string }): Line {
-    const lines = [...this.#lines, ...this.#waitingLines]
+    const lines = [...this.#lines, ...this.#otherLines]
     return lines.find((line) => line.name === name) ?? assert.fail(name)
   }
 }

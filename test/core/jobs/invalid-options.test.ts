@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { job } from 'holdfast'
+import { job, unchecked } from 'holdfast'
 import { referTo } from './driver.ts'
 import { database, defaults, media } from './rig.ts'
 import { holdfast } from '../../support/holdfast.ts'
@@ -37,6 +37,17 @@ for (const [options, message] of [
   [{ key: 'id' }, /key must/],
   [{ onFailed: true }, /onFailed/],
   [{ onDuplicate: 'merge' }, /onDuplicate/],
+  [{ ordered: true }, /`ordered` needs a `key`/],
+  [{ ordered: 'key' }, /true or false/],
+  [{ batch: 100 }, /has the function `run`/],
+  [{ batch: { maxSize: 10 } }, /has the function `run`/],
+  [{ batch: { run() {} } }, /both `run` and `batch.run`/],
+  [{ run: undefined, batch: { run() {}, maxSize: 1_001 } }, /batch.maxSize/],
+  [{ run: undefined, batch: { run() {}, maxWait: 'soon' } }, /batch.maxWait/],
+  [{ run: undefined, batch: { run() {}, size: 1 } }, /size/],
+  [{ run: undefined, batch: { run() {} }, checkpoint: unchecked() }, /checkpoint/],
+  [{ run: undefined, batch: { run() {} }, retry: { maxAttempts: 1 } }, /maxAttempts: 1/],
+  [{ run: undefined, batch: { run() {} }, concurrency: 2 }, /counts jobs.*write 200/],
 ] as const)
   test(`a declaration with ${JSON.stringify(options)} is rejected`, () => {
     assert.throws(() => job(media, database, { ...defaults, run() {}, ...options } as never), {

@@ -13,6 +13,7 @@ export const work = contract('work', {
   nap: command({ input: Naps }),
   index: command({ input: z.object({ ms: z.int() }) }),
   send: command({ input: z.object({ to: z.array(z.string()) }) }),
+  flush: command({ input: z.object({ ids: z.array(z.string()) }) }),
   start: command({ input: z.object({ id: z.enum(['billing', 'batch']) }) }),
 })
 
@@ -21,6 +22,18 @@ const database = sql({ migrations: new URL('./audit/migrations/', import.meta.ur
 async function record(tx: Pick<SqlExecutor, 'query'>, id: string, cents = 1): Promise<void> {
   await tx.query('insert into seen (id, cents) values ($1, $2)', [id, cents])
 }
+
+const flush = job(work, database, {
+  name: 'flush',
+  input: z.string(),
+  key: () => 'all',
+  ordered: true,
+  batch: {
+    maxWait: '30s',
+    run: ({ items, complete }) =>
+      complete(({ tx }) => record(tx, items.map(({ input }) => input).join())),
+  },
+})
 
 const nap = job(work, database, {
   name: 'nap',
@@ -99,9 +112,14 @@ const batch = workflow(work, database, {
 })
 
 const workService = service(work, database, {
-  jobs: [nap, send, index, ping],
+  jobs: [nap, send, index, ping, flush],
   workflows: [billing, item, batch],
   handlers: {
+    flush: async ({ jobs, input }) =>
+      void (await jobs.enqueueMany(
+        flush,
+        input.ids.map((id) => ({ input: id })),
+      )),
     nap: async ({ jobs, input }) => void (await jobs.enqueue(nap, input)),
     index: async ({ jobs, input }) =>
       void (await jobs.enqueue(index, input.ms, { uniqueKey: 'all' })),

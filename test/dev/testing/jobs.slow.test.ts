@@ -28,6 +28,13 @@ suite('jobs in the test kit', () => {
     assert.equal(await countFinished(), 2)
   })
 
+  test('settle waits for a batch that is not full', async () => {
+    await client.flush({ ids: ['a', 'b'] })
+    await client.flush({ ids: ['c'] })
+    await app.settle()
+    assert.deepEqual(await app.sql('work')`select id from seen`, [{ id: 'a,b,c' }])
+  })
+
   test('settle reports a job that always throws, and advance uses up its attempts', async () => {
     await client.index({ ms: -1 })
     await assert.rejects(

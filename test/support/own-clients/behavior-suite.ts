@@ -49,6 +49,23 @@ export async function testBehavior(
   )
   assert.ok(scripted && strict)
   const later = job({ name: 'later', input: z.string(), run: () => {} })
+  const batchSizes: number[] = []
+  const batched = job({
+    name: 'batched',
+    db,
+    input: z.string(),
+    key: () => 'all',
+    ordered: true,
+    onFailed() {},
+    batch: {
+      run: ({ items, complete, fail }) =>
+        complete(async ({ tx }) => {
+          batchSizes.push(items.length)
+          for (const { input } of items) await current?.insert(tx, input)
+          return items.some(({ input }) => input === 'bad') ? fail('It is bad.') : undefined
+        }),
+    },
+  })
   const flow = workflow({
     name: 'flow',
     db,
@@ -75,7 +92,7 @@ export async function testBehavior(
   const reported = new Set<unknown>()
   const worker = await startWorker({
     onTelemetry: (each) => void (each.type === 'error' && reported.add(each.error)),
-    jobs: [scripted, strict, later],
+    jobs: [scripted, strict, later, batched],
     workflows: [flow],
     subscriptions: [record],
     environment,
@@ -129,6 +146,25 @@ export async function testBehavior(
           )
 
           assert.deepEqual([row, await orders()], [COMPLETED, ['done']])
+        })
+
+        check('a batch commits once, and without the writes of its bad job', async () => {
+          await pool.query('delete from orders')
+          batchSizes.length = 0
+
+          await worker.jobs.enqueueMany(
+            batched,
+            ['a', 'b', 'bad', 'c'].map((input) => ({ input })),
+          )
+
+          await eventually(async () => (await orders()).includes('c'))
+          assert.deepEqual(
+            [await orders(), batchSizes],
+            [
+              ['a', 'b', 'c'],
+              [4, 2, 2, 1, 1],
+            ],
+          )
         })
 
         check("any other error rolls back, and remains the library's own", async () => {

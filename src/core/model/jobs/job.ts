@@ -29,6 +29,7 @@ import type { MaybeSharded, ShardKey, ShardKeyFunction } from '../shard-key.ts'
 import { findCallerLocation } from '../source-location.ts'
 import type { InferredFrom, StoredOutput } from '../stored.ts'
 import { type Unchecked, unchecked } from '../unchecked.ts'
+import { type JobBatch, type JobBatchOptions, resolveBatch } from './job-batch.ts'
 import type { JobReference } from './job-client.ts'
 import type { JobContext, JobReturn } from './job-context.ts'
 import { assertNoSurplus } from '../surplus-arguments.ts'
@@ -60,6 +61,8 @@ export interface JobOptions<
   readonly run?: (
     context: JobContext<C, Tx, StoredOutput<I>, InputOf<R>, StoredOutput<P>>,
   ) => JobReturn<InputOf<R>>
+  /** Takes the place of `run`, with a function that gets several jobs. `concurrency` and `rate` still count jobs. */
+  readonly batch?: JobBatchOptions<C, Tx, StoredOutput<I>, InputOf<R>>
   /** The time after which an attempt has failed. A crash is noticed sooner. @defaultValue '1h' */
   readonly timeout?: Duration
   /**
@@ -89,6 +92,14 @@ export interface JobOptions<
    * @defaultValue each tenant, or else each user, is one group. Jobs without either share one
    */
   readonly key?: (input: StoredOutput<I>) => string
+  /**
+   * Runs the jobs of a tenant with the same `key` one after another, in the order in which they were enqueued. A job that
+   * is delayed, retrying or parked holds back the later ones. So does a failed one, until it is retried or dismissed, or
+   * its `onFailed` has committed.
+   *
+   * @defaultValue false
+   */
+  readonly ordered?: boolean
   /**
    * What happens if an unfinished job has the same `uniqueKey`.
    *
@@ -135,6 +146,8 @@ export interface Job<Input = never, Result = unknown>
   readonly checkpoint?: Schema | undefined
   /** `undefined` if it only names the job of another worker. */
   readonly run: ((context: never) => unknown) | undefined
+  /** If it is set, `run` is its function too. */
+  readonly batch?: JobBatch | undefined
   readonly timeoutMs: number
   readonly retry: RetryPolicy
   /** Missing if the declaration leaves it to the default. */
@@ -197,10 +210,12 @@ const OPTIONS: readonly string[] = [
   'result',
   'checkpoint',
   'run',
+  'batch',
   'timeout',
   'retry',
   'keyRetention',
   'key',
+  'ordered',
   'concurrency',
   'rate',
   'breaker',
@@ -271,11 +286,12 @@ export function job<
 ): Job<InputOf<I>, StoredOutput<R>>
 export function job(...args: unknown[]): Job {
   const [owner, options] = splitArguments<AnyOptions>('job', args)
-  const { name, input = unchecked(), result, checkpoint, run, key, onFailed } = options
+  const { name, input = unchecked(), result, checkpoint, key, onFailed } = options
   const { onDuplicate = 'ignore', version = 1, upcast = {} } = options
   const where = `job '${name}'`
   assertKnownOptions(where, options, OPTIONS, ['shardBy'])
   assertOneOf(where, 'onDuplicate', onDuplicate, ['ignore', 'replace', 'ignore-until-finished'])
+  const batch = options.batch === undefined ? undefined : resolveBatch(where, options.batch)
   const declared: Job = {
     name,
     ...owner,
@@ -283,7 +299,9 @@ export function job(...args: unknown[]): Job {
     input,
     result,
     checkpoint,
-    run,
+    run: batch?.run ?? options.run,
+    batch,
+    isOrdered: options.ordered === true || undefined,
     timeoutMs: optionMs(where, 'timeout', options.timeout ?? '1h'),
     ...resolveQueueOptions(where, options),
     keyRetentionMs: resolveKeyRetention(where, options),
@@ -297,9 +315,33 @@ export function job(...args: unknown[]): Job {
     shardBy: options.shardBy,
     location: findCallerLocation(),
   }
-  const problem = findJobProblem(declared) ?? checkVersions(version, upcast, 'an input')
+  const problem =
+    findJobProblem(declared) ??
+    findCombinationProblem(declared, options) ??
+    checkVersions(version, upcast, 'an input')
   if (problem !== undefined) throw invalidDeclaration(where, problem)
   return deepFreeze(declared)
+}
+
+/** Checks that `ordered` and `batch` fit the other options. */
+function findCombinationProblem(
+  { batch, checkpoint, retry, concurrency }: Job,
+  { ordered = false, key, run }: AnyOptions,
+): string | undefined {
+  if (typeof ordered !== 'boolean') return '`ordered` must be true or false'
+  if (ordered && key === undefined)
+    return "`ordered` needs a `key`. For one order of all jobs of a tenant, write `key: () => 'all'`"
+  if (batch === undefined) return undefined
+  if (run !== undefined) return 'it has both `run` and `batch.run`. Remove `run`'
+  if (checkpoint !== undefined) return 'a batch cannot have a `checkpoint`'
+  if (retry.maxAttempts === 1)
+    return 'the jobs of a failed batch start again, which `maxAttempts: 1` forbids. Return `fail` for a job instead'
+  const slots = Math.min(concurrency.perInstance ?? Infinity, concurrency.max ?? Infinity)
+  if (slots >= batch.maxSize) return undefined
+  return (
+    `\`concurrency\` counts jobs, so ${slots} leaves no room for a batch of ${batch.maxSize}. ` +
+    `For ${slots} full batches at once, write ${slots * batch.maxSize}`
+  )
 }
 
 /** Checks the option `keyRetention`. @throws HF_DECLARATION_INVALID */

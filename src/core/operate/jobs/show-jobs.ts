@@ -18,6 +18,7 @@ import { findPage, type Found, type PageRequest } from '../search/search.ts'
 import { type Bind, INPUT_PREVIEW_SQL, type Selection } from '../search/selection.ts'
 import { ENDED_AT_SQL, STARTED_AT_SQL } from '../../jobs/columns.ts'
 import { JOB_STATUS_SQL } from '../search/job-snapshots.ts'
+import { HOLDS_KEY_SQL } from '../../jobs/order.ts'
 import { operatorStore } from '../../jobs/store.ts'
 import { HAS_UNKNOWN_OUTCOME_SQL } from '../../jobs/unknown-outcome.ts'
 import type { Keyring } from '../../encryption/keyring.ts'
@@ -38,7 +39,7 @@ export interface JobSummary {
   /** True if someone has asked to cancel it, whether or not that has stopped it. */
   readonly isUnwanted: boolean
   readonly effect: Effect
-  /** A few words about what the status does not show: an unknown outcome, or a cancellation that came too late. */
+  /** A few words about what the status does not show, such as an unknown outcome. */
   readonly remark: string | null
   readonly isBreakerOpen: boolean
   readonly failures: number
@@ -83,6 +84,8 @@ const LAST_START_SQL = `coalesce(
 )`
 
 const REMARK_SQL = `case
+  when status = 'failed' and ${HOLDS_KEY_SQL}
+    then concat(case when ${HAS_UNKNOWN_OUTCOME_SQL} then '${EFFECT_WORDS.unknown}, ' end, 'holds back its key')
   when status not in ('running', 'completed') and ${HAS_UNKNOWN_OUTCOME_SQL} then '${EFFECT_WORDS.unknown}'
   when status in ('completed', 'failed') and cancel_reason is not null then '${EFFECT_WORDS.tooLate}'
 end`

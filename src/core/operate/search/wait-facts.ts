@@ -12,6 +12,8 @@ import { listOverridesInForce } from '../overrides/operations.ts'
 import type { OperationCall } from '../operation.ts'
 import { scheduleJobName } from '../../model/schedules/schedule-job.ts'
 import { scheduleOperation, WORKFLOW_JOB_PREFIX } from '../../model/jobs/job.ts'
+import { batchWaitEndSql } from '../../jobs/batch-store.ts'
+import { keyBlockerSql } from '../../jobs/order.ts'
 import { explainWait, type WaitFacts, type WaitReason, type WorkerFacts } from './wait-reasons.ts'
 
 /** No limit can be higher than `running`. */
@@ -43,6 +45,14 @@ const RUNNING_SQL = `(
   ) as process
 )`
 
+/** The job that holds the key of the row `item`. The jobs of a batch run together, and wait for none. */
+const FIRST_OF_KEY_SQL = `(
+  select json_build_object('id', id, 'status', status, 'hasError', error is not null)
+  from hf.job
+  where (name, tenant, id) = (item.name, item.tenant, ${keyBlockerSql('item')})
+    and item.status <> 'running'
+)`
+
 /** Selects the `StoredFacts` of an unfinished item. $1 is its name, $2 its tenant, and $3 the value of `idColumn`. */
 const factsSql = (idColumn: string): string => `
   select ${epochMs('now()')} as "nowMs", status, version, account, scope, key,
@@ -61,6 +71,7 @@ const factsSql = (idColumn: string): string => `
         and started_at is not null
         and expires_at is null
     ) as "blockerId",
+    ${FIRST_OF_KEY_SQL} as "firstOfKey",
     (
       -- Only the order within a lane is certain, because accounts and keys take turns.
       select count(*) filter (where version <= item.version)::int
@@ -70,10 +81,12 @@ const factsSql = (idColumn: string): string => `
         where status = 'ready'
           and (name, account, ${RANK_SQL}, key) = (item.name, item.account, item.rank, item.key)
           and (wake_at, id) < (item.wake_at, item.id)
+          and item.key_position is null
         order by wake_at, id
         limit ${ROWS_MAX.ahead}
       ) as earlier
     ) as ahead,
+    ${epochMs(batchWaitEndSql('item'))} as "batchUntilMs",
     exists (
       select
       from (${selectHeldAccounts('job')}) as held

@@ -72,8 +72,16 @@ export interface WaitFacts {
   readonly hasError: boolean
   /** The started and unfinished job with its unique key. */
   readonly blockerId: string | null
+  /** The earlier job that holds its key, if it is ordered. */
+  readonly firstOfKey?: {
+    readonly id: string
+    readonly status: string
+    readonly hasError: boolean
+  } | null
   /** A lower bound of the ready items that start before it. */
   readonly ahead: number
+  /** Until when its account waits for more jobs of a batch. */
+  readonly batchUntilMs?: number | null
   /** True if the crashes of other items hold back its account (crashes-per-account-are-bounded in `crashes.ts`). */
   readonly isAccountHeld: boolean
   /** The highest version under an unexpired lease, or 0. It reveals workers that send no heartbeat. */
@@ -110,6 +118,12 @@ export function explainWait(facts: WaitFacts): WaitReason[] {
   if (mayStart && facts.needsPermit)
     reasons.push({ kind: 'limit', text: 'Its next step waits for its turn under a quota.' })
   if (!mayStart) return reasons
+  if (reasons.length === 0 && facts.batchUntilMs)
+    reasons.push({
+      kind: 'delay',
+      text: 'It waits for its batch to fill.',
+      untilMs: facts.batchUntilMs,
+    })
   if (reasons.length === 0) reasons.push(describeTurn(facts, capable))
   if (facts.ahead === 0) return reasons
   const items = `${facts.isRun ? 'run' : 'job'}${facts.ahead === 1 ? ' is' : 's are'}`
@@ -196,9 +210,10 @@ function describeParked({ code, wakeAtMs, isRun }: WaitFacts): string {
 }
 
 function findEarlierItems(facts: WaitFacts, isDue: boolean): WaitReason[] {
-  const { status, blockerId, wakeAtMs } = facts
+  const { status, blockerId, firstOfKey, wakeAtMs } = facts
   const kind = 'earlier-item'
   const reasons: WaitReason[] = []
+  if (firstOfKey) reasons.push({ kind, text: describeFirstOfKey(firstOfKey), jobId: firstOfKey.id })
   if (blockerId !== null)
     reasons.push({ kind, text: 'An earlier job with its unique key has to end.', jobId: blockerId })
   else if (status === 'blocked' && !isDue) {
@@ -210,6 +225,16 @@ function findEarlierItems(facts: WaitFacts, isDue: boolean): WaitReason[] {
     reasons.push({ kind, text })
   }
   return reasons
+}
+
+function describeFirstOfKey({ status, hasError }: NonNullable<WaitFacts['firstOfKey']>): string {
+  const start = 'It is ordered, and the first job with its key'
+  if (status === 'failed') return `${start} has failed. Retry that job, or dismiss it to skip it.`
+  if (status === 'parked') return `${start} is parked. Repair that job, or cancel it to skip it.`
+  let state = 'has not started yet'
+  if (status === 'running') state = 'is running'
+  else if (status === 'scheduled') state = hasError ? 'waits for a retry' : 'waits for a later time'
+  return `${start} ${state}. To skip that job, cancel it.`
 }
 
 function findBreaker(facts: WaitFacts, worker: WorkerFacts, mayStart: boolean): WaitReason[] {

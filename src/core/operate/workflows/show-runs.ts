@@ -26,7 +26,12 @@ import type { PendingEvent } from '../../workflows/pending-events.ts'
 import type { Entry } from '../../workflows/states.ts'
 import { PHASE_SQL, RUN_STATUS_SQL, type RunPhase } from '../../workflows/status.ts'
 import type { ChildEffects } from './step-effects.ts'
-import { type Checkpoint, toJournal, toOutline, toStoredPhase } from '../../workflows/stored-journal.ts'
+import {
+  type Checkpoint,
+  toJournal,
+  toOutline,
+  toStoredPhase,
+} from '../../workflows/stored-journal.ts'
 import { RUN_PROGRESS_SQL } from '../../workflows/fan-out-progress.ts'
 import { notFound, type RunName } from './run-refusals.ts'
 import { HAS_NAME } from './change-run.ts'

@@ -22,8 +22,8 @@ export interface BackgroundOperationOptions extends Pick<
   readonly operation: string
   readonly spanName: string
   readonly attributes?: SpanAttributes
-  /** The span that has asked for the work, in another trace. */
-  readonly link?: Trace | undefined
+  /** The span that has asked for the work, in another trace. A batch has several. */
+  readonly link?: Trace | Trace[] | undefined
   /** Names the work in the reports of its errors. */
   readonly work?: FailedWork
 }
@@ -39,32 +39,36 @@ export interface BackgroundOperation {
   end(errorType?: string): void
 }
 
+const NO_LINKS: readonly Trace[] = []
+
 /** Starts a span that has no parent, even if the caller is inside another one. */
 export function startBackgroundOperation(
   runtime: Runtime,
   { kind, spanName, attributes, link, work, workRow, ...fields }: BackgroundOperationOptions,
 ): BackgroundOperation {
   const { operation } = fields
+  const links = runtime.tracer === undefined ? NO_LINKS : [link ?? []].flat()
   const ids = newTrace(runtime.world.random)
   const span = runtime.tracer?.start(undefined, {
     name: spanName,
     kind: 'internal',
     attributes: { 'holdfast.operation': operation, ...attributes },
-    links: link === undefined ? [] : [toLink(link)],
+    links: links.map(toLink),
     ids,
     isDetached: true,
   })
   // Viewers follow a link in only one direction, so the other trace gets a span that links back.
-  const backLink =
-    span !== undefined && link !== undefined && isSampled(link)
-      ? runtime.tracer?.start(link, {
-          name: `attempt of ${spanName}`,
-          kind: 'internal',
-          attributes: { ...attributes },
-          links: isSampled(span) ? [toLink(span)] : [],
-          isDetached: true,
-        })
-      : undefined
+  const backLinks =
+    span &&
+    links.filter(isSampled).map((each) =>
+      runtime.tracer?.start(each, {
+        name: `attempt of ${spanName}`,
+        kind: 'internal',
+        attributes: { ...attributes },
+        links: isSampled(span) ? [toLink(span)] : [],
+        isDetached: true,
+      }),
+    )
   const context = { ...fields, background: { kind }, trace: span ?? ids, workRow }
   const { traceId } = context.trace
   return {
@@ -72,11 +76,11 @@ export function startBackgroundOperation(
     run: (part) => runInContext(context, part),
     report: (error, details) =>
       runInContext(context, () =>
-        reportError(runtime, operation, error, { ...details, traceId, work }),
+        reportError(runtime, operation, error, { work, ...details, traceId }),
       ),
     end(errorType) {
       span?.end(errorType)
-      backLink?.end(errorType)
+      backLinks?.forEach((each) => each?.end(errorType))
     },
   }
 }

@@ -38,7 +38,7 @@ export function placementOn(
 
 /**
  * A job commits with the handler that enqueues it, so both must be in one bucket. So must all jobs that share a
- * `maxPerKey`, because each shard counts only its own jobs.
+ * `maxPerKey` or an order, because each shard sees only its own jobs.
  */
 function checkNewJob(
   { shards, bucket }: ServiceContext,
@@ -55,10 +55,10 @@ function checkNewJob(
       throw values.invalidValue(
         `'${name}' must have the same shard key as the handler that ${job.workflow ? 'starts' : 'enqueues'} it`,
       )
-    const isPerKey = (concurrency.maxPerKey ?? rate?.maxPerKey) !== undefined
+    const isPerKey = (job.isOrdered ?? concurrency.maxPerKey ?? rate?.maxPerKey) !== undefined
     if (!isPerKey || placed.key === key || placed.key === principal?.tenant) return placed.key
     throw values.invalidValue(
-      `'${name}' has a maxPerKey, so its shard key must be its \`key\` or its tenant`,
+      `'${name}' ${job.isOrdered ? 'is ordered' : 'has a maxPerKey'}, so its shard key must be its \`key\` or its tenant`,
     )
   }
 }
