@@ -223,7 +223,8 @@ const chat: Row = {
   },
 }
 
-const IDLE = { settleMs: 12_000, seconds: 30 }
+/** Some of a worker's statements repeat once a minute, so a shorter count would depend on when it begins. */
+const IDLE = { settleMs: 12_000, seconds: 60 }
 const quiet = { unit: 'statements/s', against: 'graphile-worker', required: 3, target: 1 }
 
 /** Starts a worker, and returns the count that has begun. All subjects therefore wait at the same time. */

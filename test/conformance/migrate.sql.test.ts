@@ -65,6 +65,7 @@ testOnEachEngine(
       'hf.idempotency_scope',
       'hf.inbox',
       'hf.lease',
+      'hf.lifeline',
       'hf.migration',
       'hf.migration_progress',
       'hf.notification',

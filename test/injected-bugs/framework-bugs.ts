@@ -73,8 +73,8 @@ export const frameworkBugs: readonly Bug[] = [
     'M11: an idempotency key can be reused with a different input.',
     {
       file: 'src/core/transaction/stored-response.ts',
-      original: '!isSameInput(',
-      replacement: 'false && !isSameInput(',
+      original: '!hasSameInput(',
+      replacement: 'false && !hasSameInput(',
     },
   ),
   frameworkBug(

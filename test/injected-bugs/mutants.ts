@@ -322,8 +322,8 @@ function totalBytes(`,
     patches: [
       {
         file: 'src/core/transaction/stored-response.ts',
-        original: '!isSameInput(',
-        replacement: 'false && !isSameInput(',
+        original: '!hasSameInput(',
+        replacement: 'false && !hasSameInput(',
       },
     ],
     killedBy: {

@@ -24,7 +24,7 @@ export const repairMutants: readonly Mutant[] = [
   {
     number: 'M107',
     description: 'a run is compensated while a step has an unknown outcome',
-    patches: [patch('workflows/planner.ts', 'if (entries.some(awaitsOperator))', 'if (false)')],
+    patches: [patch('workflows/planner.ts', 'if (active.some(awaitsOperator))', 'if (false)')],
     killedBy: {
       file: REPAIRS,
       test: 'undoes nothing while the only attempt of a step has no outcome',

@@ -93,6 +93,11 @@ const SELECT_SOURCES = `
   select oid::text as wrapper from pg_foreign_data_wrapper where fdwhandler <> 0
   union all select null where to_regclass('pg_catalog.pg_dist_partition') is not null`
 
+/** False if the database has nothing that `findNonAtomicWrites` could find. It needs no transaction. */
+export async function hasRemoteSources(executor: Executor): Promise<boolean> {
+  return (await executor.query(SELECT_SOURCES, [])).rows.length > 0
+}
+
 /** Selects a row if Holdfast has a schema, and each of them has what makes Citus commit in two phases. */
 const SELECT_IF_TWO_PHASE = `
   select 1 as found

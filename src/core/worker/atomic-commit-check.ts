@@ -2,7 +2,7 @@
  * Reports a foreign table or a Citus table that becomes writable while the service runs, and refuses the transactions
  * that write to it. The service continues, because it may never do that. Its next start is refused.
  */
-import { findNonAtomicWrites } from '../db/atomic-commit.ts'
+import { findNonAtomicWrites, hasRemoteSources } from '../db/atomic-commit.ts'
 import { allowRemoteWrites, refuseRemoteWrites } from '../db/remote-writes.ts'
 import { currentTransaction } from '../db/transaction-context.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
@@ -15,9 +15,11 @@ const INTERVAL_MS = 60_000
 export function watchAtomicCommits(context: Runtime): BackgroundWorker {
   const { database, work } = context
   const isDistributed = database.awaitCommits !== undefined
+  let isRefusing = false
   const loop = new BackgroundLoop(context, {
     name: 'atomic-commit',
     async step() {
+      if (!isRefusing && !(await hasRemoteSources(database))) return INTERVAL_MS
       const error = await database.transaction({ timeoutMs: 5_000, readOnly: true }, async (tx) => {
         const found = await findNonAtomicWrites(tx, work.name, isDistributed)
         const place = { address: currentTransaction()?.address, schema: tx.schema }
@@ -25,6 +27,7 @@ export function watchAtomicCommits(context: Runtime): BackgroundWorker {
         else refuseRemoteWrites(place)
         return found
       })
+      isRefusing = error !== undefined
       if (error !== undefined) loop.report(error)
       return INTERVAL_MS
     },

@@ -267,7 +267,7 @@ export class OutputWriter {
     const { name, tenant, id, owner } = lease
     const database = withShortLockWaits(runtime.database)
     const query = <Row>(text: string, ...params: unknown[]) =>
-      persist(() => queryByIndex<Row>(database, { text, params }))
+      persist(() => queryByIndex<Row>(database, { text, params, isPlannedOnce: true }))
     const last = this.#last ?? (await query<{ last: number }>(SELECT_LAST, id)).rows[0]?.last ?? 0
     if (last + chunks.length > CHUNKS_MAX) {
       // The chunks that a step has replaced have used numbers, but do not count.
