@@ -45,7 +45,7 @@ export class JournalCache {
   keep(
     { id, enqueuedAtMs, commits, checkpoint }: Revision,
     run: KeptRun,
-    freeBytes = Infinity,
+    freeBytes: number = Infinity,
   ): void {
     const { journal } = run
     if (!journal.hasArchive) return
