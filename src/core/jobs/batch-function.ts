@@ -5,6 +5,7 @@
 import { isError } from '../base/errors/is-error.ts'
 import type { AttemptEnding } from '../model/attempt-ending.ts'
 import type { Job } from '../model/jobs/job.ts'
+import { describeError } from '../runtime/background/stored-values.ts'
 import { awaitQueries } from '../transaction/own-client.ts'
 import type { AnyJobContext } from './attempt.ts'
 import { jobValues } from './values.ts'
@@ -30,7 +31,7 @@ export const OWN_MEMBERS: object = Object.fromEntries(
  * @throws HF_JOB_INVALID
  */
 export function toOutcomes(job: Job, returned: unknown, count: number): readonly unknown[] {
-  const list: readonly unknown[] = Array.isArray(returned) ? returned : []
+  const list: readonly unknown[] = Array.isArray(returned) ? returned.map(unwrapSettled) : []
   if (list.some((each) => isEnding(each) && !isError(each)))
     throw jobValues.invalidValue(
       `the batch of '${job.name}' has returned \`complete\` in an array. Return one \`complete\` for all jobs`,
@@ -40,6 +41,16 @@ export function toOutcomes(job: Job, returned: unknown, count: number): readonly
   throw jobValues.invalidValue(
     `the batch of '${job.name}' must return an array with one element for each of its ${count} jobs`,
   )
+}
+
+/** An element of `Promise.allSettled` stands for its value or its error. A rejection would otherwise be a success. */
+function unwrapSettled(element: unknown): unknown {
+  const { status, value, reason } = Object(element)
+  if (status !== 'fulfilled' && status !== 'rejected') return element
+  const keys = Object.keys(Object(element)).join()
+  if (keys === 'status,value') return value
+  if (keys !== 'status,reason') return element
+  return isError(reason) ? reason : new Error(describeError(reason))
 }
 
 function isEnding(value: unknown): value is AttemptEnding {

@@ -84,6 +84,8 @@ export class Batch {
   readonly #retrier: WriteRetrier
   readonly #endings = new Endings()
   readonly #canceled = new Set<BatchMember>()
+  /** True if the function has returned `complete` without awaiting anything, so that a rollback undoes all of it. */
+  #isOneTransaction = false
 
   constructor(members: readonly [BatchMember, ...BatchMember[]]) {
     const { runtime, job, claimed } = members[0].options
@@ -182,8 +184,12 @@ export class Batch {
         'started',
         Math.max(0, options.claimed.waitedMs),
       )
-    // The function was declared for this job's schemas, contract and database.
-    const work = () => awaitQueries(job.batch?.run(context as never))
+    const work = () => {
+      // The function was declared for this job's schemas, contract and database.
+      const result = job.batch?.run(context as never)
+      this.#isOneTransaction = result instanceof Completion
+      return awaitQueries(result)
+    }
     const returned = this.#runner.run(work, job.timeoutMs)
     for (const member of this.#members) member.markStarted()
     return returned
@@ -342,7 +348,9 @@ export class Batch {
       const times = { attempt: claimed.attempt, startedAtMs: claimed.nowMs, durationMs }
       const record = {
         ...toAttemptRecord(error, times, origin),
-        unansweredSinceMs: unansweredAfter(claimed.unansweredSinceMs, error, claimed.nowMs),
+        unansweredSinceMs: this.#isOneTransaction
+          ? claimed.unansweredSinceMs
+          : unansweredAfter(claimed.unansweredSinceMs, error, claimed.nowMs),
         keyRetentionMs: job.keyRetentionMs,
         batchLimit: Math.ceil(this.#members.length / 2),
       }

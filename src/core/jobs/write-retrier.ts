@@ -4,6 +4,7 @@
 import { exponentialBackoffMs } from '../base/async/exponential-backoff.ts'
 import { describeError } from '../runtime/background/stored-values.ts'
 import type { Runtime } from '../runtime/runtime.ts'
+import { isUnreadable } from '../encryption/values.ts'
 import { classifyError, errorCodeOf } from '../queue/classify-error.ts'
 import { HANDOVER_MS } from '../queue/function-runner.ts'
 import { createLogger } from '../telemetry/logger.ts'
@@ -43,7 +44,8 @@ export class WriteRetrier {
       try {
         return await write(previous)
       } catch (error) {
-        const isWaiting = classifyError(error, 'write') === 'waiting'
+        // Only another process can have a key that this one lacks.
+        const isWaiting = classifyError(error, 'write') === 'waiting' && !isUnreadable(error)
         if (!isWaiting || mayRepeat?.(error) === false || clock.monotonicMs() >= untilMs)
           throw error
         previous = error

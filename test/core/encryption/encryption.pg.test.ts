@@ -254,6 +254,17 @@ test('a worker runs nothing that is swapped or has another key, uses no attempt,
   await eventually(() => assert.deepEqual(received, ['foreign']))
 })
 
+test('a worker releases a run whose input it can read, but not its event', async () => {
+  await using app = await openApplication('workflows')
+  await app.connect({ encryptionKeys: OLD }).workflows.start(chat, { id: 'c', text: 'hi' })
+  await app.connect({ encryptionKeys: [NEW, OLD] }).workflows.send(chat, 'c', 'reply', 'bye')
+
+  await app.startWorker({ workflows: [chat], encryptionKeys: OLD })
+
+  const released = `select from hf.job where run_id = 'c' and owner is null and error like '%HF_KEY_MISSING%'`
+  await eventually(async () => (await app.rows(released)).length === 1)
+})
+
 test('an encrypted database refuses processes and SQL without a key, unless the keys include `none`', async () => {
   await using app = await openApplication('workflows')
   const work = { jobs: [echo], workflows: [chat], subscriptions: declareSubscriptions([]) }

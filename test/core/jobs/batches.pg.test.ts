@@ -95,6 +95,31 @@ for (const engine of engines) {
       assert.ok(keys.values().every(({ size }) => size === 1))
     })
 
+    test('the jobs behind a failed one have no unknown outcome if their batch was one transaction', async () => {
+      const encode = declare({
+        key: () => 'all',
+        ordered: true,
+        batch: { run: ({ complete, fail }) => complete(() => fail('bad row')) },
+      })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      const [, second] = await enqueue(rig, encode, 3)
+      await rig.time.advanceUntil(() => rig.count('failed') === 1)
+
+      assert.equal(await rig.outside().cancel(encode, second?.id ?? ''), 'canceled')
+    })
+
+    test('a rejection in the result of `Promise.allSettled` fails its job', async () => {
+      const send = async ({ input }: { input: string }) => assert.notEqual(input, '1')
+      const encode = declare({
+        retry: ['0s'],
+        batch: { run: ({ items }) => Promise.allSettled(items.map(send)) },
+      })
+      await using rig = await JobRig.open(engine, { jobs: [encode] })
+      await enqueue(rig, encode, 3)
+
+      assert.deepEqual(await finish(rig), { 1: 'failed 2' })
+    })
+
     for (const hasTransaction of [false, true])
       test(`an error in the array concerns only its job, ${hasTransaction ? 'with' : 'without'} \`complete\``, async () => {
         let starts = 0

@@ -24,7 +24,7 @@ test('another process gives the same hash, regardless of earlier seeds, locale, 
   await runForHash([3])
   const all = Array.from({ length: 17 }, (_, index) => index + 1)
   // The seeds of a push have all the faults below.
-  const seeds = byLevel({ push: [4, 12, 16], full: all })
+  const seeds = byLevel({ push: [4, 5, 12], full: all })
   const local = await runForHash(seeds, { isMultiInstance: true })
 
   for (const kind of [
