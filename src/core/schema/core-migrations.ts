@@ -98,6 +98,6 @@ export const CORE_MIGRATIONS: readonly Migration[] = [
   { number: 11, name: 'turn_triggers', sql: QUEUE.triggers },
   { number: 12, name: 'lost_turns', sql: QUEUE.backfill },
   { number: 13, name: 'erasure', sql: ERASURE_FENCE + ENCRYPTION_FUNCTIONS },
-  { number: 14, name: 'old_rows', sql: OLD_ROWS },
-  { number: 15, name: 'lifelines', sql: LIFELINE_TABLES },
+  { number: 14, name: 'lifelines', sql: LIFELINE_TABLES },
+  { number: 15, name: 'old_rows', sql: OLD_ROWS },
 ]

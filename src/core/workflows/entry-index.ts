@@ -5,7 +5,7 @@
  *   steps-read-only-active-entries: To plan a step of a run that goes forward, nothing reads all entries. A late step
  *     therefore costs about as much as an early one.
  */
-import { LayeredMap } from './layered-map.ts'
+import { copyMap, LayeredMap } from './layered-map.ts'
 import { type Entry, hasEnded, savedOutputOf } from './states.ts'
 import { isOutcomeUnknown } from './unknown-outcomes.ts'
 
@@ -34,8 +34,8 @@ function growthOf(before: string | undefined, after: string | undefined): number
 
 /** A copy costs as much as the active entries. */
 export class EntryIndex {
-  #byName = new LayeredMap<Entry>()
-  #active = new Map<string, Entry>()
+  readonly #byName: LayeredMap<Entry>
+  readonly #active: Map<string, Entry>
   #allList: readonly Entry[] | undefined
   #activeList: readonly Entry[] | undefined
   /** Missing after a delivery has been withdrawn. */
@@ -44,6 +44,14 @@ export class EntryIndex {
   #lastFanOut: Entry | undefined
   #stepCount = 0
   #bytes = 0
+
+  constructor(
+    byName: LayeredMap<Entry> = new LayeredMap(),
+    active: Map<string, Entry> = new Map(),
+  ) {
+    this.#byName = byName
+    this.#active = active
+  }
 
   get size(): number {
     return this.#byName.size
@@ -114,9 +122,8 @@ export class EntryIndex {
   }
 
   copy(): EntryIndex {
-    const copy = new EntryIndex()
-    copy.#byName = this.#byName.copy()
-    copy.#active = new Map(this.#active)
+    const copy = new EntryIndex(new LayeredMap(this.#byName), copyMap(this.#active))
+    copy.#activeList = this.#activeList
     copy.#lastOrder = this.#lastOrder
     copy.#lastPosition = this.#lastPosition
     copy.#lastFanOut = this.#lastFanOut

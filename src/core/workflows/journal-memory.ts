@@ -39,8 +39,9 @@ export class JournalMemory {
 
   /** What the runs in progress leave for the journals that are kept. */
   get freeBytes(): number {
-    const used = this.#admitted.values().reduce((sum, { bytes }) => sum + bytes, 0)
-    return this.#budgetBytes - used
+    let free = this.#budgetBytes
+    for (const { bytes } of this.#admitted.values()) free -= bytes
+    return free
   }
 
   /** Returns true if a run may load its journal now. It must then call `release`. */

@@ -5,11 +5,28 @@
 /** A copy repeats up to this many changes, and every so many changes cost one pass over the whole map. */
 const CHANGES_MAX = 128
 
+const EMPTY: ReadonlyMap<string, never> = new Map<string, never>()
+
+/** The constructor of `Map` would allocate an array for each entry. */
+export function copyMap<Value>(source: ReadonlyMap<string, Value>): Map<string, Value> {
+  const copy = new Map<string, Value>()
+  source.forEach((value, key) => copy.set(key, value))
+  return copy
+}
+
 /** It keeps its values in the order in which their keys were added. */
 export class LayeredMap<Value extends object> {
-  #shared: ReadonlyMap<string, Value> = new Map()
-  #changes = new Map<string, Value>()
-  #size = 0
+  #shared: ReadonlyMap<string, Value>
+  #changes: Map<string, Value>
+  #size: number
+
+  /** It is empty, or a copy of `source`. */
+  constructor(source?: LayeredMap<Value>) {
+    if (source !== undefined && source.#changes.size > CHANGES_MAX) source.#share(source.#merge())
+    this.#shared = source === undefined ? EMPTY : source.#shared
+    this.#changes = source === undefined ? new Map() : copyMap(source.#changes)
+    this.#size = source?.size ?? 0
+  }
 
   get size(): number {
     return this.#size
@@ -36,15 +53,6 @@ export class LayeredMap<Value extends object> {
     for (const [key, value] of this.#shared) values.push(this.#changes.get(key) ?? value)
     for (const [key, value] of this.#changes) if (!this.#shared.has(key)) values.push(value)
     return values
-  }
-
-  copy(): LayeredMap<Value> {
-    if (this.#changes.size > CHANGES_MAX) this.#share(this.#merge())
-    const copy = new LayeredMap<Value>()
-    copy.#shared = this.#shared
-    copy.#changes = new Map(this.#changes)
-    copy.#size = this.#size
-    return copy
   }
 
   #merge(): Map<string, Value> {
