@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import * as fc from 'fast-check'
 import { LayeredMap } from '../../../src/core/workflows/layered-map.ts'
 import { Replay } from '../../../src/core/workflows/replay.ts'
-import { byLevel, isFull } from '../../support/level.ts'
+import { byLevel } from '../../support/level.ts'
 import { setLimits } from './limits.ts'
 import { begin, type PlannedRun, type Run } from './planner-rig.ts'
 import type { Steps } from './rig.ts'
@@ -82,7 +82,7 @@ test('steps-read-only-active-entries: no kind of step reads all entries or reque
 
 test('a cycle parks at its limit of steps', async (t) => {
   const steps = byLevel({ push: 20, full: 20_000 })
-  if (!isFull) setLimits(t, { steps })
+  setLimits(t, byLevel({ push: { steps }, full: {} }))
   const run = await begin(async (w) => {
     for (let n = 0; n <= steps; n += 1) await w.sleep(`s:${n}`, new Date(0))
   })

@@ -1,5 +1,5 @@
 /**
- * An agent of 10,000 steps with results of 4 KB, on real workers with a heap of 512 MB. `long-runs.slow.test.ts` guards
+ * An agent of 10,000 steps with results of 4 KB, on real workers with a heap of 512 MB. A test of the planner guards
  * the cost of a late step with a count.
  */
 import assert from 'node:assert/strict'
@@ -7,8 +7,8 @@ import { fork } from 'node:child_process'
 import { on, once } from 'node:events'
 import { test } from 'node:test'
 import { connect } from 'holdfast'
-import { freshPostgresUrl } from '../../support/databases.ts'
-import { NODE_FLAGS } from '../../support/node-options.ts'
+import { freshPostgresUrl } from '../support/databases.ts'
+import { NODE_FLAGS } from '../support/node-options.ts'
 import { declareAgent, type Report } from './long-agent.ts'
 
 const TURNS = 10_000
