@@ -4,6 +4,8 @@ import { median } from '../method/statistics.ts'
 import { inTransaction } from '../method/transaction.ts'
 import { ANSWER, generateTokens, mark, nowMs, PROGRESS, range, stayBusy } from '../waits/program.ts'
 
+const entries = (count) => range(count).map((n) => ({ data: { n }, group: { id: `t${n}` } }))
+
 const HOUR_SECONDS = 3_600
 
 /**
@@ -185,7 +187,6 @@ export const pg_boss = {
     const { PgBoss } = await import('pg-boss')
     const boss = await new PgBoss(url).start()
     await boss.createQueue('job0')
-    const entries = (count) => range(count).map((n) => ({ data: { n }, group: { id: `t${n}` } }))
     return {
       enqueueMany: async (count) => void (await boss.insert('job0', entries(count))),
       drain: () => boss.stop(),

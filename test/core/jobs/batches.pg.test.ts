@@ -109,10 +109,12 @@ for (const engine of engines) {
     })
 
     test('a rejection in the result of `Promise.allSettled` fails its job', async () => {
-      const send = async ({ input }: { input: string }) => assert.notEqual(input, '1')
       const encode = declare({
         retry: ['0s'],
-        batch: { run: ({ items }) => Promise.allSettled(items.map(send)) },
+        batch: {
+          run: ({ items }) =>
+            Promise.allSettled(items.map(async ({ input }) => assert.notEqual(input, '1'))),
+        },
       })
       await using rig = await JobRig.open(engine, { jobs: [encode] })
       await enqueue(rig, encode, 3)
