@@ -22,7 +22,7 @@ export const queueBenchmarks: Readonly<Record<string, Benchmark>> = {
   'drain-million': largeBacklog(1_000_000),
   'drain-tenants': drain(10_000, { tenants: 'one per job', hasOneType: true }),
   'drain-write': drain(70, { writesRow: true }),
-  'drain-write-one-type': drain(5_000, { writesRow: true, hasOneType: true }),
+  'drain-write-one-type': drain(10_000, { writesRow: true, hasOneType: true }),
   'drain-write-default': drain(50, { ...DEFAULTS, writesRow: true }),
   'drain-ordered': drain(3_000, { ...ORDERED, keys: 1_000 }),
   'drain-ordered-hot-key': drain(1_000, { ...ORDERED, keys: 1 }),

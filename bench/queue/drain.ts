@@ -13,6 +13,7 @@ const SLOW_POLLER_JOBS_PER_TYPE = 4
 /** Further ways to write a row exactly once. They are not peers, so that each has its own ratio. */
 const WRITERS = {
   'holdfast, batch': 'other',
+  'holdfast, batch of 500': 'other',
   'holdfast, defer': 'other',
   'graphile-worker, transaction': 'other',
   'pg-boss, transaction': 'other',

@@ -11,14 +11,18 @@ const FAST_SETTINGS = { concurrency: 500 }
 
 const Input = z.object({ orderId: z.string(), sentMs: z.number(), tenant: z.string().optional() })
 
-/** This subject has the default settings in every variant. */
-const BATCH = 'holdfast, batch'
+/** These subjects have the worker's default settings in every variant. The second has the size of pg-boss's batches. */
+const BATCHES: Readonly<Record<string, { readonly maxSize?: number }>> = {
+  'holdfast, batch': {},
+  'holdfast, batch of 500': { maxSize: 500 },
+}
 
-function declareBatchJob(name: string, onStarted: OnStarted) {
+function declareBatchJob(name: string, subject: string, onStarted: OnStarted) {
   return job({
     name,
     input: Input,
     batch: {
+      ...BATCHES[subject],
       run({ items, complete }) {
         for (const { input } of items) void onStarted(input)
         const ids = items.map(({ input }) => input.orderId)
@@ -31,7 +35,7 @@ function declareBatchJob(name: string, onStarted: OnStarted) {
 }
 
 function declareJobs({ subject, writesRow, hasShortRetention }: Settings, onStarted: OnStarted) {
-  if (subject === BATCH) return TYPES.map((name) => declareBatchJob(name, onStarted))
+  if (subject in BATCHES) return TYPES.map((name) => declareBatchJob(name, subject, onStarted))
   const write = subject.endsWith('defer') ? 'defer' : 'query'
   return TYPES.map((name) =>
     job({
@@ -50,7 +54,7 @@ function declareJobs({ subject, writesRow, hasShortRetention }: Settings, onStar
 }
 
 const usesDefaults = (settings: Settings): boolean =>
-  settings.usesDefaults === true || settings.subject === BATCH
+  settings.usesDefaults === true || settings.subject in BATCHES
 
 /** The subjects whose name begins with `holdfast`. */
 export const holdfast: Library = {

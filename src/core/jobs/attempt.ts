@@ -861,16 +861,18 @@ export class Attempt implements WorkAttempt {
  * Parses the input of a claimed job. Schedules and SQL enqueue without parsing, so such a job first stores the defaults
  * of its input with `write`.
  */
-export async function readInput(
+export function readInput(
   { job, claimed }: AttemptOptions,
   write: (change: FencedChange) => Promise<unknown>,
 ): Promise<unknown> {
   const { input, version, context } = claimed
   const isParsed = context.slotMs === undefined && context.isUnparsed !== true
-  const filled = isParsed ? undefined : await fillInput(job, input, version)
-  if (filled === undefined) return decodeValue(job, 'input', input, version)
-  await write(['input', filled, job.version])
-  return decodeValue(job, 'input', filled)
+  if (isParsed) return decodeValue(job, 'input', input, version)
+  return fillInput(job, input, version).then(async (filled) => {
+    if (filled === undefined) return decodeValue(job, 'input', input, version)
+    await write(['input', filled, job.version])
+    return decodeValue(job, 'input', filled)
+  })
 }
 
 /** Returns what the idempotency keys of a job's calls are derived from. */

@@ -56,7 +56,7 @@ import { OWN_MEMBERS, toOutcomes } from './batch-function.ts'
 import type { BatchMember, StopReason } from './batch-member.ts'
 import { releaseAll } from './batch-store.ts'
 import { commitFenced, toWriteError, TRANSACTION_MS } from './fenced-commit.ts'
-import { completeAll } from './lease.ts'
+import { completeAll, type FenceForm } from './lease.ts'
 import { withShortLockWaits } from './lock-waits.ts'
 import { savingReceipts } from './receipts.ts'
 import { encodeValue } from './values.ts'
@@ -254,7 +254,7 @@ export class Batch {
     const database = withShortLockWaits(this.#options.runtime.database)
     try {
       if (succeeded.length > 0)
-        await this.#retrier.persist(() => database.queryAll([this.#toFence(succeeded)]))
+        await this.#retrier.persist(() => database.queryAll([this.#toFence(succeeded, 'update')]))
     } catch (error) {
       if (!isFenced(error) || this.#first.orderedKey !== undefined) throw toWriteError(error)
       // A job was canceled, which is no reason to repeat the work of the others.
@@ -281,7 +281,7 @@ export class Batch {
           all = await this.#readReturned(returned)
           if (all.some(({ json }) => json === undefined)) throw new PartialFailure()
         },
-        save: () => [this.#toFence(all)],
+        save: (_, form) => [this.#toFence(all, form)],
       })
     try {
       await this.#retrier.persist(commit)
@@ -292,9 +292,9 @@ export class Batch {
     return () => this.#endEach({ succeeded: all, failed: [], undone: [] })
   }
 
-  #toFence(succeeded: readonly Returned[]): ReturnType<typeof completeAll> {
+  #toFence(succeeded: readonly Returned[], form: FenceForm): ReturnType<typeof completeAll> {
     const results = succeeded.map(({ member, json }) => [member.lease.id, json ?? null] as const)
-    return completeAll(this.#first.lease, results)
+    return completeAll(this.#first.lease, results, form)
   }
 
   async #endEach({ succeeded, failed, undone }: Sorted): Promise<void> {

@@ -11,7 +11,7 @@
  */
 import type { Slot, WorkAttempt } from '../queue/kind.ts'
 import { keyExpiryMs } from '../queue/unanswered.ts'
-import { type AttemptOptions, readInput } from './attempt.ts'
+import { type AttemptOptions, type ClaimedJob, readInput } from './attempt.ts'
 import { Batch, returnUnstarted } from './batch.ts'
 import { BatchMember } from './batch-member.ts'
 import { findKeyChange } from './current-key.ts'
@@ -21,14 +21,28 @@ import { withShortLockWaits } from './lock-waits.ts'
 /** Collects the jobs that the queue starts at the same moment. */
 export class Batcher {
   readonly #groups = new Map<string, BatchMember[]>()
+  #last: BatchMember[] | undefined
 
   add(options: AttemptOptions, slot: Slot): WorkAttempt {
-    const { name, bucket, tenant, owner, context } = options.claimed
     const member = new BatchMember(options, slot)
     if (this.#groups.size === 0) queueMicrotask(() => this.#runGroups())
-    const group = JSON.stringify([name, bucket, tenant, context.principal, owner])
-    this.#groups.getOrInsertComputed(group, () => []).push(member)
+    this.#findGroup(options.claimed).push(member)
     return member
+  }
+
+  /** Most jobs belong to the group of the one before, which is quicker to compare with. */
+  #findGroup(claimed: ClaimedJob): BatchMember[] {
+    const { name, bucket, tenant, owner, context } = claimed
+    const last = this.#last?.[0]?.options.claimed
+    const isSame =
+      last?.name === name &&
+      last.bucket === bucket &&
+      last.tenant === tenant &&
+      last.owner === owner &&
+      last.context.principal === context.principal
+    if (isSame && this.#last !== undefined) return this.#last
+    const group = JSON.stringify([name, bucket, tenant, context.principal, owner])
+    return (this.#last = this.#groups.getOrInsertComputed(group, () => []))
   }
 
   #runGroups(): void {
@@ -37,6 +51,7 @@ export class Batcher {
         for (const member of members) member.abort(error)
       })
     this.#groups.clear()
+    this.#last = undefined
   }
 }
 

@@ -9,6 +9,7 @@
  */
 import { atMs, epochMs, inMs } from '../db/sql-times.ts'
 import { isHeldSql } from '../db/bucket-fence.ts'
+import { OPTIMIZATION_FENCE } from '../db/planner-hints.ts'
 import { sqlTag } from '../db/statement-tags.ts'
 import type { Statement } from '../db/connection.ts'
 import { appendRecordSql, attemptSql } from '../queue/history.ts'
@@ -197,18 +198,18 @@ export function fence(
   return { text: FENCES[kind][form], params, isPlannedOnce: true }
 }
 
-/**
- * The `upsert` form of the fence `complete`, for many jobs. It locks them in the order of the primary key, as operators
- * do. Unlike a join, it waits for a renewal that has locked a row, and then sees the renewed row.
- *
- * $1, $2 and $3 are the name, the tenant and the owner of the jobs. $4 has the ID and the result of each.
- */
-const COMPLETE_ALL = `
-  with completed as (
+/** Selects the ID and the result of each job from the JSON list $4, in the order in which operators lock them too. */
+const GIVEN_JOBS = `
+  select id, result
+  from json_to_recordset($4::text::json) as given(id uuid, result text)
+  order by id`
+
+/** Ends a statement with the `upsert` form of the fence `complete`, for the rows of `jobs`. */
+const upsertAllSql = (jobs: string): string => `
+  completed as (
     insert into hf.job as job (name, tenant, id, status, result)
     select $1, $2, id, 'canceled', result::json
-    from json_to_recordset($4::text::json) as given(id uuid, result text)
-    order by id
+    from ${jobs}
     on conflict (name, tenant, id) do update
     set ${completeSql('excluded.result')}
     where case when ${isLeasedSql('$3', '0')} then true else ${FAIL} end
@@ -219,19 +220,40 @@ const COMPLETE_ALL = `
   where status = 'canceled'`
 
 /**
+ * The fence `complete` for many jobs. $1, $2 and $3 are their name, tenant and owner. The update misses a row that a
+ * renewal changes meanwhile. The upsert then sees the renewed row, and fails for any other that was missed.
+ */
+const COMPLETE_ALL: Readonly<Record<FenceForm, string>> = {
+  upsert: `with ${upsertAllSql(`(${GIVEN_JOBS}) as given`)}`,
+  update: `
+    with given as materialized (${GIVEN_JOBS}),
+    updated as (
+      update hf.job as job
+      set ${completeSql('given.result')}
+      from given,
+        lateral (select ctid from hf.job where (name, tenant, id) = ($1, $2, given.id) ${OPTIMIZATION_FENCE}) as found
+      where job.ctid = found.ctid
+        and ${isLeasedSql('$3', '0')}
+      returning job.id
+    ),
+    ${upsertAllSql('given where id not in (select id from updated)')}`,
+}
+
+/**
  * Returns the statement that completes jobs of the same claim and tenant as `lease`, or fails unless it holds them all.
  * `results` has the ID and the JSON of each.
  */
 export function completeAll(
   { name, tenant, owner, keyring }: JobLease,
   results: readonly (readonly [id: string, json: string | null])[],
+  form: FenceForm,
 ): Statement {
   const rows = results.map(([id, json]) => ({
     id,
     result: encrypt({ keyring, name, tenant, id }, 'result', json) ?? undefined,
   }))
   return {
-    text: COMPLETE_ALL,
+    text: COMPLETE_ALL[form],
     params: [name, tenant, owner, JSON.stringify(rows)],
     isPlannedOnce: true,
   }

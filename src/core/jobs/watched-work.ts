@@ -70,7 +70,8 @@ export class WatchedWork implements BackgroundWorker {
 
   /** True if someone follows each change of the row, so that its output and progress should not wait. */
   has(id: string): boolean {
-    const untilMs = this.#requests.get(id)
+    // Hashing an ID takes longer than the rest of this.
+    const untilMs = this.#requests.size === 0 ? undefined : this.#requests.get(id)
     return untilMs !== undefined && untilMs > this.#host.world.clock.monotonicMs()
   }
 

@@ -5,12 +5,15 @@ import type { Code } from '../base/errors/code.ts'
 import type { Database } from '../db/database.ts'
 import type { QueueLimits, Quota } from '../model/work-queue.ts'
 
+/** The SQL of a field of a claimed item, alone or with the value that it has in most items (`claimed-columns.ts`). */
+export type ClaimedColumn = string | readonly [sql: string, usual: null | number | boolean]
+
 /** The SQL that differs between kinds. In each expression, `item` is a row of the table. */
 export interface WorkTable {
   /** A table in Holdfast's schema, with `WORK_COLUMNS`, `workTablesSql` and `queueSql`. */
   readonly table: string
-  /** The SQL of each field besides those of `ClaimedItem`. `ready_at` is when the item became ready. */
-  readonly claimedColumns: Readonly<Record<string, string>>
+  /** Each field besides those of `ClaimedItem`. In their SQL, `ready_at` is when the item became ready. */
+  readonly claimedColumns: Readonly<Record<string, ClaimedColumn>>
   /** True while a finished item must be kept although its retention has ended. */
   readonly isNeededSql: string
   /** The assignments that postpone the expiry of such an item. @defaultValue by a day */

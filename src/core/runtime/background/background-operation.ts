@@ -44,9 +44,10 @@ const NO_LINKS: readonly Trace[] = []
 /** Starts a span that has no parent, even if the caller is inside another one. */
 export function startBackgroundOperation(
   runtime: Runtime,
-  { kind, spanName, attributes, link, work, workRow, ...fields }: BackgroundOperationOptions,
+  options: BackgroundOperationOptions,
 ): BackgroundOperation {
-  const { operation } = fields
+  const { kind, spanName, attributes, link, work, workRow, operation } = options
+  const { deadline, criticality, lease, principal, tenant } = options
   const links = runtime.tracer === undefined ? NO_LINKS : [link ?? []].flat()
   const ids = newTrace(runtime.world.random)
   const span = runtime.tracer?.start(undefined, {
@@ -69,7 +70,7 @@ export function startBackgroundOperation(
         isDetached: true,
       }),
     )
-  const context = { ...fields, background: { kind }, trace: span ?? ids, workRow }
+  const context = { operation, deadline, criticality, lease, principal, tenant, background: { kind }, trace: span ?? ids, workRow }
   const { traceId } = context.trace
   return {
     traceId,
