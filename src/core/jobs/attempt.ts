@@ -40,7 +40,7 @@ import type { ClaimedItem, Outcome, Slot, WorkAttempt } from '../queue/kind.ts'
 import { classifyError, errorCodeOf, isFenced, isInterruption } from '../queue/classify-error.ts'
 import { describeLostLease, leaseMsOf, unconfirmedMsMax } from '../queue/lease-duration.ts'
 import { Endings, notReturnedError } from '../queue/endings.ts'
-import { FunctionRunner, InterruptedError } from '../queue/function-runner.ts'
+import { FunctionRunner, type RunnerListener, InterruptedError } from '../queue/function-runner.ts'
 import { holdForFunction } from '../queue/abandoned-functions.ts'
 import {
   INTERRUPTIONS_MAX,
@@ -193,7 +193,7 @@ const LOCK_JOB = `
   for update nowait`
 
 /** One attempt. Call `run` once, or with a `SharedCall` either `conclude` or `refuse`. */
-export class Attempt implements WorkAttempt {
+export class Attempt implements WorkAttempt, RunnerListener {
   readonly options: AttemptOptions
   hasNewProgress = false
   readonly #slot: Slot
@@ -229,12 +229,7 @@ export class Attempt implements WorkAttempt {
     this.#failures = claimed.failures
     this.#unansweredSinceMs = this.#isOneTransaction ? null : claimed.unansweredSinceMs
     this.#runner =
-      shared?.runner ??
-      new FunctionRunner(runtime, `job '${job.name}'`, claimed.id, {
-        onCalled: slot.functions.onCalled,
-        onReturned: slot.functions.onReturned,
-        onOverdue: (error) => this.#onOverdue(error),
-      })
+      shared?.runner ?? new FunctionRunner(runtime, `job '${job.name}'`, claimed.id, this)
     this.#retrier = new WriteRetrier(runtime, claimed.id)
     this.#work = {
       ...describeWork(job),
@@ -474,7 +469,15 @@ export class Attempt implements WorkAttempt {
     return outcome.status === 'running' ? { ...outcome, abandoned } : outcome
   }
 
-  #onOverdue(reason: HoldfastError): void {
+  onCalled(): void {
+    this.#slot.functions.onCalled()
+  }
+
+  onReturned(): void {
+    this.#slot.functions.onReturned()
+  }
+
+  onOverdue(reason: HoldfastError): void {
     const { database } = this.options.runtime
     this.#operation.report(reason, { code: reason.code })
     this.#slot.functions.onOverdue()
@@ -893,7 +896,8 @@ export function describeWork({ name, schedule, workflow }: Job): Pick<FailedWork
 /** Returns the operation of a batch as one job sees it. The errors name that job, and the batch ends the span. */
 function partOf(operation: BackgroundOperation, work: FailedWork): BackgroundOperation {
   return {
-    ...operation,
+    traceId: operation.traceId,
+    run: (part) => operation.run(part),
     report: (error, details) => operation.report(error, { ...details, work }),
     end() {},
   }

@@ -121,9 +121,8 @@ export function createJobWorker(
       // The bucket is negative for a job that was enqueued before the service was sharded. No bucket moves
       // until every job has one, so the transactions of such a job need no fence against a move.
       const runtime = bucket >= 0 ? placement.runtimeFor(keyless, { bucket }) : keyless
-      const given = { runtime, calls, job, claimed, claimedMs: slot.claimedMs, statistics }
-      const decrypted = decryptClaimed(context.keyring, claimed)
-      const options = decrypted === undefined ? given : { ...given, ...decrypted }
+      const stored = { runtime, calls, job, claimed, claimedMs: slot.claimedMs, statistics }
+      const options = { ...stored, ...decryptClaimed(context.keyring, claimed) }
       const { missed } = claimed.context
       if (missed !== undefined) return new CatchUpAttempt(options, missed)
       if (job.batch !== undefined) return batcher.add(options, slot)

@@ -44,8 +44,11 @@ const layoutOf = memoize(({ claimedColumns }: WorkTable) => {
 /** Returns the SQL for the array of a row. The column `ready_at` must say when its item became ready. */
 export function claimedItemSql(kind: WorkTable): string {
   const { varying, rare } = layoutOf(kind)
-  const arraySql = (fields: typeof rare): string => `json_build_array(${fields.map(({ sql }) => sql).join(', ')})`
-  const conditions = rare.map(({ sql, usual }) => (usual === null ? `(${sql}) is null` : `(${sql}) = ${usual}`))
+  const arraySql = (fields: typeof rare): string =>
+    `json_build_array(${fields.map(({ sql }) => sql).join(', ')})`
+  const conditions = rare.map(({ sql, usual }) =>
+    usual === null ? `(${sql}) is null` : `(${sql}) = ${usual}`,
+  )
   return `case when ${conditions.join(' and ')} then ${arraySql(varying)} else ${arraySql([...varying, ...rare])} end`
 }
 

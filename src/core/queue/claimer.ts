@@ -18,7 +18,7 @@
  *     crash. If another name kills it meanwhile, that name gets late leases too.
  */
 import { drainMicrotasks } from '../base/world/promises.ts'
-import { currentContext, runInContext } from '../telemetry/context.ts'
+import { runInContext } from '../telemetry/context.ts'
 import { BackgroundLoop } from '../runtime/background/background-loop.ts'
 import type { Runtime } from '../runtime/runtime.ts'
 import { type Claim, claim, type ClaimRequest, type UnreadItem } from './claim.ts'
@@ -28,7 +28,7 @@ import { toOwner } from './history.ts'
 import type { ClaimedItem, Outcome, SlotHolder, WorkKind } from './kind.ts'
 import { LargeItems } from './large-items.ts'
 import { leaseMsOf } from './lease-duration.ts'
-import { Line, type PendingCompletion, type Polled, RECHECK_MS } from './line.ts'
+import { Line, PendingCompletion, type Polled, RECHECK_MS } from './line.ts'
 import type { LostClaims } from './lost-claims.ts'
 
 /** Bounds the claims in flight. Each needs a connection. */
@@ -186,14 +186,11 @@ export class Claimer<Item extends ClaimedItem> {
     if (this.#loop.isStopping) return Promise.resolve(false)
     this.free(line, item, COMPLETED)
     return new Promise((resolve) => {
-      line.completions.push({
-        json,
-        operation: currentContext(),
-        resolve: (isApplied) => {
-          if (!isApplied) this.#hold(line, item)
-          resolve(isApplied)
-        },
-      })
+      const onSent = (isApplied: boolean): void => {
+        if (!isApplied) this.#hold(line, item)
+        resolve(isApplied)
+      }
+      line.completions.push(new PendingCompletion(json, onSent))
     })
   }
 

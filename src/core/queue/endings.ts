@@ -52,9 +52,11 @@ export class Endings {
   created: AttemptEnding | undefined
 
   /** The members for the function's context. */
-  readonly context: EndingContext = {
-    fail: (reason, options) => this.add(new FailRequest(reason, options)),
-    retryAfter: (delay) => this.add(new RetryRequest(toDueTime(delay, invalidDelay(delay)))),
+  get context(): EndingContext {
+    return {
+      fail: (reason, options) => this.add(new FailRequest(reason, options)),
+      retryAfter: (delay) => this.add(new RetryRequest(toDueTime(delay, invalidDelay(delay)))),
+    }
   }
 
   add(ending: AttemptEnding): AttemptEnding {

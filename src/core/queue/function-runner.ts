@@ -130,10 +130,10 @@ export type RunnerState = 'new' | 'running' | 'overdue' | 'returned' | 'abandone
 
 /** Receives what happens to a function. */
 export interface RunnerListener {
-  readonly onCalled: () => void
-  readonly onReturned: () => void
+  onCalled(): void
+  onReturned(): void
   /** See overdue-functions-are-reported. */
-  readonly onOverdue: (error: HoldfastError) => void
+  onOverdue(error: HoldfastError): void
 }
 
 /** The runner of one call of a function. */
@@ -142,7 +142,7 @@ export class FunctionRunner {
   readonly #subject: string
   readonly #id: string
   readonly #listener: RunnerListener
-  readonly #abort = new ObservedSignal({ reason: () => this.createError() }, undefined)
+  readonly #abort = new ObservedSignal(this, undefined)
   /** In the order in which they have occurred. The first one decides how the attempt ends. */
   #interruptions = NO_INTERRUPTIONS
   readonly #cancelTimers: (() => void)[] = []
@@ -222,7 +222,10 @@ export class FunctionRunner {
         this.#stopWaiting = reject
         this.#returned = Promise.resolve(work()).then(resolve, reject)
       })
-      if ([...this.#interruptions].every((reason) => this.#keepsResult(reason, result)))
+      if (
+        this.#interruptions.size === 0 ||
+        [...this.#interruptions].every((reason) => this.#keepsResult(reason, result))
+      )
         return result
     } catch (error) {
       // After an abort, a library throws an error of its own, which would look like a failure.
@@ -244,6 +247,11 @@ export class FunctionRunner {
         detail: `${this.#subject} has already returned`,
       })
     return new InterruptedError(this.#subject, reason, this.#describeRunning(), cause)
+  }
+
+  /** The reason of its signal. */
+  reason(): HoldfastError {
+    return this.createError()
   }
 
   /** Returns the error for something that the function may no longer do. It has then noticed the interruption. */

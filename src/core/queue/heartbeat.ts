@@ -31,16 +31,22 @@ const RENEW_AFTER_MS = 1_500
 const LOOK_MS = 50
 const TIMEOUT = { timeoutMs: 3_000 }
 
-/** An attempt whose lease this worker holds. */
-interface Held {
+/** An attempt whose lease this worker holds (attempts-keep-no-literals in `item-slot.ts`). */
+class Held {
   readonly attempt: WorkAttempt
   readonly queue: QueueDefinition
   /** The monotonic time at which the claim or the last successful renewal was sent. */
   confirmedMs: number
   /** The number of wakeups that the heartbeat has last read. */
-  wakes?: number
+  wakes: number | undefined
   /** Cancels the timer, set after a failed renewal, that interrupts the attempt as `unconfirmed`. */
-  cancelExpiry?: () => void
+  cancelExpiry: (() => void) | undefined
+
+  constructor(attempt: WorkAttempt, queue: QueueDefinition, claimedMs: number) {
+    this.attempt = attempt
+    this.queue = queue
+    this.confirmedMs = claimedMs
+  }
 }
 
 /** The heartbeat's connection to each database. This process's workers of all kinds share it. */
@@ -98,7 +104,7 @@ export class LeaseKeeper {
 
   /** Runs an attempt, and renews its lease meanwhile. */
   async run(attempt: WorkAttempt, queue: QueueDefinition, claimedMs: number): Promise<Outcome> {
-    const held: Held = { attempt, queue, confirmedMs: claimedMs }
+    const held = new Held(attempt, queue, claimedMs)
     this.#held.add(held)
     if (this.#isIdle) {
       this.#stallGuard?.onBeat()
@@ -140,7 +146,7 @@ export class LeaseKeeper {
   }
 
   /** See `Slot.confirmLease`. */
-  async confirm(attempt: WorkAttempt): Promise<boolean> {
+  async confirm(attempt: WorkAttempt | undefined): Promise<boolean> {
     await this.renewDue()
     const confirmedMs = this.#held.values().find((each) => each.attempt === attempt)?.confirmedMs
     const ageMs = this.#context.world.clock.monotonicMs() - (confirmedMs ?? -Infinity)

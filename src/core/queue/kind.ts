@@ -95,21 +95,21 @@ export interface Slot {
   /** A monotonic time just before the claim was sent, so the lease began no earlier. */
   readonly claimedMs: number
   /** Returns true while the attempt should return its item to the queue, if it can do so without losing work. */
-  readonly shouldYield: () => boolean
+  shouldYield(): boolean
   /**
    * Sends an argument for the kind's SQL function `_complete` with the next claim. If it resolves to false, the attempt
    * must complete its item itself.
    */
-  readonly complete: (json: string) => Promise<boolean>
+  complete(json: string): Promise<boolean>
   readonly functions: FunctionHost
   /** Call it with the item's ID after setting `hasNewProgress`. */
   readonly onProgress: (id: string) => void
   /** Renews the lease if that is due. Resolves to true if no other worker can have taken the item. */
-  readonly confirmLease: () => Promise<boolean>
+  confirmLease(): Promise<boolean>
   /** The permit that the claim has counted, if the item has waited for a quota. Settle it before `started` resolves. */
   readonly permits: Permits | undefined
   /** Asks for permits. @throws HF_DB_*; HF_CONFIG_INVALID if the shards cannot divide the quota */
-  readonly takePermits: (quota: Quota, request: PermitRequest) => Promise<Permits | QuotaUsedUp>
+  takePermits(quota: Quota, request: PermitRequest): Promise<Permits | QuotaUsedUp>
 }
 
 /** What a running item needs from a quota. */
@@ -122,12 +122,12 @@ export interface PermitRequest {
 /** What a worker has to know about the application's functions that an attempt calls. */
 export interface FunctionHost {
   /** Await its result, if it has one, just before the call of a function (`start-pacer.ts`). */
-  readonly admit: () => Promise<void> | undefined
+  admit(): Promise<void> | undefined
   /** Call it with each function, and call `onReturned` once when that has returned or thrown (`pacing.ts`). */
-  readonly onCalled: () => void
-  readonly onReturned: () => void
+  onCalled(): void
+  onReturned(): void
   /** Call it when a function has ignored its signal for too long (`function-runner.ts`). */
-  readonly onOverdue: () => void
+  onOverdue(): void
 }
 
 /** Allows some attempts of steps to start. */

@@ -4,7 +4,7 @@
  */
 import { randomInteger } from '../base/world/random.ts'
 import { type ActiveOverride, NO_OVERRIDES } from '../runtime/active-overrides.ts'
-import type { OperationContext } from '../telemetry/context.ts'
+import { currentContext, type OperationContext } from '../telemetry/context.ts'
 import { placementOf, type Runtime } from '../runtime/runtime.ts'
 import type { LineReport } from './claim.ts'
 import { isolationMs } from './crashes.ts'
@@ -38,12 +38,17 @@ interface KeyEnds {
 /** What a claim needs from the last poll. */
 export type Polled = Pick<Poll, 'timersFromMs' | 'overdue' | 'heldAccounts' | 'lateNames'>
 
-/** A completion that waits for the next claim. */
-export interface PendingCompletion {
+/** A completion that waits for the next claim (attempts-keep-no-literals in `item-slot.ts`). */
+export class PendingCompletion {
   readonly json: string
   /** The operation of the attempt. */
-  readonly operation: OperationContext | undefined
+  readonly operation: OperationContext | undefined = currentContext()
   readonly resolve: (isApplied: boolean) => void
+
+  constructor(json: string, resolve: (isApplied: boolean) => void) {
+    this.json = json
+    this.resolve = resolve
+  }
 }
 
 /** The slots of one line, or of several that share them. At most one claim for them is in flight. */

@@ -13,7 +13,7 @@ import { watchPromises } from '../base/world/promises.ts'
 import type { Platform } from '../runtime/runtime.ts'
 import { captureContext } from '../telemetry/context.ts'
 import type { LeaseKeeper } from './heartbeat.ts'
-import type { FunctionHost, QueueDefinition } from './kind.ts'
+import type { QueueDefinition } from './kind.ts'
 import { StartPacer } from './start-pacer.ts'
 
 /** The blocks of fewer functions cannot add up. */
@@ -50,7 +50,8 @@ export class Pacing {
     return this.#pacer.admit(queue)
   }
 
-  readonly onCalled: FunctionHost['onCalled'] = () => {
+  /** See `FunctionHost.onCalled`. */
+  onCalled(): void {
     this.#runningCount += 1
     if (this.#needsWatch && !this.#isWatchDue) {
       // Functions that return at once are never watched, so they pay nothing for it.
@@ -59,7 +60,7 @@ export class Pacing {
     }
   }
 
-  readonly onReturned: FunctionHost['onReturned'] = () => {
+  onReturned(): void {
     this.#runningCount -= 1
     this.#check()
     if (this.#runningCount >= WATCHED_FUNCTIONS_MIN) return

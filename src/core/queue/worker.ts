@@ -22,6 +22,7 @@ import { AbandonedFunctions } from './abandoned-functions.ts'
 import { CountedStarts, type UnusedStart } from './counted-starts.ts'
 import { EndedWorkers } from './ended-workers.ts'
 import { LeaseKeeper } from './heartbeat.ts'
+import { ItemSlot, type SlotHost } from './item-slot.ts'
 import type {
   ClaimedItem,
   Outcome,
@@ -82,10 +83,10 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
   readonly #loop: BackgroundLoop
   readonly #leases: LeaseKeeper
   readonly #abandoned: AbandonedFunctions
-  readonly #pacing: Pacing
   readonly #starts: CountedStarts
   readonly #lostClaims: LostClaims
   readonly #lostTurns: LostTurns
+  readonly #slotHost: SlotHost<Item>
   readonly #sweepPace = new SweepPace()
   /**
    * The monotonic times at which each task is next due. `takeover` is the time from which polls may
@@ -123,7 +124,15 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     this.#kind = kind
     this.#leases = new LeaseKeeper(context, kind)
     this.#abandoned = new AbandonedFunctions(context, kind, () => void this.#peers?.own.update())
-    this.#pacing = new Pacing(context.world, this.#leases)
+    this.#slotHost = {
+      pacing: new Pacing(context.world, this.#leases),
+      leases: this.#leases,
+      shouldYield: (line, item) =>
+        line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
+      complete: (line, item, json) => this.#complete(line, item, json),
+      onOverdue: (line, item) => this.#onOverdue(line, item),
+      takePermits: (item, quota, request) => this.#takePermits(item, quota, request),
+    }
     this.#starts = new CountedStarts(context, kind, {
       id: () => this.#id,
       spawn: (task) => this.#loop.spawn(task),
@@ -408,37 +417,12 @@ export class QueueWorker<Item extends ClaimedItem> implements BackgroundWorker {
     const runs: Promise<void>[] = []
     const rated: WorkAttempt[] = []
     const unused = new Set<UnusedStart>()
+    const claim = { claimedMs, untilMs: claimedMs + leaseMsOf(this.#context), unused }
     const start = (line: Line, item: Item): void => {
-      const quota = quotas.get(line)
-      const rate = quota ?? line.queue.rate
-      const counted = rate && { line, item, rate }
-      if (counted !== undefined) unused.add(counted)
-      const attempt: WorkAttempt = this.#kind.createAttempt(item, {
-        claimedMs,
-        shouldYield: () =>
-          line.isRestricted(item, this.#polled) || this.#claimer.isSlotWanted(line),
-        complete: (json) => this.#complete(line, item, json),
-        functions: {
-          admit: () => this.#pacing.admit(line.queue),
-          onCalled: () => {
-            if (counted !== undefined && quota === undefined) unused.delete(counted)
-            this.#pacing.onCalled()
-          },
-          onReturned: this.#pacing.onReturned,
-          onOverdue: () => this.#onOverdue(line, item),
-        },
-        onProgress: this.#leases.onProgress,
-        confirmLease: () => this.#leases.confirm(attempt),
-        permits: quota && {
-          quota,
-          count: 1,
-          untilMs: claimedMs + leaseMsOf(this.#context),
-          settle: (used) => used > 0 && counted !== undefined && unused.delete(counted),
-        },
-        takePermits: (wanted, request) => this.#takePermits(item, wanted, request),
-      })
+      const slot = new ItemSlot(this.#slotHost, claim, line, item, quotas.get(line))
+      const attempt = (slot.attempt = this.#kind.createAttempt(item, slot))
       if (this.#isDraining || !mayRun) attempt.interrupt('handover')
-      if (counted !== undefined) rated.push(attempt)
+      if (slot.counted !== undefined) rated.push(attempt)
       runs.push(this.#run(line, item, attempt, claimedMs))
     }
     for (const [line, own] of items) for (const item of own) start(line, item)

@@ -196,7 +196,7 @@ export class WorkflowAttempt implements WorkAttempt {
     }
     this.#reporter = new RunReporter(options, workflow, () => this.#journal.header.cycle)
     this.#retrier = new WriteRetrier(runtime, runId)
-    this.#shouldYield = slot.shouldYield
+    this.#shouldYield = () => slot.shouldYield()
     this.#onProgress = slot.onProgress
     this.#permits = new RunPermits(slot.permits, (quota, request) =>
       this.#retrier.persist(() => slot.takePermits(quota, request)),

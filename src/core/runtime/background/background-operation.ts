@@ -9,7 +9,7 @@ import {
 import { type ErrorDetails, reportError } from '../../telemetry/report-error.ts'
 import type { FailedWork } from '../../telemetry/events.ts'
 import { isSampled, newTrace, type Trace } from '../../telemetry/trace-context.ts'
-import type { SpanAttributes, SpanLink } from '../../telemetry/span.ts'
+import type { Span, SpanAttributes, SpanLink } from '../../telemetry/span.ts'
 import type { Runtime } from '../runtime.ts'
 
 /** Describes the work. The fields of `OperationContext` apply to everything that it calls. */
@@ -70,19 +70,45 @@ export function startBackgroundOperation(
         isDetached: true,
       }),
     )
-  const context = { operation, deadline, criticality, lease, principal, tenant, background: { kind }, trace: span ?? ids, workRow }
-  const { traceId } = context.trace
-  return {
-    traceId,
-    run: (part) => runInContext(context, part),
-    report: (error, details) =>
-      runInContext(context, () =>
-        reportError(runtime, operation, error, { work, ...details, traceId }),
-      ),
-    end(errorType) {
-      span?.end(errorType)
-      backLinks?.forEach((each) => each?.end(errorType))
-    },
+  const fields = { operation, deadline, criticality, lease, principal, tenant, workRow }
+  const context = { ...fields, background: { kind }, trace: span ?? ids }
+  return new StartedOperation(runtime, context, work, span && [span, ...(backLinks ?? [])])
+}
+
+/** See attempts-keep-no-literals in `queue/item-slot.ts`. */
+class StartedOperation implements BackgroundOperation {
+  readonly #runtime: Runtime
+  readonly #context: OperationContext
+  readonly #work: FailedWork | undefined
+  readonly #spans: readonly (Span | undefined)[] | undefined
+
+  constructor(
+    runtime: Runtime,
+    context: OperationContext,
+    work: FailedWork | undefined,
+    spans: readonly (Span | undefined)[] | undefined,
+  ) {
+    this.#runtime = runtime
+    this.#context = context
+    this.#work = work
+    this.#spans = spans
+  }
+
+  get traceId(): string {
+    return this.#context.trace.traceId
+  }
+
+  run<T>(part: () => T): T {
+    return runInContext(this.#context, part)
+  }
+
+  report(error: unknown, details?: ErrorDetails): void {
+    const all = { work: this.#work, ...details, traceId: this.traceId }
+    this.run(() => reportError(this.#runtime, this.#context.operation, error, all))
+  }
+
+  end(errorType?: string): void {
+    this.#spans?.forEach((each) => each?.end(errorType))
   }
 }
 
