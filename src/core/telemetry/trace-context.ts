@@ -157,12 +157,14 @@ export function childTraceparent(random: Random, { traceId, flags }: Trace): str
 /** Starts a new trace, which is undecided until it reaches a tracer. */
 export function newTrace(random: Random, traceBaggage?: TraceBaggage): Trace {
   const digits = randomHex(random, 16)
-  return {
+  const trace = {
     traceId: `${digits.slice(0, 8)}${OWN_TRACE_MARK}${digits.slice(12)}`,
     spanId: randomHex(random, 8),
     flags: NOT_SAMPLED,
     traceBaggage,
   }
+  // An attempt keeps it (attempts-keep-no-literals in `queue/item-slot.ts`).
+  return { ...trace }
 }
 
 /** Creates a new span in the parent's trace, or starts a new trace if there is no parent. */

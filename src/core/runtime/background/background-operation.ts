@@ -9,7 +9,8 @@ import {
 import { type ErrorDetails, reportError } from '../../telemetry/report-error.ts'
 import type { FailedWork } from '../../telemetry/events.ts'
 import { isSampled, newTrace, type Trace } from '../../telemetry/trace-context.ts'
-import type { Span, SpanAttributes, SpanLink } from '../../telemetry/span.ts'
+import type { Span } from '../../telemetry/tracer.ts'
+import type { SpanAttributes, SpanLink } from '../../telemetry/span.ts'
 import type { Runtime } from '../runtime.ts'
 
 /** Describes the work. The fields of `OperationContext` apply to everything that it calls. */
@@ -44,10 +45,9 @@ const NO_LINKS: readonly Trace[] = []
 /** Starts a span that has no parent, even if the caller is inside another one. */
 export function startBackgroundOperation(
   runtime: Runtime,
-  options: BackgroundOperationOptions,
+  { kind, spanName, attributes, link, work, workRow, ...fields }: BackgroundOperationOptions,
 ): BackgroundOperation {
-  const { kind, spanName, attributes, link, work, workRow, operation } = options
-  const { deadline, criticality, lease, principal, tenant } = options
+  const { operation } = fields
   const links = runtime.tracer === undefined ? NO_LINKS : [link ?? []].flat()
   const ids = newTrace(runtime.world.random)
   const span = runtime.tracer?.start(undefined, {
@@ -70,8 +70,7 @@ export function startBackgroundOperation(
         isDetached: true,
       }),
     )
-  const fields = { operation, deadline, criticality, lease, principal, tenant, workRow }
-  const context = { ...fields, background: { kind }, trace: span ?? ids }
+  const context = { ...fields, background: { kind }, trace: span ?? ids, workRow }
   return new StartedOperation(runtime, context, work, span && [span, ...(backLinks ?? [])])
 }
 
@@ -89,7 +88,7 @@ class StartedOperation implements BackgroundOperation {
     spans: readonly (Span | undefined)[] | undefined,
   ) {
     this.#runtime = runtime
-    this.#context = context
+    this.#context = { ...context }
     this.#work = work
     this.#spans = spans
   }
