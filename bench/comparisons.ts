@@ -12,6 +12,8 @@ function against(label: string, subject: string): Comparison['rows'][number] {
   return { label: `against ${label}`, subject: 'holdfast', reference: { subject } }
 }
 
+const inBatches = (subject: string) => (row: Comparison['rows'][number]) => ({ ...row, subject })
+
 /** The comparisons, in the order of the chart. */
 export const comparisons: readonly Comparison[] = [
   {
@@ -58,6 +60,26 @@ export const comparisons: readonly Comparison[] = [
       against('Graphile Worker', 'graphile-worker, transaction'),
       against('pg-boss', 'pg-boss, transaction'),
     ],
+  },
+  {
+    title: 'Such jobs of one type, in batches of 500',
+    benchmark: 'drain-write-one-type',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: [
+      against("Graphile Worker's single jobs", 'graphile-worker'),
+      against("pg-boss's batches of 500", 'pg-boss, shared transactions'),
+    ].map(inBatches('holdfast, batch of 500')),
+  },
+  {
+    title: 'The same in batches of 100, the default',
+    benchmark: 'drain-write-one-type',
+    rate: 'rate',
+    cpu: 'totalUs',
+    rows: [
+      against("Graphile Worker's single jobs", 'graphile-worker'),
+      against("pg-boss's batches of 500", 'pg-boss, shared transactions'),
+    ].map(inBatches('holdfast, batch')),
   },
   {
     title: 'The median time until a job starts',

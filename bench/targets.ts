@@ -25,6 +25,8 @@ function target(
 
 const START = { metric: 'p50Ms' }
 const LOCAL_STEPS = { metric: 'localRate' }
+const ENCRYPTED = { subject: 'holdfast, encrypted' }
+const BATCH = { subject: 'holdfast, batch of 500' }
 
 /** The same rate as the previous release, with a margin for the noise of a run. */
 const NO_SLOWER = { atLeast: 0.95 }
@@ -48,6 +50,20 @@ export const acceptanceTargets: readonly Target[] = [
   ),
   target('workflows', 'Rate of local steps', PREVIOUS, NO_SLOWER, LOCAL_STEPS),
   target('workflows', 'Rate of calls', PREVIOUS, NO_SLOWER, { metric: 'callsRate' }),
+  target(
+    'workflows',
+    'Rate of local steps with encryption',
+    'holdfast',
+    { atLeast: 0.9 },
+    { ...LOCAL_STEPS, ...ENCRYPTED },
+  ),
+  target(
+    'workflows',
+    'Rate of calls with encryption',
+    'holdfast',
+    { atLeast: 0.9 },
+    { metric: 'callsRate', ...ENCRYPTED },
+  ),
 ]
 
 /** The targets, in the order in which `targets.md` lists them. */
@@ -59,6 +75,24 @@ export const targets: readonly Target[] = [
   target('drain-write', 'Rate', 'best peer', { atLeast: 0.45 }),
   target('drain-write', 'Rate', 'graphile-worker, transaction', { atLeast: 1 }),
   target('drain-write', 'Rate', 'pg-boss, transaction', { atLeast: 1 }),
+  target('drain-write-one-type', 'Rate in batches', 'best peer', { atLeast: 2 }, BATCH),
+  target('drain-write-one-type', 'Rate in batches', PREVIOUS, { atLeast: 8 }, BATCH),
+  target(
+    'drain-write-one-type',
+    'Rate in batches',
+    'pg-boss, shared transactions',
+    { atLeast: 1 },
+    BATCH,
+  ),
+  ...['drain-ordered', 'drain-ordered-hot-key'].map((benchmark) =>
+    target(
+      benchmark,
+      'CPU time of an ordered job',
+      'ordered events',
+      { atMost: 1 },
+      { metric: 'totalUs', subject: 'ordered jobs' },
+    ),
+  ),
   target('job-latency', 'Median time to start', 'best peer', { atMost: 1.3 }, START),
   target('drain-default', 'Rate', 'best peer', { atLeast: 1 }),
   target('drain-write-default', 'Rate', 'best peer', { atLeast: 1 }),

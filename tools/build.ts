@@ -126,9 +126,15 @@ function trimDeclarations(folder: string): void {
   const documented = findReachable(entries.filter((file) => basename(file) !== 'internal.d.ts'))
   for (const file of globSync(`${folder}/dist/**/*.d.ts`)) {
     const unread = documented.has(file) ? FILE_COMMENT : COMMENTS
-    if (reachable.has(file)) writeFileSync(file, readFileSync(file, 'utf8').replace(unread, ''))
+    if (reachable.has(file))
+      writeFileSync(file, withTabs(readFileSync(file, 'utf8').replace(unread, '')))
     else rmSync(file)
   }
+}
+
+/** Indents like the bundler. TypeScript uses four spaces. */
+function withTabs(text: string): string {
+  return text.replaceAll(/^(?: {4})+/gm, (spaces) => '\t'.repeat(spaces.length / 4))
 }
 
 /** Returns the given declaration files, and all that they import. */

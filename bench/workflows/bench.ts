@@ -50,6 +50,7 @@ export const workflows: Benchmark = {
     subject('openworkflow', 'peer'),
     subject(PREVIOUS, 'other'),
     subject('holdfast', 'other'),
+    subject('holdfast, encrypted', 'other'),
     subject('holdfast, defer', 'other'),
     subject('holdfast, SDK steps', 'other'),
   ],

@@ -99,6 +99,7 @@ type Caller = (id: string, step: string) => Promise<unknown>
 export async function startHoldfast(
   options: EngineOptions,
   variant: Writes | 'sdk',
+  environment: Readonly<Record<string, string>>,
 ): Promise<Engine> {
   callProvider = (await loadPeer<(origin: string) => Caller>('workflows.js', 'clients', 'http'))(
     options.endpointOrigin,
@@ -113,6 +114,7 @@ export async function startHoldfast(
     world: nodeWorld(httpNetwork()),
     connections: connectPostgres({ url: options.databaseUrl, poolSize: options.poolSize }),
     migrations: [],
+    environment,
     resolve: () => options.endpointOrigin,
     onTelemetry(event) {
       if (event.type === 'workflow' && event.change === 'completed') onCompleted.get(event.id)?.()

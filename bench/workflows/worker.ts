@@ -2,7 +2,7 @@
  * Runs one subject of the `workflows` benchmark. Arguments: its name, the database's URL, the endpoint's origin and the
  * port of the engine's server.
  */
-import { randomUUID } from 'node:crypto'
+import { randomBytes, randomUUID } from 'node:crypto'
 import { serve } from '../method/child.ts'
 import { loadPeer } from '../method/peers.ts'
 import { cpuUs } from '../method/usage.ts'
@@ -17,6 +17,9 @@ const engine = name.startsWith('holdfast')
     ).startHoldfast(
       options,
       name.endsWith('defer') ? 'defer' : name.endsWith('steps') ? 'sdk' : 'query',
+      name.endsWith('encrypted')
+        ? { HOLDFAST_ENCRYPTION_KEYS: randomBytes(32).toString('hex') }
+        : {},
     )
   : await (
       await loadPeer<StartEngine>('workflows.js', 'engines', name)

@@ -3,6 +3,7 @@
  */
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
+import { brotliCompressSync } from 'node:zlib'
 import { type BuildResult, buildSync, type Metafile } from 'esbuild'
 
 const DIST = join(import.meta.dirname, 'dist')
@@ -44,15 +45,25 @@ export function bundleConsole(): ReadonlyMap<string, Uint8Array> {
   ])
 }
 
+const UNPACK = `import { brotliDecompressSync } from 'node:zlib'
+const unpack = (text) => brotliDecompressSync(Buffer.from(text, 'base64')).toString()`
+
+/** Minified code is compressed, which makes the package smaller. The licenses stay readable. */
+function toExpression(name: string, text: string): string {
+  if (!/\.(?:js|css)$/.test(name)) return JSON.stringify(text)
+  return `unpack('${brotliCompressSync(text).toString('base64')}')`
+}
+
 /** Writes `dist/files.js`. It is replaced atomically, because a server or another build may be running. */
 export function buildConsole(): void {
   const files = [...bundleConsole()].map(([name, contents]) => {
     const text = Buffer.from(contents).toString(name.endsWith('.woff2') ? 'base64' : 'utf8')
     // The server finds a file by the query, and not by the path.
-    return [name, name.endsWith('.css') ? text.replaceAll('url("./', 'url("?file=') : text]
+    const served = name.endsWith('.css') ? text.replaceAll('url("./', 'url("?file=') : text
+    return `[${JSON.stringify(name)}, ${toExpression(name, served)}]`
   })
   mkdirSync(DIST, { recursive: true })
   const temporary = join(DIST, `${process.pid}.tmp`)
-  writeFileSync(temporary, `export const FILES = new Map(${JSON.stringify(files)})\n`)
+  writeFileSync(temporary, `${UNPACK}\nexport const FILES = new Map([${files.join()}])\n`)
   renameSync(temporary, join(DIST, 'files.js'))
 }
