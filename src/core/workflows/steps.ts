@@ -69,7 +69,11 @@ export class StepAttempt {
       environment.runtime,
       `step '${action.entry.name}'`,
       environment.runId,
-      { ...environment.functions, onOverdue: launch.onOverdue },
+      {
+        onCalled: () => environment.functions.onCalled(),
+        onReturned: () => environment.functions.onReturned(),
+        onOverdue: launch.onOverdue,
+      },
     )
     this.#environment = environment
   }
