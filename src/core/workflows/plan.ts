@@ -37,6 +37,8 @@ export interface Circumstances {
    * journal would then record calls as sent that this worker never sends.
    */
   readonly mayStart: boolean
+  /** True if the run may keep its slot during a sleep that is shorter than its way through the queue. */
+  readonly mayPause?: boolean
   /**
    * True if the plan is saved in the transaction of a step. Such a plan lets no wait time out. An event that
    * arrived meanwhile would make the save fail (`dependsOnEvents`), and so roll back the step.

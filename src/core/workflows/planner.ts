@@ -69,6 +69,9 @@ import { UnsettledSteps } from './unsettled-steps.ts'
 import { describeProblem, encodeInput, encodeResult, workflowValues } from './values.ts'
 import { summarizeFanOuts } from './fan-out-summary.ts'
 
+/** Releasing a run and claiming it again takes about this long. */
+const BRIEF_SLEEP_MS = 20
+
 const STEPS_LISTED = 10
 const CYCLE_MS_MIN = 1_000
 
@@ -197,7 +200,10 @@ class Planner {
     const wakeAtMs = this.#wakeAtMs
     const idle: Next = this.hasDueWork ? { kind: 'yield' } : { kind: 'suspend', wakeAtMs }
     return {
-      next: isBusy ? { kind: 'continue', wakeAtMs } : (end ?? idle),
+      next:
+        isBusy || (end === undefined && this.#sleepsBriefly)
+          ? { kind: 'continue', wakeAtMs }
+          : (end ?? idle),
       replay: this.replay,
       actions: this.#attempts.actions,
       wanted: this.#attempts.wanted,
@@ -251,6 +257,13 @@ class Planner {
       const entry = this.#journal.get(request.name)
       return entry?.delivery.state !== 'dropped' || needsOutcome(entry)
     })
+  }
+
+  get #sleepsBriefly(): boolean {
+    const { mayStart, mayPause, now } = this.#circumstances
+    if (!mayStart || mayPause !== true || this.hasDueWork || this.#isFailed) return false
+    const open = this.#wakeAtMs - now.latestMs <= BRIEF_SLEEP_MS ? this.#open : []
+    return open.length > 0 && open.every(({ kind }) => kind === 'sleep')
   }
 
   get #hasStepsLeft(): boolean {

@@ -539,6 +539,8 @@ export class WorkflowAttempt implements WorkAttempt {
       startedAtMs: claimed.enqueuedAtMs,
       now,
       mayStart: !isTurnOver && !isStopping && hasMemory,
+      // Only a run that has acted ever ends its turn.
+      mayPause: this.#hasActed,
       isInTransaction: recordTransaction !== undefined,
       mayBeUndone: claimed.parent?.mayUndo === true,
       permits: this.#permits.held,

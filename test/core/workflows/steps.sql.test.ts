@@ -75,6 +75,30 @@ for (const engine of engines) {
       assert.deepEqual(await rig.lines('trips'), ['open', 'finish'])
     })
 
+    test('a run keeps its slot during a brief sleep, and gives it up for a longer one', async () => {
+      const text = `select owner, extract(epoch from clock_timestamp())::float8 * 1000 as ms from hf.job`
+      const seen: { owner: string; ms: number }[] = []
+      const pausing = workflow(trips, database, {
+        ...defaults,
+        async run(w) {
+          for (const [n, ms] of [10, 1_000, 0].entries()) {
+            await w.step(`look:${n}`, async () => void seen.push(...(await look())))
+            await w.sleep(`rest:${n}`, `${ms}ms`)
+          }
+        },
+      })
+      await using rig = await WorkflowRig.open(engine, pausing)
+      const look = async () => (await rig.trips.query<(typeof seen)[number]>(text)).rows
+      await rig.start(pausing, { id: 't1' })
+
+      await rig.until(pausing, 't1')
+
+      const [first, second, third] = seen
+      assert.ok(first && second && third)
+      assert.deepEqual([second.owner === first.owner, third.owner === second.owner], [true, false])
+      assert.ok(second.ms - first.ms >= 10)
+    })
+
     test('a refused pivot compensates the earlier steps in reverse order', async () => {
       await using rig = await WorkflowRig.open(engine, booking)
       await rig.start(booking, { id: 'full' })
