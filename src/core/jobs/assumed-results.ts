@@ -72,8 +72,9 @@ async function acceptsUndefined(schema: NonNullable<Job['result']>): Promise<boo
 }
 
 /** True if the text of a job's function takes `complete` from its context. It does not follow calls. */
-function usesComplete({ run }: Job): boolean {
-  const found = outermostFunction(tokenize(String(run)))
+function usesComplete({ run, batch }: Job): boolean {
+  // In a worker, the `run` of a batch is that of `implementBatch`.
+  const found = outermostFunction(tokenize(String(batch?.run ?? run)))
   const [context] = found?.parameters ?? []
   if (context?.kind !== 'word') return hasCompleteKey(context)
   return listGroups(found?.body ?? []).some((group) =>

@@ -39,7 +39,12 @@ test('a job with one attempt', async (t) => {
       return complete(() => {})
     },
   })
-  await using app = await startRepairs([], [pay, book])
+  const bulk = job({
+    name: 'bulk',
+    batch: { run: () => Promise.reject(new Error('504')) },
+    retry: ['0s'],
+  })
+  await using app = await startRepairs([], [pay, book, bulk])
   const { jobs } = app.worker
   const settle = () => app.worker.settle({ timeout: '60s' })
   async function start(input: string): Promise<string> {
@@ -98,6 +103,14 @@ test('a job with one attempt', async (t) => {
       assert.match(await assume('--reason=paid --allow=incomplete'), /^completed/)
     },
   )
+
+  await t.test('needs no such permission if its batch has no `complete`', async () => {
+    const { id } = await jobs.enqueue(bulk)
+    await settle()
+    await app.cli(`jobs retry bulk ${id} --assume=succeeded --result=null --reason=sent`)
+    await settle()
+    assert.equal((await jobs.get(bulk, id))?.status, 'completed')
+  })
 
   await t.test('is refused a wrong result at once by a command that has its code', async () => {
     const command = 'jobs retry letter --all --assume=succeeded --result=7 --reason=sent'
