@@ -23,6 +23,7 @@ export function formatHistory(
       formatTimestamp(startedAtMs),
       durationMs !== undefined && `${durationMs} ms`,
       code,
+      record.batchLimit !== undefined && 'split its batch, not counted',
       worker && `on ${worker}`,
       release && `release ${release}`,
       traceId && `trace ${traceId}`,

@@ -19,6 +19,7 @@ export function Attempts({ history }: { history: readonly FailedAttempt[] }) {
         <div class="row wraps">
           <strong>Attempt {attempt}</strong>
           <Moment atMs={startedAtMs} />
+          {record.batchLimit !== undefined && <Badge>split its batch, not counted</Badge>}
           {release && <Badge>release {release}</Badge>}
           <span class="muted">
             {[
