@@ -39,7 +39,7 @@ export function formatSummary(run: InService<WorkflowSummary>): string {
     steps.length > 0 && `at ${escapeText(steps.join(', '))}`,
     run.progress && escapeText(formatProgress(run.progress)),
     events > 0 && plural(events, 'unconsumed event'),
-    paint('dim', `since ${formatTime(run.startedAtMs)}`),
+    paint('dim', `${status === 'unmatched' ? 'since' : 'started'} ${formatTime(run.startedAtMs)}`),
     wakeAtMs !== null && paint('dim', `due ${formatTime(wakeAtMs)}`),
   ]
     .filter(Boolean)

@@ -133,6 +133,6 @@ for (const [limit, steps, chars] of [
           'docs',
         )
       ).out
-    assert.match(await show(), RegExp(`Add --before ${before} `))
+    assert.match(await show(), RegExp(`at rest  started .*Add --before ${before} `, 's'))
     assert.match(await show('--before', String(before)), /turn:0 /)
   })
