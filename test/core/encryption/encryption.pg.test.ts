@@ -160,7 +160,8 @@ test('no value reaches the database or the log, and the application and the cons
   for (const page of await show(true, OLD))
     assert.ok(page.includes(SECRET) && !page.includes('encrypted'), page)
   for (const page of await show(false, OLD)) assert.doesNotMatch(page, /xyzzy|encrypted/)
-  for (const page of await show(true, NEW)) assert.match(page, /HF_KEY_MISSING/)
+  for (const page of await show(true, NEW))
+    assert.ok(page.includes('HF_KEY_MISSING') && !page.includes('unreadable'), page)
 
   await assert.rejects(jobs.list(echo, { input: SECRET }), /cannot compare encrypted inputs/)
   assert.partialDeepStrictEqual(await app.connect().workflows.erase(chat, 'c'), { changed: 1 })

@@ -170,7 +170,8 @@ function setbackStatusOf(setback: Setback | undefined): TimelineStep['status'] |
 function resultOf(entry: Entry): Pick<TimelineStep, 'result' | 'event'> {
   const output = savedOutputOf(entry)
   if (!output) return {}
-  if (entry.kind !== 'wait' || isCiphertext(output)) return { result: formatResult(output) }
+  if (isCiphertext(output)) return { result: '"This process cannot decrypt the value"' }
+  if (entry.kind !== 'wait') return { result: formatResult(output) }
   const { type, payload }: StoredEvent = JSON.parse(output)
   return { event: type, result: withoutMarks(payload) }
 }
