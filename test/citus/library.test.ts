@@ -185,6 +185,36 @@ describe('the library on Citus', () => {
     for (const id of ids) assert.equal(await count(pool, id), 1)
   })
 
+  test('encrypted work commits with a distributed table, and SQL without a key is refused', async () => {
+    const pool = openPool()
+    const pay = declarePay(pool)
+    const flow = workflow({
+      name: 'flow',
+      db: pool,
+      input: z.string(),
+      id: () => 'run',
+      async run(w, id) {
+        await w.child('pay', pay, id)
+        return w.transaction('read', async ({ tx }) => `${id} ${await count(tx, id)}`)
+      },
+    })
+    const encryptionKeys = 'a'.repeat(64)
+    const worker = await start({ pool, jobs: [pay], workflows: [flow], encryptionKeys })
+    const app = await serveRoute(worker, pool, 'encrypted route')
+    const fault = disturbNextInsert('response')
+
+    await transact(pool, (tx) => worker.in(tx).workflows.start(flow, 'xyzzy'))
+    await fault
+
+    assert.equal((await worker.workflows.wait(flow, 'run'))?.result, 'xyzzy 1')
+    for (let times = 0; times < 2; times += 1)
+      assert.equal((await send(app, { key: 'encrypted' })).status, 201)
+    assert.equal(await count(pool, 'encrypted route'), 1)
+    const { rows } = await pool.query('select job::text from hf.job as job')
+    assert.doesNotMatch(JSON.stringify(rows), /xyzzy/)
+    await assert.rejects(pool.query(`select hf.enqueue('pay', '"plain"', 1)`), /is encrypted/)
+  })
+
   test("a job's next transaction sees a write whose commit a worker has missed", async () => {
     const pool = openPool()
     const ensure = job({
