@@ -38,8 +38,9 @@ export const PROCESS_ENDED = 'The process of its worker has ended'
 
 /** Explains a lost lease in the log of the worker that had it. `isUnconfirmed` is true if its renewals have failed. */
 export function describeLostLease(context: Worker, isUnconfirmed: boolean): string {
+  const ends = `ends after ${leaseMsOf(context)} ms without a renewal`
   const cause = isUnconfirmed
-    ? 'Its renewals have failed, because the database was unavailable to this worker'
-    : ADVICE
-  return `The attempt no longer holds its lease, which ends after ${leaseMsOf(context)} ms without a renewal. ${cause}`
+    ? `It ${ends}. Its renewals have failed, because the database was unavailable to this worker`
+    : `That is expected if its tenant was erased. Otherwise, a lease ${ends}. ${ADVICE}`
+  return `The attempt no longer holds its lease. ${cause}`
 }
