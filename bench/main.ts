@@ -60,7 +60,7 @@ async function runBenchmark(name: string, benchmark: Benchmark): Promise<void> {
 function createProfileDir(name: string): string {
   const parent = join(ROOT, '.holdfast', 'profiles')
   mkdirSync(parent, { recursive: true })
-  return mkdtempSync(join(parent, `${name}-`))
+  return mkdtempSync(join(parent, `${name.replaceAll('/', '-')}-`))
 }
 
 function parseOptionsOrExit(): ReturnType<typeof parseOptions> {
