@@ -24,11 +24,18 @@ const KIT = new URL('./kit.ts', import.meta.url)
 const OVERLAP_MS = 1_500
 const OTHER_WORKER = 'holdfast, another worker'
 
+/**
+ * Node compiles a function only after thousands of calls, so the CPU time of a light load falls for minutes. Such a row
+ * reports its first sample, and then warms up each subject with this many more.
+ */
+const WARM_UPS = 5
+
 const token: Row = {
   description: 'a step writes 50 tokens a second, which another process watches',
   lines: [
     { label: 'A token reaches a watcher', metric: 'ms', against: 'dbos', required: 3, target: 0.5 },
     { label: 'The same, per token', metric: 'cpuMs', unit: CPU, against: 'dbos', required: 1 },
+    { label: 'The same in new processes', metric: 'firstCpuMs', unit: CPU, against: 'dbos' },
     { label: 'A token reaches a watcher, with ten runs', metric: 'largeMs', against: 'dbos' },
     { label: 'The same, per token', metric: 'largeCpuMs', unit: CPU, against: 'dbos' },
   ],
@@ -46,10 +53,15 @@ const token: Row = {
       })
       return [delayMs, cpu]
     }
+    const [, firstCpuMs] = await measure(1)
+    for (let n = 0; n < WARM_UPS; n += 1) {
+      await measure(10)
+      await measure(1)
+    }
     return async () => {
       const [largeMs, largeCpuMs] = await measure(10)
       const [ms, cpu] = await measure(1)
-      return { ms, cpuMs: cpu, largeMs, largeCpuMs }
+      return { ms, cpuMs: cpu, firstCpuMs, largeMs, largeCpuMs }
     }
   },
 }
@@ -191,6 +203,7 @@ const enqueueMany: Row = {
 
 /** Long enough for the run to store its answer and begin to wait. */
 const TURN_PAUSE_MS = 15
+const WARM_UP_PAUSE_MS = 3
 
 const chat: Row = {
   description:
@@ -204,22 +217,25 @@ const chat: Row = {
       required: 1.2,
       target: 0.5,
     },
+    { label: 'The same in new processes', metric: 'firstCpuMs', unit: CPU, against: 'dbos' },
     { label: 'A turn in a chat of 20', metric: 'smallCpuMs', unit: CPU, against: 'dbos' },
   ],
   async start(stage) {
     const { worker, startClient, cpuMs } = await deploy(stage, 'chat')
     const client = await startClient()
-    const measure = (turns: number): Promise<number> =>
+    const measure = (turns: number, pauseMs = TURN_PAUSE_MS): Promise<number> =>
       cpuMs([worker, client], async () => {
         const id = takeIds()
         await worker.run('start', id, turns)
         for (let n = 0; n < turns; n += 1) {
           await latencyMs(client, worker, 'send', id)
-          await sleep(TURN_PAUSE_MS)
+          await sleep(pauseMs)
         }
         return turns
       })
-    return async () => ({ cpuMs: await measure(200), smallCpuMs: await measure(20) })
+    const firstCpuMs = await measure(200)
+    for (let n = 0; n < WARM_UPS; n += 1) await measure(200, WARM_UP_PAUSE_MS)
+    return async () => ({ cpuMs: await measure(200), firstCpuMs, smallCpuMs: await measure(20) })
   },
 }
 
