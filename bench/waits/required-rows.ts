@@ -35,7 +35,7 @@ const token: Row = {
   lines: [
     { label: 'A token reaches a watcher', metric: 'ms', against: 'dbos', required: 3, target: 0.5 },
     { label: 'The same, per token', metric: 'cpuMs', unit: CPU, against: 'dbos', required: 1 },
-    { label: 'The same in new processes', metric: 'firstCpuMs', unit: CPU, against: 'dbos' },
+    { label: 'A token, in new processes', metric: 'firstCpuMs', unit: CPU, against: 'dbos' },
     { label: 'A token reaches a watcher, with ten runs', metric: 'largeMs', against: 'dbos' },
     { label: 'The same, per token', metric: 'largeCpuMs', unit: CPU, against: 'dbos' },
   ],
@@ -217,7 +217,12 @@ const chat: Row = {
       required: 1.2,
       target: 0.5,
     },
-    { label: 'The same in new processes', metric: 'firstCpuMs', unit: CPU, against: 'dbos' },
+    {
+      label: 'A turn in a chat of 200, in new processes',
+      metric: 'firstCpuMs',
+      unit: CPU,
+      against: 'dbos',
+    },
     { label: 'A turn in a chat of 20', metric: 'smallCpuMs', unit: CPU, against: 'dbos' },
   ],
   async start(stage) {
