@@ -195,7 +195,7 @@ export async function claimEvent(
   owner = 'worker',
 ): Promise<ClaimedEvent> {
   const columns = Object.entries(WAITING_TABLE.claimedColumns).map(
-    ([name, sql]) => `${sql} as "${name}"`,
+    ([name, sql]) => `${typeof sql === 'string' ? sql : sql[0]} as "${name}"`,
   )
   const { rows } = await queryByIndex<ClaimedEvent>(database, {
     text: `update hf.waiting_event set status = 'running', owner = $3
