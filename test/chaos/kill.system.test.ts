@@ -30,14 +30,14 @@ const PAUSE_MS_MIN = 12_000
 const BACKLOG_MAX = 5 * ORDERS_PER_FAULT
 const WAIT_MS_MAX = 180_000
 
-/** Records each run whose lease expired, so that another worker had to take it over. */
+/** Records each run that another worker had to take over, because its lease expired or its process ended. */
 const RECORD_TAKEOVERS = `
   create table takeover (id text, owner text);
   create function record_takeover() returns trigger language plpgsql set search_path from current as $$
     begin insert into takeover values (old.run_id, old.owner); return null; end $$;
   create trigger takeover after update on hf.job for each row
-    when (old.run_id is not null and old.owner is not null and old.wake_at <= clock_timestamp()
-          and new.owner is distinct from old.owner)
+    when (old.run_id is not null and old.owner is not null and new.owner is distinct from old.owner
+          and (old.wake_at <= clock_timestamp() or new.crashes > old.crashes))
     execute function record_takeover()`
 
 /** Records, as each round of the leader commits, its token and that of the current lease. */
@@ -150,7 +150,10 @@ class Chaos {
     }, 'the backlog shrinks')
     const { length: before } = this.#acknowledged
     const placed = this.#order(victim, 50)
-    await eventually(() => this.#acknowledged.length > before, 'an order is accepted')
+    await eventually(
+      () => assert.ok(this.#acknowledged.length > before, victim.output()),
+      'an order is accepted',
+    )
     // If other instances happen to make all the calls, it is killed after the last order.
     await Promise.race([nextRequest(victim, '/charges'), placed])
     await victim.kill()
