@@ -50,7 +50,10 @@ const search: DefaultTheme.LocalSearchOptions = {
       // A guide is a better first result than a reference entry, and its top better than its middle.
       boostDocument: (id: string, _term, fields) => {
         const isTop = Object(fields).titles.length === 0
-        return (/\/(reference|failures|design|source)\//.test(id) ? 0.4 : 1) * (isTop ? 1.5 : 1)
+        return (
+          (/\/(reference|failures|design|source|contributing)\//.test(id) ? 0.4 : 1) *
+          (isTop ? 1.5 : 1)
+        )
       },
     },
   },

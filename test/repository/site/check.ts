@@ -88,7 +88,7 @@ const FIRST_RESULTS = {
   timeout: '/services/calls.html',
   retry: '/services/calls.html',
   cron: '/library/schedules.html',
-  PgBouncer: '/services/postgres.html',
+  PgBouncer: '/library/deploy.html',
   HF_OUTBOX_FULL: '/reference/errors.html',
   CommandContext: '/reference/api/handlers.html',
 }
