@@ -59,6 +59,28 @@ test('the circuit of an operation that takes 15 s closes again after an outage',
   assert.deepEqual(new Set(codes.slice(-5)), new Set(['ok']))
 })
 
+test('a retry gains no time from a pause of its process, whenever that begins', async () => {
+  for (let pausedRead = 1; pausedRead <= 8; pausedRead += 1) {
+    const world = new ManualWorld()
+    const runningMs = world.clock.monotonicMs.bind(world.clock)
+    const { call } = await startInstancesIn(world, [
+      (request) => (world.network.sent.length === 1 ? notSent(request) : neverRespond(request)),
+    ])
+    let reads = 0
+    let pausedAtMs = Number.NaN
+    world.clock.monotonicMs = () => {
+      if (world.network.sent.length > 0) reads += 1
+      if (reads === pausedRead) pausedAtMs = runningMs()
+      return runningMs() + (reads >= pausedRead ? 60_000 : 0)
+    }
+
+    await world.run(call.outcome(pay.balance, account))
+
+    const afterPauseMs = runningMs() - pausedAtMs
+    assert.ok(afterPauseMs < 500, `${afterPauseMs} ms after a pause at read ${pausedRead}`)
+  }
+})
+
 /**
  * Sets up a callee that responds after 70 ms and a function that calls it with a given deadline.
  */

@@ -169,8 +169,10 @@ class RetryLoop implements AbortListener {
   }
 
   /** Never rejects. If an inner stage throws, the call rejects with that error. */
-  async #send(attempt: number, timeoutMs: number): Promise<void> {
+  async #send(attempt: number, plannedMs: number): Promise<void> {
     const beganMs = this.#nowMs()
+    // The process may have been paused since the scheduler read the clock.
+    const timeoutMs = Math.min(plannedMs, this.#call.untilMs - beganMs)
     const abort = this.#isHedged ? this.#createSignal(attempt) : this.#call.abort
     this.#inFlight += 1
     this.#sent += 1
