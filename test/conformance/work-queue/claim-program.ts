@@ -334,9 +334,11 @@ export class ClaimProgram {
       await this.#start(actor.session, `claims the rest: [${this.#labelsOf(ready)}]`, [], claim)
       while (worker.unconfirmed.length > 0) await worker.confirmStarts()
       await this.#db.advance(MINUTE)
-      const before = ready.length
+      const before = ready
       ready = await this.#listReady()
-      if (ready.length < before || worker.running.size > 0) idleClaims = -1
+      // The next job of an ordered key replaces the first, so the list need not become shorter.
+      const hasStarted = before.some(({ id }) => !ready.some((each) => each.id === id))
+      if (hasStarted || worker.running.size > 0) idleClaims = -1
     }
   }
 

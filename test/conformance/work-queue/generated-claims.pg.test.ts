@@ -34,7 +34,7 @@ function* listSeeds(): Generator<number> {
     return yield* new Set([
       ...RECORDED_SEEDS,
       ...range(byLevel({ push: 9, full: 200 })),
-      ...range(4).map((index) => FEATURES_SEED_MIN + 2 * index + 1),
+      ...range(14).map((index) => FEATURES_SEED_MIN + 2 * index + 1),
     ])
   const endMs = performance.now() + SEARCH_MS
   let seed = Number(process.env['TEST_FIRST_SEED'] ?? randomInt(2 ** 30))
